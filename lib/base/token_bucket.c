@@ -65,6 +65,18 @@ uint64_t token_bucket_reserve(struct token_bucket *bucket, uint64_t now_ns, uint
     return take_tokens(bucket, now_ns, count, true);
 }
 
+uint64_t token_bucket_debt_ns(const struct token_bucket *bucket, uint64_t now_ns)
+{
+    uint64_t full_at = atomic_load_explicit(&bucket->full_at_ns, memory_order_relaxed);
+
+    return full_at > now_ns ? full_at - now_ns : 0;
+}
+
+uint64_t token_bucket_overdraft_ns(const struct token_bucket *bucket, uint64_t now_ns)
+{
+    return token_bucket_debt_ns(bucket, now_ns + bucket->burst_ns);
+}
+
 void token_bucket_give_back(struct token_bucket *bucket, uint64_t count)
 {
     if (bucket->rate > 0 && count > 0) {

@@ -43,6 +43,12 @@ uint64_t token_bucket_take(struct token_bucket *bucket, uint64_t now_ns, uint64_
  * callers wait longer. */
 uint64_t token_bucket_reserve(struct token_bucket *bucket, uint64_t now_ns, uint64_t count);
 
+/* Returns how many nanoseconds it takes until the bucket is full again. */
+uint64_t token_bucket_debt_ns(const struct token_bucket *bucket, uint64_t now_ns);
+
+/* Returns how many nanoseconds it takes to refill the tokens that were reserved beyond the burst; usually 0. */
+uint64_t token_bucket_overdraft_ns(const struct token_bucket *bucket, uint64_t now_ns);
+
 /* Returns tokens that were taken or reserved but not used. */
 void token_bucket_give_back(struct token_bucket *bucket, uint64_t count);
 

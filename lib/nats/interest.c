@@ -368,7 +368,7 @@ static uint32_t wildcard_counter(struct bytes pattern)
                                                             : first_token_at(first);
 }
 
-uint32_t interest_counter_of(const struct interest *in, struct bytes pattern)
+static uint32_t counter_of(const struct interest *in, struct bytes pattern)
 {
     if (in->changes == NULL)
         return INTEREST_COUNTER_ALL;
@@ -413,7 +413,7 @@ void interest_remove(struct interest *in, struct interest_entry *entry)
 void interest_touch_pattern(struct interest *in, struct bytes pattern)
 {
     split_if_busy(in);
-    count_change(in, interest_counter_of(in, pattern));
+    count_change(in, counter_of(in, pattern));
 }
 
 void interest_touch(struct interest *in, const struct interest_entry *entry)

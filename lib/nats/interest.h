@@ -125,9 +125,6 @@ struct interest_patterns {
 bool interest_find_patterns(const struct interest *in, struct bytes subject,
                             struct interest_patterns *patterns, uint32_t *visited);
 
-/* Returns the counter that a change of <pattern> increases. */
-uint32_t interest_counter_of(const struct interest *in, struct bytes pattern);
-
 /* Identifies the stamp of one subject: the sum of these two counters and INTEREST_COUNTER_ALL. */
 struct interest_stamp_at {
     const _Atomic uint64_t *changes; /* valid until interest_fini() */

@@ -28,7 +28,6 @@ struct leaf_connect {
     bool is_hub;                         /* the server that connects is the hub */
     bool isolate;                        /* it must not learn the interest of other leaf nodes */
     bool value_versions;                 /* as in INFO */
-    bool fanout;                         /* as in INFO */
     int64_t natter_proto;                /* as in INFO */
 };
 
@@ -71,7 +70,6 @@ struct leaf_connect_fields {
     bool is_hub;
     bool isolate;
     bool value_versions;
-    bool fanout;
     int64_t natter_proto;
     const char *denied; /* subjects that the hub must not send: a blank follows each; NULL: none */
 };

@@ -88,8 +88,6 @@ static enum status read_origin_lmsg(struct line *line, void *out)
 static enum status read_pattern(const struct bytes *words, size_t count, bool has_weight,
                                 struct route_event *event)
 {
-    if (has_weight && count == 2 && line_read_size(words[1], &event->weight))
-        count--; /* natter nodes report the size of a high fan-out: "subject weight" */
     if (count != 1 && count != (has_weight ? 3 : 2))
         return STATUS_BAD_ARGUMENTS;
     event->message.subject = words[0];
@@ -154,18 +152,6 @@ void route_event_shift(struct route_event *event)
     event->origin = bytes_of(NULL, 0);
 }
 
-static enum status read_throttle(struct line *line, void *out)
-{
-    struct route_event *event = out;
-
-    event->account = line_first_word(&line->args);
-    if (event->account.len == 0)
-        return STATUS_BAD_ARGUMENTS;
-    return line->args.len == 0 || line_read_size(line->args, &event->throttle_ms)
-               ? STATUS_OK
-               : STATUS_BAD_ARGUMENTS;
-}
-
 static enum status read_value(struct line *line, void *out)
 {
     struct route_event *event = out;
@@ -221,7 +207,7 @@ static const struct line_operation operations[] = {
     {"-ERR", LINE_ARGUMENTS, ROUTE_ERROR, 0, read_error},
     {"+OK", LINE_IGNORED, ROUTE_IGNORED, 0, NULL},
     {"A+", LINE_ARGUMENTS, ROUTE_IGNORED, 0, NULL},
-    {"A-", LINE_ACCOUNT, ROUTE_THROTTLE, 0, read_throttle},
+    {"A-", LINE_ARGUMENTS, ROUTE_IGNORED, 0, NULL},
     {"LMSG", LINE_ACCOUNT, ROUTE_MESSAGE, 2, read_origin_lmsg},
     {"LS+", LINE_ACCOUNT, ROUTE_INTEREST, 0, read_origin_interest},
     {"LS-", LINE_ARGUMENTS, ROUTE_NO_INTEREST, 0, read_no_origin_interest},
@@ -264,7 +250,6 @@ FAST void clear_event(struct route_event *event, enum route_event_kind kind,
     event->origin = bytes_of(NULL, 0);
     event->queues = bytes_of(NULL, 0);
     event->weight = 0;
-    event->throttle_ms = 0;
     line_clear(&event->message, message);
 }
 

@@ -48,7 +48,6 @@ enum route_event_kind {
     ROUTE_PING,
     ROUTE_PONG,
     ROUTE_ERROR,          /* -ERR; message.args: the text without quotes */
-    ROUTE_THROTTLE,       /* A- */
     ROUTE_VALUE,          /* LVAL; message.args: the words between the subject and the sizes */
     ROUTE_VALUE_SYNC,     /* LVSYNC; message.args: the words after the account */
     ROUTE_VERSION,        /* LVER; message.args: its words */
@@ -72,9 +71,8 @@ struct route_event {
      * one space in canonical form, else by one or more spaces and tabs. May be empty. */
     struct bytes queues;
 
-    uint32_t weight; /* ROUTE_INTEREST: group members, at least 1; or a large fan-out; else 0 */
+    uint32_t weight; /* ROUTE_INTEREST: group members, at least 1; else 0 */
     bool is_silent;  /* set only for ROUTE_INTEREST and its withdrawal: the line had the weight 0 */
-    uint32_t throttle_ms; /* ROUTE_THROTTLE; 0 in that of a gateway, which has no number */
 
     /* Subject, reply, queue (of RS+ and RS-), args, payload, headers and tail are as in parser.h.
      * The tail is also empty if there are queue groups between the reply and the sizes. The kind

@@ -73,7 +73,6 @@ static const struct field fields[] = {
     FIELD(publish_acks, FLAG, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
-    FIELD(fanout, FLAG, false),
     FIELD(natter_proto, NUMBER, false),
     FIELD(loop_secret, NUMBER, false),
     FIELD(client_ids, FLAG, false),

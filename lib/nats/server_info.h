@@ -121,7 +121,6 @@ struct server_info {
     bool client_ids;      /* natter only: it has clients with unique ids, as in MQTT */
     /* natter only: the node has several shards, so it can use further connections beside a route */
     bool lanes;
-    bool fanout;         /* natter only: the leaf port understands "LS+ subject count" */
     bool value_versions; /* natter only: the server is built with last values */
     /* natter only: subjects that the node accepts messages to, as in cluster.permissions.import. Only the first word of
      * each counts. Without any: all subjects. */

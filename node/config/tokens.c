@@ -54,18 +54,28 @@ static bool has_name(const void *item, const void *name)
     return strcmp(((const struct end_user *)item)->name, name) == 0;
 }
 
-/* Frees end users without connections. An end user stays until its rate limit has recovered, because reconnecting would
- * otherwise reset that limit. If a removal resizes the table, the walk starts again. */
+static bool has_full_buckets(const struct end_user *end_user, uint64_t now_ns)
+{
+    const struct token_bucket *buckets[] = {
+        &end_user->usage.cpu, &end_user->usage.deliveries, &end_user->usage.messages,
+        &end_user->rate_limit.messages, &end_user->rate_limit.bytes};
+
+    for (size_t i = 0; i < sizeof buckets / sizeof buckets[0]; i++) {
+        if (atomic_load(&buckets[i]->full_at_ns) > now_ns)
+            return false;
+    }
+    return true;
+}
+
+/* Frees end users without connections. An end user stays until its rate limits have recovered, because reconnecting
+ * would otherwise reset them. If a removal resizes the table, the walk starts again. */
 static void sweep_end_users(struct end_users *end_users, uint64_t now_ns)
 {
     uint32_t slots = table_slots(&end_users->by_name);
     struct end_user *end_user;
 
     for (uint32_t at = 0; (end_user = table_next(&end_users->by_name, &at)) != NULL;) {
-        if (atomic_load(&end_user->usage.connections) > 0 ||
-            atomic_load(&end_user->usage.throttled_until_ns) > now_ns ||
-            atomic_load(&end_user->rate_limit.messages.full_at_ns) > now_ns ||
-            atomic_load(&end_user->rate_limit.bytes.full_at_ns) > now_ns)
+        if (atomic_load(&end_user->usage.connections) > 0 || !has_full_buckets(end_user, now_ns))
             continue;
         table_remove(&end_users->by_name, bytes_hash(bytes_of_str(end_user->name)), end_user);
         free(end_user);
@@ -89,6 +99,9 @@ static struct end_user *add_end_user(struct token_issuer *issuer, struct bytes n
         return NULL;
     }
     memcpy(end_user->name, name.data, name.len);
+    token_bucket_init(&end_user->usage.cpu, CLOCK_NS_PER_SEC, 0);
+    token_bucket_init(&end_user->usage.deliveries, CLOCK_NS_PER_SEC, 0);
+    token_bucket_init(&end_user->usage.messages, CLOCK_NS_PER_SEC, 0);
     if (issuer->user.rate_limit != NULL)
         end_user->rate_limit = *issuer->user.rate_limit; /* a copy with full buckets */
     return end_user;
@@ -100,14 +113,6 @@ static struct end_user *get_end_user(struct token_issuer *issuer, const char *na
         table_find(&issuer->end_users.by_name, bytes_hash(bytes_of_str(name)), has_name, name);
 
     return end_user != NULL ? end_user : add_end_user(issuer, bytes_of_str(name), now_ns);
-}
-
-struct end_user_usage *tokens_get_usage(struct token_issuer *issuer, const char *name,
-                                        uint64_t now_ns)
-{
-    struct end_user *end_user = get_end_user(issuer, name, now_ns);
-
-    return end_user == NULL ? NULL : &end_user->usage;
 }
 
 static void set_duplicates(struct token_user *t, uint32_t count)
@@ -252,6 +257,9 @@ static void set_limits(struct user *user, const struct token_limits *limits)
     user->max_subscriptions = limit_for(user, limits->subscriptions, END_USER_SUBSCRIPTIONS);
     user->max_payload = limit_for(user, limits->payload_bytes, END_USER_PAYLOAD_BYTES);
     user->max_subject = limit_for(user, limits->subject_bytes, END_USER_SUBJECT_BYTES);
+    user->max_deliveries_per_second =
+        limit_for(user, limits->deliveries_per_second, END_USER_DELIVERIES_PER_SECOND);
+    user->has_default_rate &= user->is_end_user;
 }
 
 /* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,

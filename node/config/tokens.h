@@ -7,7 +7,7 @@
  * docs/guides/tokens.md explains the settings.
  *
  * Ownership  struct auth owns the issuers, and these own their end users. A user has a reference to its struct auth.
- * Threads    Any, but one at a time in tokens_enter() and tokens_get_usage(): the caller does the locking.
+ * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.
  * Memory     About 500 bytes for a user with five permissions. */
 #ifndef NATTER_NODE_CONFIG_TOKENS_H
 #define NATTER_NODE_CONFIG_TOKENS_H
@@ -30,11 +30,14 @@ struct end_users {
 #define END_USER_SUBSCRIPTIONS 1000
 #define END_USER_PAYLOAD_BYTES 65536
 #define END_USER_SUBJECT_BYTES 256
+#define END_USER_DELIVERIES_PER_SECOND 100000
+#define END_USER_MESSAGES_PER_SECOND 100
 struct token_limits {
     int64_t connections;
     int64_t subscriptions;
     int64_t payload_bytes;
     int64_t subject_bytes;
+    int64_t deliveries_per_second;
 };
 
 /* A claim must be or contain <value>. Integers, true and false are compared as their text. */
@@ -98,10 +101,6 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
  *   STATUS_TOO_MANY_CONNECTIONS, STATUS_OUT_OF_MEMORY */
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,
                          uint64_t now_ns);
-
-/* Finds or adds the end user with this <name>. Use the result only while you hold the lock. NULL when out of memory. */
-struct end_user_usage *tokens_get_usage(struct token_issuer *issuer, const char *name,
-                                        uint64_t now_ns);
 
 /* Whether <user>, which may be NULL, may leave another delayed MQTT will. All wills can fall due at once, so an end
  * user may have as many as connections, or END_USER_CONNECTIONS if that is more. */

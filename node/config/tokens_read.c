@@ -29,8 +29,11 @@ static void read_end_user_limits(struct auth_reading *r, const struct conf_value
             auth_read_limit(r, value, &issuer->limits.payload_bytes);
         else if (auth_is_key(value, "max_subject"))
             auth_read_limit(r, value, &issuer->limits.subject_bytes);
+        else if (auth_is_key(value, "max_deliveries_per_second"))
+            auth_read_limit(r, value, &issuer->limits.deliveries_per_second);
         else if (!rate_limit_is_key(value))
             auth_error_at_key(r, value);
+        issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
     }
     issuer->user.rate_limit = rate_limit_read(r, block);
 }
@@ -110,6 +113,10 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
                     "tokens: sender_header does not work for leaf nodes; give them another entry");
     if (issuer->checks_only_at_login && issuer->user.is_end_user)
         auth_report(r, place, "tokens: check_only_at_login needs backends: true");
+    if (issuer->limits.deliveries_per_second == 0)
+        auth_report(r, place, "max_deliveries_per_second: expected at least 1, or -1 for no limit");
+    if (issuer->limits.deliveries_per_second > 0 && !issuer->user.is_end_user)
+        auth_report(r, place, "tokens: max_deliveries_per_second does not apply to backends");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
         (issuer->issuer == NULL || issuer->audience == NULL))
@@ -149,11 +156,13 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
         return;
     *issuer = (struct token_issuer){.name_claim = "sub",
                                     .limits = {TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
-                                               TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT},
+                                               TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
+                                               TOKEN_LIMIT_DEFAULT},
                                     .user = {.owner = &r->auth->owner,
                                              .kind = AUTH_JWT,
                                              .is_issued = true,
                                              .is_end_user = true,
+                                             .has_default_rate = true,
                                              .name = "",
                                              .password = "",
                                              .nkey = "",

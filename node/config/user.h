@@ -9,6 +9,7 @@
 #define NATTER_NODE_CONFIG_USER_H
 
 #include "lib/base/conf.h"
+#include "lib/base/token_bucket.h"
 #include "lib/nats/nkey.h"
 #include "node/config/slow_rules.h"
 
@@ -54,9 +55,10 @@ struct end_user_usage {
     _Atomic uint32_t connections; /* grows only in tokens_enter() */
     _Atomic uint32_t held; /* those of them that have ended, and only wait to publish a will */
     _Atomic uint32_t subscriptions;
-    _Atomic uint32_t duplicates;         /* see tokens_admit_duplicates() */
-    _Atomic uint64_t throttled_until_ns; /* see node/broker/shard/step.h */
-    _Atomic uint64_t unshared_ns;        /* work that the other nodes have yet to charge */
+    _Atomic uint32_t duplicates; /* see tokens_admit_duplicates() */
+    struct token_bucket cpu;     /* these three: see node/broker/login/end_user_limits.h */
+    struct token_bucket deliveries;
+    struct token_bucket messages;
 };
 
 struct user {
@@ -66,9 +68,10 @@ struct user {
     bool is_mapped;           /* verify_and_map applies to it */
     /* <max_subscriptions> and <max_payload> apply, beside those of node and account. */
     bool has_limits;
-    bool is_end_user;  /* from a token, and neither a backend nor a leaf node */
-    bool names_sender; /* sender_header: the node adds <name> to each message */
-    uint8_t confirms;  /* enum confirms */
+    bool is_end_user;      /* from a token, and neither a backend nor a leaf node */
+    bool has_default_rate; /* an end user without max_messages_per_second */
+    bool names_sender;     /* sender_header: the node adds <name> to each message */
+    uint8_t confirms;      /* enum confirms */
     /* The source of <name>: an entry of tokens, or a callout; otherwise NULL. */
     const char *origin;
     const char *name;     /* empty for nkey users, and if no user name is required */
@@ -86,7 +89,8 @@ struct user {
     int32_t max_subscriptions; /* see <has_limits>; -1: no limit */
     int32_t max_payload;       /* the same; bytes */
     int32_t max_subject;       /* only of AUTH_JWT; bytes of a subject or reply; -1: any bytes */
-    struct conf_place place;   /* for error messages while the configuration is read */
+    int32_t max_deliveries_per_second; /* only of end users; -1: no limit */
+    struct conf_place place;           /* for error messages while the configuration is read */
 };
 
 /* Returns the enum connection_type with this name, such as "STANDARD", ignoring case; or 0. */

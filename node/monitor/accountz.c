@@ -222,7 +222,6 @@ static void put_account(struct request *request, struct account *account,
                 sum->leaf_in_bytes);
     doc_number(doc, "slow_consumers", sum->slow_consumers);
     /* only in natter: what slows down or endangers other accounts */
-    doc_number(doc, "heavy_work_ms", atomic_load(&account->work_budget.heavy_ns) / CLOCK_NS_PER_MS);
     doc_number(doc, "subscription_bytes", atomic_load(&account->subscription_bytes));
     put_last_values(doc, account->all, account);
     put_losses(doc, &account->losses);

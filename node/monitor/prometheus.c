@@ -81,27 +81,6 @@ static const struct metric client_metrics[] = {
 
 #undef METRIC
 
-/* Work is *heavy* if it takes far longer than its messages usually do (node/broker/shard/step.h). Only accounts that
- * have caused some get a series, because there may be thousands of accounts. The set ACCOUNTS_TROUBLED contains
- * them, and also those that have lost messages. */
-static void put_heavy_work(const struct accounts *accounts, struct buffer *out)
-{
-    static const char name[] = "natter_account_heavy_work_seconds_total";
-
-    metrics_put_head(
-        out, name, "counter",
-        "Time spent on work that delays other accounts, by the account that caused it.");
-    for (const struct account *a = accounts->first; a != NULL;
-         a = accounts_next_in(a, ACCOUNTS_TROUBLED)) {
-        uint64_t heavy_ns = atomic_load(&a->work_budget.heavy_ns);
-
-        if (heavy_ns == 0)
-            continue;
-        metrics_put_label(out, "natter_account_heavy_work_seconds_total{account=", a->name);
-        buffer_printf(out, "} %g\n", (double)heavy_ns / 1e9);
-    }
-}
-
 static void put_lock_waits(const struct monitor_facts *facts, struct buffer *out)
 {
     uint64_t wait_ns = 0;
@@ -125,6 +104,17 @@ static void put_lost(const struct losses *losses, struct buffer *out)
     metrics_put_single(out, "natter_messages_perhaps_lost_total", "counter",
                        "Messages written to a connection between its last PONG and its failure.",
                        atomic_load(&losses->perhaps));
+}
+
+static void put_end_user_limits(const struct broker *broker, struct buffer *out)
+{
+    metrics_put_head(out, "natter_end_user_limited_total", "counter",
+                     "Times that an end user has reached a limit.");
+    for (enum end_user_limit limit = END_USER_NO_LIMIT + 1; limit < END_USER_LIMITS; limit++) {
+        metrics_put_label(out, "natter_end_user_limited_total{limit=", end_user_limit_names[limit]);
+        buffer_printf(out, "} %llu\n",
+                      (unsigned long long)atomic_load(&broker->limited_end_users[limit]));
+    }
 }
 
 #define ACCOUNT_LOST_SERIES_MAX 1000 /* /accstatz has all */
@@ -298,15 +288,15 @@ void metrics_write(struct request *request)
     metrics_put_single(out, "natter_memory_full", "gauge",
                        "1 while the node has no memory for new clients.", facts->is_full);
     if (facts->memory_limit_bytes != 0) {
-        metrics_put_single(
-            out, "natter_memory_limit_bytes", "gauge",
-            "Memory limit. Backpressure starts at 85%, and slow consumers are closed from 95%.",
-            facts->memory_limit_bytes);
+        metrics_put_single(out, "natter_memory_limit_bytes", "gauge",
+                           "Memory limit. Backpressure starts at 85%, and at 100% the node closes "
+                           "the largest connections.",
+                           facts->memory_limit_bytes);
     }
     put_remotes(facts, out);
     put_lost(&facts->broker->losses, out);
     put_lost_by_account(&facts->broker->accounts, out);
-    put_heavy_work(&facts->broker->accounts, out);
+    put_end_user_limits(facts->broker, out);
     put_lock_waits(facts, out);
     put_protocols(facts->broker, out);
     put_problems(facts, out);

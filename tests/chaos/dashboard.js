@@ -7,7 +7,7 @@ const { Prometheus, panelQueries } = require('../deploy/monitoring/prometheus.js
 const STEP_SECONDS = 5;
 
 // This site does not produce these. tests/deploy/monitoring does.
-const ABSENT = /leafnode_rtt|certificate|heavy_work|log_events/;
+const ABSENT = /leafnode_rtt|certificate|log_events/;
 
 // These panels must rise above 0 while a row works.
 const BUSY = {

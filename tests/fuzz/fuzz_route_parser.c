@@ -34,16 +34,14 @@ static void check_event(next_fn *next, const struct parser_limits *limits,
                       : message->kind == EVENT_IGNORED || (is_value && message->has_headers));
     assert((event->account.len > 0) ==
            (is_value || event->kind == ROUTE_VALUE_SYNC ||
-            (next == route_parser_next &&
-             (is_interest || is_message || event->kind == ROUTE_THROTTLE))));
-    assert(event->throttle_ms == 0 || event->kind == ROUTE_THROTTLE);
+            (next == route_parser_next && (is_interest || is_message))));
     assert((message->subject.len > 0) == (is_interest || is_message || is_value));
     assert(message->queue.len == 0 || is_interest);
     assert(event->queues.len == 0 || is_message);
     if (event->kind == ROUTE_INTEREST && message->queue.len > 0)
         assert(event->weight > 0);
-    else /* the size of a fan-out */
-        assert(event->weight == 0 || event->kind == ROUTE_INTEREST);
+    else
+        assert(event->weight == 0);
     assert(message->tail.len == 0 || event->queues.len == 0 || message->reply.len == 0);
 }
 

@@ -110,7 +110,7 @@ target_compile_definitions(test_without_operator PRIVATE ${has_modules} HAS_oper
 target_link_libraries(test_connection PRIVATE natter_out_of_memory)
 natter_unit_tests(cli natter_cli)
 foreach(name test_tls_context test_tls_cost test_tls_handshake test_tls_stream test_settings_tls test_channel_tls test_http_server_tls
-        test_account_memory test_certificate test_route_cert_auth test_connection test_monitoring test_stress)
+        test_connection_memory test_certificate test_route_cert_auth test_connection test_monitoring test_stress)
     target_link_libraries(${name} PRIVATE natter_tls_keys)
 endforeach()
 add_subdirectory(lookupd) # natter_lookupd_fixture

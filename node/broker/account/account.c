@@ -44,7 +44,6 @@ void account_fini(struct account *account)
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     table_fini(&account->unannounced);
-    free(account->import_changes);
     free(atomic_load(&account->warnings));
     free(account->name);
 }

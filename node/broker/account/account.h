@@ -31,7 +31,6 @@
 #include "node/broker/account/leaf_interest.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/account/usage.h"
-#include "node/broker/account/work_budget.h"
 #include "node/broker/api/account_lock.h"
 #include "node/broker/api/feature.h"
 #include "node/broker/api/login.h"
@@ -42,7 +41,6 @@
 #include <stdint.h>
 
 struct accounts;
-struct import_change;
 struct key_rules;
 struct last_value_option;
 
@@ -121,7 +119,6 @@ struct leaf_view {
     bool is_hub;
     /* The other side is natter, and not a nats-server. */
     bool is_natter;
-    bool learns_fanout; /* it understands "LS+ subject count": see INTEREST_FANOUT_MIN */
     bool is_isolated;   /* it learns no interest of other leaf nodes and hubs */
     bool is_restricted; /* it has logged in here with permissions, so its claims are not trusted */
     /* The other side is a nats-server before 2.11, and this node has a cluster. That server would pass our loop
@@ -158,14 +155,9 @@ struct account {
     struct account_lock lock;
     _Atomic(void *) states[MODULES_MAX]; /* of the modules */
 
-    struct work_budget work_budget;
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
-    /* estimated memory for its clients besides that: unfinished input, waiting output, buffers; only kept under
-     * memory pressure */
-    _Atomic uint64_t client_bytes;
     _Atomic(struct warnings *)
         warnings;                    /* those that were logged, or NULL: see api_impl/protocol.c */
-    _Atomic uint64_t module_bytes;   /* see account_charge() */
     _Atomic uint32_t connections;    /* current clients */
     _Atomic uint32_t logged_in;      /* those of them that have sent CONNECT */
     _Atomic uint32_t module_clients; /* those of <logged_in> that do not speak NATS */
@@ -193,10 +185,6 @@ struct account {
     /* The last reload has changed the streams that it imports, also through other accounts. Written before the shards
      * get the new options. */
     bool has_new_streams;
-
-    /* Changes of <interest> by accounts that import its streams: see stream_import_who_changed(). Under <lock>. */
-    struct import_change *import_changes; /* INTEREST_COUNTERS of them; NULL until the first */
-    _Atomic uint64_t import_change_count;
 
     struct node_subscription *node_subscriptions; /* under <lock> */
 
@@ -230,15 +218,6 @@ void account_fini(struct account *account); /* call it after all clients have le
 /* The two halves of account_init(). Until the second has succeeded, the account has no name and no interest. */
 void account_clear(struct account *account, const struct lock_callbacks *locks);
 bool account_set_name(struct account *account, struct bytes name);
-
-/* Memory that the account causes, as far as it is known. Any thread. */
-static inline uint64_t account_memory_bytes(const struct account *account)
-{
-    return atomic_load_explicit(&account->subscription_bytes, memory_order_relaxed) +
-           atomic_load_explicit(&account->leaf_interest.bytes, memory_order_relaxed) +
-           atomic_load_explicit(&account->module_bytes, memory_order_relaxed) +
-           atomic_load_explicit(&account->client_bytes, memory_order_relaxed);
-}
 
 static inline struct bytes account_name(const struct account *account)
 {

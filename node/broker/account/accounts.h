@@ -41,7 +41,7 @@
 enum account_set {
     ACCOUNTS_ALL,      /* it is not vacant */
     ACCOUNTS_LOCAL,    /* it has had a connection, a configuration or a plan on this node */
-    ACCOUNTS_TROUBLED, /* it has lost messages, caused heavy work, or been throttled */
+    ACCOUNTS_TROUBLED, /* it has lost messages */
     ACCOUNT_SETS
 };
 

@@ -8,7 +8,6 @@
 
 #define INLINE_WORDS 2
 #define WORD_BITS 32
-#define OVERHEAD_BYTES 32 /* of an entry, in the table and the allocator */
 
 /* The properties of a source that leaf_view_learns() looks at. 0: a client of this node. */
 enum { WITH_ORIGIN = 1, FROM_HUB = 2, FROM_NODE = 4, FROM_CONFIGURATION = 8 };
@@ -48,11 +47,6 @@ static struct interest_change name_of(const struct leaf_interest_entry *e)
 {
     return (struct interest_change){.pattern = bytes_of(e->text, e->pattern_len),
                                     .queue = bytes_of(e->text + e->pattern_len, e->queue_len)};
-}
-
-static void count_bytes(struct leaf_interest *in, int64_t bytes)
-{
-    atomic_fetch_add_explicit(&in->bytes, (uint64_t)bytes, memory_order_relaxed);
 }
 
 /* --- the list of changes ---------------------------------------------------------------------- */
@@ -115,13 +109,6 @@ static struct leaf_interest_entry *find_entry(const struct leaf_interest *in, st
                       &(struct interest_change){.pattern = pattern, .queue = queue});
 }
 
-static int64_t entry_bytes(const struct leaf_interest_entry *e)
-{
-    return (int64_t)(sizeof *e + e->pattern_len + e->queue_len + OVERHEAD_BYTES +
-                     e->share_count * sizeof *e->shares +
-                     (e->word_count - INLINE_WORDS) * sizeof *e->told.more);
-}
-
 /* Returns NULL when out of memory. */
 static struct leaf_interest_entry *add_entry(struct leaf_interest *in, struct bytes pattern,
                                              struct bytes queue)
@@ -142,14 +129,12 @@ static struct leaf_interest_entry *add_entry(struct leaf_interest *in, struct by
         free(e);
         return NULL;
     }
-    count_bytes(in, entry_bytes(e));
     append_entry(in, e);
     return e;
 }
 
-static void free_entry(struct leaf_interest *in, struct leaf_interest_entry *e)
+static void free_entry(struct leaf_interest_entry *e)
 {
-    count_bytes(in, -entry_bytes(e));
     if (e->word_count > INLINE_WORDS)
         free(e->told.more);
     free(e->shares);
@@ -164,7 +149,7 @@ static void drop_if_unused(struct leaf_interest *in, struct leaf_interest_entry 
         return;
     unlink_entry(in, e);
     table_remove(&in->entries, interest_change_hash(name.pattern, name.queue), e);
-    free_entry(in, e);
+    free_entry(e);
 }
 
 void leaf_interest_fini(struct leaf_interest *in)
@@ -173,7 +158,7 @@ void leaf_interest_fini(struct leaf_interest *in)
 
     assert(in->views == NULL);
     for (uint32_t at = 0; (e = table_next(&in->entries, &at)) != NULL;)
-        free_entry(in, e);
+        free_entry(e);
     table_fini(&in->entries);
     in->oldest = in->newest = NULL;
 }
@@ -220,7 +205,7 @@ static uint32_t search_share(const struct leaf_interest_entry *e, const struct s
     return low;
 }
 
-static bool add_share(struct leaf_interest *in, struct leaf_interest_entry *e, struct share share)
+static bool add_share(struct leaf_interest_entry *e, struct share share)
 {
     uint32_t at = search_share(e, &share);
     struct share *shares;
@@ -236,12 +221,10 @@ static bool add_share(struct leaf_interest *in, struct leaf_interest_entry *e, s
     shares[at] = share;
     e->shares = shares;
     e->share_count++;
-    count_bytes(in, sizeof *shares);
     return true;
 }
 
-static void remove_share(struct leaf_interest *in, struct leaf_interest_entry *e,
-                         struct share share)
+static void remove_share(struct leaf_interest_entry *e, struct share share)
 {
     uint32_t at = search_share(e, &share);
     struct share *fewer = NULL;
@@ -252,7 +235,6 @@ static void remove_share(struct leaf_interest *in, struct leaf_interest_entry *e
     if (e->shares[at].members > 0)
         return;
     e->share_count--;
-    count_bytes(in, -(int64_t)sizeof share);
     memmove(e->shares + at, e->shares + at + 1, (e->share_count - at) * sizeof share);
     if (e->share_count == 0)
         free(e->shares);
@@ -261,24 +243,24 @@ static void remove_share(struct leaf_interest *in, struct leaf_interest_entry *e
     e->shares = fewer;
 }
 
-static bool add_members(struct leaf_interest *in, struct leaf_interest_entry *e, struct share share)
+static bool add_members(struct leaf_interest_entry *e, struct share share)
 {
     if (share.kind == 0) {
         e->clients += share.members;
         return true;
     }
-    if (!add_share(in, e, share))
+    if (!add_share(e, share))
         return false;
-    if (share.origin == 0 || add_share(in, e, sum_of(share)))
+    if (share.origin == 0 || add_share(e, sum_of(share)))
         return true;
-    remove_share(in, e, share);
+    remove_share(e, share);
     return false;
 }
 
 /* Without a queue group, a weight changes only if this number does. */
 static uint32_t count_sources(const struct leaf_interest_entry *e)
 {
-    uint32_t count = e->share_count + interest_plain_weight(e->clients);
+    uint32_t count = e->share_count + (e->clients > 0);
 
     for (uint32_t i = 0; i < e->share_count && e->shares[i].origin == 0; i++)
         count += e->shares[i].members;
@@ -304,7 +286,7 @@ bool leaf_interest_add(struct leaf_interest *in, struct bytes pattern, struct by
     if (e == NULL)
         return false;
     sources = count_sources(e);
-    if (!add_members(in, e, share_of(source, pattern))) {
+    if (!add_members(e, share_of(source, pattern))) {
         drop_if_unused(in, e);
         return false;
     }
@@ -326,9 +308,9 @@ void leaf_interest_remove(struct leaf_interest *in, struct bytes pattern, struct
     if (share.kind == 0)
         e->clients -= share.members;
     else
-        remove_share(in, e, share);
+        remove_share(e, share);
     if (share.origin != 0)
-        remove_share(in, e, sum_of(share));
+        remove_share(e, sum_of(share));
     note_change(in, e, sources);
     drop_if_unused(in, e);
 }
@@ -354,7 +336,7 @@ static uint32_t learned_members(const struct leaf_view *view, const struct share
 static uint32_t weight_for(const struct leaf_view *view, const struct leaf_interest_entry *e)
 {
     struct bytes pattern = name_of(e).pattern;
-    uint32_t clients = e->queue_len > 0 ? e->clients : interest_plain_weight(e->clients);
+    uint32_t clients = e->queue_len > 0 ? e->clients : e->clients > 0;
     uint32_t weight;
 
     if (view->is_withdrawn)
@@ -365,9 +347,7 @@ static uint32_t weight_for(const struct leaf_view *view, const struct leaf_inter
     for (uint32_t i = search_share(e, &(struct share){.origin = view->origin});
          i < e->share_count && e->shares[i].origin == view->origin; i++)
         weight -= learned_members(view, &e->shares[i], pattern);
-    if (e->queue_len > 0)
-        return weight;
-    return view->learns_fanout ? interest_plain_weight(weight) : weight > 0;
+    return e->queue_len > 0 ? weight : weight > 0;
 }
 
 /* Returns how many connections <told> has room for. */
@@ -386,8 +366,7 @@ static uint32_t told_weight(const struct leaf_interest_entry *e, uint32_t slot)
 }
 
 /* Replaces <told> with <count> words. With <has_weights>, each bit becomes a word. */
-static bool grow_words(struct leaf_interest *in, struct leaf_interest_entry *e, uint32_t count,
-                       bool has_weights)
+static bool grow_words(struct leaf_interest_entry *e, uint32_t count, bool has_weights)
 {
     uint32_t *words = calloc(count, sizeof *words);
 
@@ -399,15 +378,13 @@ static bool grow_words(struct leaf_interest *in, struct leaf_interest_entry *e, 
         words[slot] = told_weight(e, slot);
     if (e->word_count > INLINE_WORDS)
         free(e->told.more);
-    count_bytes(in, (int64_t)((count - e->word_count) * sizeof *words));
     e->told.more = words;
     e->word_count = count;
     e->has_weights = has_weights;
     return true;
 }
 
-bool leaf_interest_note_told(struct leaf_interest *in, struct leaf_view *view,
-                             struct leaf_change *change)
+bool leaf_interest_note_told(struct leaf_view *view, struct leaf_change *change)
 {
     struct leaf_interest_entry *e = change->entry;
     uint32_t weight = change->what.weight;
@@ -415,10 +392,10 @@ bool leaf_interest_note_told(struct leaf_interest *in, struct leaf_view *view,
 
     if (weight == change->what.told)
         return true;
-    if (weight > 1 && !e->has_weights && !grow_words(in, e, slot_count(e), true))
+    if (weight > 1 && !e->has_weights && !grow_words(e, slot_count(e), true))
         return false;
     at = e->has_weights ? view->slot : view->slot / WORD_BITS;
-    if (at >= e->word_count && !grow_words(in, e, at + at / 4 + 2, e->has_weights))
+    if (at >= e->word_count && !grow_words(e, at + at / 4 + 2, e->has_weights))
         return false;
     words = e->word_count > INLINE_WORDS ? e->told.more : e->told.words;
     words[at] = e->has_weights ? weight : words[at] ^ UINT32_C(1) << view->slot % WORD_BITS;
@@ -506,7 +483,6 @@ void leaf_interest_release(struct leaf_interest *in, const struct leaf_change *c
 void leaf_interest_check(const struct leaf_interest *in)
 {
     uint64_t refs = 0;
-    int64_t bytes = 0;
     uint32_t count = 0;
 
     table_check(&in->entries);
@@ -516,7 +492,6 @@ void leaf_interest_check(const struct leaf_interest *in)
             assert(e->shares[i].members > 0 &&
                    (i == 0 || is_before(&e->shares[i - 1], &e->shares[i])));
         refs += e->refs;
-        bytes += entry_bytes(e);
         count++;
     }
     for (const struct leaf_view *view = in->views; view != NULL; view = view->next) {
@@ -524,5 +499,5 @@ void leaf_interest_check(const struct leaf_interest *in)
                                       : view->position->is_position && view->is_behind);
         refs -= view->told_count;
     }
-    assert(refs == 0 && count == table_count(&in->entries) && (uint64_t)bytes == in->bytes);
+    assert(refs == 0 && count == table_count(&in->entries));
 }

@@ -13,8 +13,7 @@
  * which can stop anywhere. Changes that cancel out are never sent.
  *
  * A *view* (struct leaf_view) is one connection. The *weight* is the number in its LS+ line: the members of a queue
- * group, or without a group 1 or the size of a high fan-out; 0 means LS-. A connection has *told* an entry if the last
- * weight that it sent was not 0.
+ * group, or 1 without a group; 0 means LS-. A connection has *told* an entry if the last weight it sent was not 0.
  *
  * account.c adds and removes interest. leafnode/leaf.c sends it in three steps, so that it can check long lists of
  * permissions without the lock: leaf_interest_take(), leaf_interest_note_told() for each entry, and
@@ -24,7 +23,7 @@
  * Threads    The caller holds the account's lock for writing, unless a function says otherwise. Any shard adds and
  *            removes interest. Only the home shard calls the functions that take a view.
  * Cost       About 90 bytes and the text for each entry, and 24 bytes for each link or kind of link that it comes from.
- *            Each connection adds one bit, or four bytes for a queue group or a high fan-out. A change may look at
+ *            Each connection adds one bit, or four bytes for a queue group. A change may look at
  *            each connection. */
 #ifndef NATTER_NODE_BROKER_ACCOUNT_LEAF_INTEREST_H
 #define NATTER_NODE_BROKER_ACCOUNT_LEAF_INTEREST_H
@@ -44,7 +43,6 @@ struct leaf_interest {
     struct table entries;
     struct leaf_interest_entry *oldest;
     struct leaf_interest_entry *newest;
-    _Atomic uint64_t bytes; /* estimated memory; any thread may read it */
 };
 
 /* An entry as one connection sees it. */
@@ -84,8 +82,7 @@ bool leaf_interest_take_subject(struct leaf_interest *in, struct leaf_view *view
 
 /* Notes that the other side learns change->what.weight, which the caller may have set to 0. Needs no lock. False when
  * out of memory, which cannot happen for a weight of 0. */
-bool leaf_interest_note_told(struct leaf_interest *in, struct leaf_view *view,
-                             struct leaf_change *change);
+bool leaf_interest_note_told(struct leaf_view *view, struct leaf_change *change);
 
 void leaf_interest_release(struct leaf_interest *in, const struct leaf_change *changes,
                            uint32_t count);

@@ -46,12 +46,12 @@ struct interest_change local_interest_entry_name(const struct local_interest_ent
                                     .origin = bytes_of(queue + e->queue_len, e->origin_len)};
 }
 
-/* The weight to announce. Without a queue group, only the rough size of a fan-out matters. */
+/* The weight to announce. Without a queue group, it is 1 or 0. */
 static uint32_t weight_of(const struct local_interest_entry *e, uint32_t count)
 {
     if (count > 0 && count <= e->silent)
         return INTEREST_WEIGHT_SILENT;
-    return e->queue_len == 0 ? interest_plain_weight(count) : count;
+    return e->queue_len == 0 ? count > 0 : count;
 }
 
 static bool is_up_to_date(const struct local_interest_entry *e)
@@ -85,7 +85,7 @@ void interest_change_write(struct buffer *text, const struct interest_change *ch
     buffer_put(text, change->pattern);
     if (change->queue.len > 0)
         BUFFER_FORMAT(text, " %", change->queue);
-    if (change->weight >= (change->queue.len > 0 ? 1 : INTEREST_FANOUT_MIN)) {
+    if (change->queue.len > 0 && change->weight > 0) {
         buffer_put_str(text, " ");
         buffer_put_u64(text, change->weight == INTEREST_WEIGHT_SILENT ? 0 : change->weight);
     }
@@ -310,7 +310,7 @@ bool local_interest_add(struct local_interest *interest, const struct interest_c
             drop_if_unused(interest, sum);
         return false;
     }
-    if (what->role != INTEREST_COVERABLE || sum->total + what->weight >= INTEREST_FANOUT_MIN)
+    if (what->role != INTEREST_COVERABLE)
         sum->is_exact = true;
     if (what->role == INTEREST_RULE)
         add_rule(interest, sum);

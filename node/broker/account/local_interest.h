@@ -15,7 +15,7 @@
  * A node with the last_value rule "user.>" announces that pattern, so announcing "user.bob" would only cost memory on
  * every other node. Such an entry is *covered*, and only nats-servers learn of it. An entry can only become covered
  * when it is created. It becomes exact for the rest of its life when it gets a subscription that is not
- * INTEREST_COVERABLE, or INTEREST_FANOUT_MIN subscriptions. The pattern of a removed rule stays announced until it
+ * INTEREST_COVERABLE. The pattern of a removed rule stays announced until it
  * covers no entry, so a reload neither loses messages nor floods the other nodes with interest.
  *
  * Maintained only on nodes that can have routes.
@@ -44,15 +44,6 @@ struct local_interest_entry;
  * No real weight has this bit. A node that receives it adds it to the weight that it knew, and so still knows how many
  * members are silent. */
 #define INTEREST_WEIGHT_SILENT (UINT32_C(1) << 31)
-
-/* So many subscriptions to one pattern are a high fan-out. Plain interest then has their number as its weight, rounded
- * down to a power of two; otherwise 1. Only natter nodes learn that weight: see plan_note_fanout(). */
-#define INTEREST_FANOUT_MIN 256
-
-static inline uint32_t interest_plain_weight(uint32_t count)
-{
-    return count < INTEREST_FANOUT_MIN ? count > 0 : UINT32_C(1) << (31 - __builtin_clz(count));
-}
 
 enum interest_role {
     INTEREST_EXACT,     /* always announced */

@@ -75,53 +75,6 @@ void stream_import_unlock(struct accounts *accounts, struct account *account,
         accounts_unlock_several(accounts);
 }
 
-/* --- the importers' last changes ------------------------------------------------------------- */
-
-/* The last change of one of an exporter's counters (interest.h) by an importer. */
-struct import_change {
-    struct account *importer;
-    uint64_t number; /* import_change_count after it */
-    uint64_t at_ns;
-};
-
-/* Records who has invalidated the exporter's plans, for stream_import_who_changed(). The exporter is locked. If
- * memory runs out, nothing is recorded. */
-static void note_change(const struct importer *importer, const struct stream_import *imported)
-{
-    struct account *exporter = imported->account;
-
-    if (exporter->import_changes == NULL)
-        exporter->import_changes = calloc(INTEREST_COUNTERS, sizeof *exporter->import_changes);
-    if (exporter->import_changes == NULL)
-        return;
-    exporter->import_changes[interest_counter_of(&exporter->interest,
-                                                 subscription_pattern(imported->sub))] =
-        (struct import_change){.importer = importer->account,
-                               .number = ++exporter->import_change_count,
-                               .at_ns = importer->now_ns};
-}
-
-struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
-                                          uint64_t count, uint64_t since_ns)
-{
-    const uint32_t counters[] = {at.full, at.first, INTEREST_COUNTER_ALL};
-    struct account *importer = NULL;
-
-    if (atomic_load(&exporter->import_change_count) == count)
-        return NULL;
-    account_read(exporter);
-    for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
-        const struct import_change *change = &exporter->import_changes[counters[i]];
-
-        if (change->number > count && change->at_ns >= since_ns) {
-            importer = change->importer;
-            count = change->number;
-        }
-    }
-    account_read_end(exporter);
-    return importer != NULL && account_is_in(importer, ACCOUNTS_ALL) ? importer : NULL;
-}
-
 /* --- adding ---------------------------------------------------------------------------------- */
 
 /* A subscription as it appears in one account of the import chain. */
@@ -154,15 +107,13 @@ static struct stream_import *add_imported(const struct chain_step *step, struct 
                                        .import = import,
                                        .via = step->via};
     sub->stream_import = imported;
-    /* A fan-out that the importer's leaf node claims must not throttle the exporter's end users. */
     if (importer->source != NULL)
-        sub->weight = subscription_is_plain(sub) ? 1 : step->original->weight;
+        sub->weight = step->original->weight;
     if (!table_add(importer->imported, hash_of(step->original), imported))
         goto failed;
     source = source_of(importer, sub);
     if (account_add_from(account, sub, &source) == STATUS_OK) {
         count_bytes(importer, imported, 1);
-        note_change(importer, imported);
         return imported;
     }
     table_remove(importer->imported, hash_of(step->original), imported);
@@ -252,7 +203,6 @@ static bool follow_weight(const struct stream_import *imported, void *arg)
     struct interest_source source = source_of(importer, imported->sub);
 
     account_write(imported->account);
-    note_change(importer, imported);
     account_change_weight(imported->account, imported->sub, &source, imported->original->weight);
     account_write_end(imported->account);
     return false;
@@ -274,7 +224,6 @@ static void withdraw_imported(const struct importer *importer, const struct stre
     struct interest_source source = source_of(importer, imported->sub);
 
     count_bytes(importer, imported, -1);
-    note_change(importer, imported);
     account_remove_from(imported->account, imported->sub, &source);
 }
 
@@ -387,23 +336,23 @@ uint64_t stream_import_id(const struct stream_import *imported)
 
 /* --- invalidating plans ---------------------------------------------------------------------- */
 
-static void invalidate_plans(const struct importer *importer, const struct stream_import *imported)
+static void invalidate_plans(const struct stream_import *imported)
 {
-    note_change(importer, imported);
     interest_touch(&imported->account->interest, &imported->sub->entry);
 }
 
 static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
 {
+    (void)arg;
     account_write(imported->account);
-    invalidate_plans(arg, imported);
+    invalidate_plans(imported);
     account_write_end(imported->account);
     return false;
 }
 
 void stream_import_touch(const struct importer *importer, const struct subscription *original)
 {
-    stream_import_find(importer->imported, original, invalidate_and_go_on, (void *)importer);
+    stream_import_find(importer->imported, original, invalidate_and_go_on, NULL);
 }
 
 void stream_import_touch_all(const struct importer *importer)
@@ -411,7 +360,7 @@ void stream_import_touch_all(const struct importer *importer)
     const struct stream_import *imported;
 
     for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;)
-        invalidate_plans(importer, imported);
+        invalidate_plans(imported);
 }
 
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,

@@ -49,7 +49,6 @@ struct importer {
     struct table *imported;               /* struct stream_import by original */
     uint64_t *subscription_bytes;         /* also charged to <account> */
     const struct interest_source *source; /* of a leaf node or hub; NULL: a client */
-    uint64_t now_ns;
 };
 
 /* Adds the imported subscriptions of a new subscription. STATUS_OUT_OF_MEMORY: none were added. */
@@ -79,13 +78,6 @@ void stream_import_touch(const struct importer *importer, const struct subscript
 
 /* The same for all subscriptions. The caller has locked the accounts: see stream_import_lock(). */
 void stream_import_touch_all(const struct importer *importer);
-
-/* Finds the account to charge for rebuilding a plan: an importer that subscribes and unsubscribes all the time must
- * not get the exporter throttled. Returns the importer that has last invalidated the plan's stamp <at> in
- * <exporter>, or NULL. Only changes count that were made after import_change_count was <count>, and not before
- * <since_ns>. Locks <exporter> for reading. */
-struct account *stream_import_who_changed(struct account *exporter, struct interest_stamp_at at,
-                                          uint64_t count, uint64_t since_ns);
 
 /* Returns the first imported subscription of <original> for which <accepts> returns true, or NULL. */
 const struct stream_import *

@@ -73,17 +73,14 @@ static inline uint32_t subscription_weight(const struct subscription *sub)
     return sub->weight == INTEREST_WEIGHT_SILENT ? 1 : sub->weight & ~INTEREST_WEIGHT_SILENT;
 }
 
-/* How many members of its queue group a subscription of a route or leaf node stands for. Without a group, it is 1 or
- * the size of a high fan-out. Limited, so that sums cannot overflow. */
+/* How many members of its queue group a subscription of a route or leaf node stands for. Without a group, it is 1.
+ * Limited, so that sums cannot overflow. */
 #define SUBSCRIPTION_MEMBERS_MAX 4096
-#define SUBSCRIPTION_FANOUT_MAX 32768
 static inline uint32_t subscription_members(const struct subscription *sub)
 {
-    uint32_t max = subscription_is_plain(sub) ? SUBSCRIPTION_FANOUT_MAX : SUBSCRIPTION_MEMBERS_MAX;
-
     if (sub->weight >= INTEREST_WEIGHT_SILENT)
         return 1;
-    return sub->weight < max ? sub->weight : max;
+    return sub->weight < SUBSCRIPTION_MEMBERS_MAX ? sub->weight : SUBSCRIPTION_MEMBERS_MAX;
 }
 
 /* False for subscriptions of routes, leaf nodes, imported subscriptions (stream_import.h), and those for

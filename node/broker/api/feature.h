@@ -40,6 +40,7 @@ struct shard_view {
     unsigned index;
     bool has_clients; /* on any shard */
     bool has_routes;
+    bool is_memory_full; /* pending messages have taken the node beyond max_memory */
     /* A node was lost without announcing its stop, or no node has answered since the start. */
     bool misses_nodes;
     bool is_lame_duck;
@@ -73,18 +74,11 @@ void shard_wake_home(struct shard *shard);
 #define STEP_VISITS_PER_OPERATION 16
 bool shard_count_work(struct shard *shard, uint64_t visits);
 
-/* Lets <account> pay for the shard's work from now on; NULL: nobody. Returns the previous payer. */
-struct account *shard_set_payer(struct shard *shard, struct account *account);
+/* Only in turn_end(): ends the step, and begins one with a deadline of its own. */
+void shard_begin_step(struct shard *shard);
 
-/* Counts messages that the module has handled. The payer is not charged for the time that they ordinarily take. */
-void shard_count_messages(struct shard *shard, uint64_t count, uint64_t bytes);
-
-/* Only in turn_end(): ends the step, and begins one with a deadline of its own. <payer> may be NULL. */
-void shard_begin_step(struct shard *shard, struct account *payer);
-
-/* Call it after a search of <visits> items. If a long search has used up the step while other accounts are active, this
- * charges the payer for a whole step. The usual measurement misses work that comes in many short parts. */
-void shard_charge_search(struct shard *shard, uint64_t visits);
+/* Counts the memory of messages that wait in the module, or takes it back if <bytes> is negative. */
+void shard_count_waiting_bytes(struct shard *shard, int64_t bytes);
 
 /* --- accounts --------------------------------------------------------------------------------- */
 
@@ -106,10 +100,6 @@ void account_unref(struct account *account);
 
 /* Returns NULL if the node has no such account. */
 struct account *shard_find_account(const struct shard *shard, struct bytes name);
-
-/* Counts memory for the account, or takes it back if <bytes> is negative. Any shard. For messages that wait, <holder>
- * is the caller's shard; otherwise it is NULL. */
-void account_charge(struct account *account, struct shard *holder, int64_t bytes);
 
 /* --- losses and traces ------------------------------------------------------------------------ */
 
@@ -236,15 +226,11 @@ struct subscriber_search {
     /* Gets the link to another node whose clients have the pattern, too. May be NULL. */
     void (*on_node)(struct subscriber_search *search, uint64_t cid, struct bytes pattern);
     uint64_t visits;           /* in the last part: see shard_count_work() */
-    uint64_t visits_max;       /* ends a part; 0: no limit */
     struct interest_walk walk; /* begins as zeros */
 };
 
 /* Searches one part, and returns whether another follows. Any shard. */
 bool account_search(struct account *account, struct subscriber_search *search);
-
-/* Whether its clients wait because of heavy work. Any shard. */
-bool account_is_throttled(struct account *account, uint64_t now_ns);
 
 /* --- links to other nodes --------------------------------------------------------------------- */
 

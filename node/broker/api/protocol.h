@@ -189,7 +189,7 @@ void client_end_lingering(struct client *client, void (*last)(struct client *cli
 bool client_goes_on(struct client *client);
 
 /* Returns how long the client's end user is still throttled, or 0. The client may be lingering. */
-uint64_t client_end_user_wait_ns(const struct client *client);
+uint64_t client_end_user_wait_ns(struct client *client);
 
 /* Call it before anything other than a message, and for each part of a long operation. Delivers the messages so far. */
 void client_begin_operation(struct client *client);

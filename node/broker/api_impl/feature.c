@@ -34,6 +34,7 @@ struct shard_view shard_view(struct shard *shard)
         .has_clients = shard->broker->connections > 0,
         .index = shard->index,
         .has_routes = shard->broker->has_routes,
+        .is_memory_full = shard->memory.is_full,
         .misses_nodes = shard->now_ns < shard->broker->misses_nodes_until_ns,
         .is_lame_duck = shard->broker->is_lame_duck,
         .is_handing_over = shard->broker->is_handing_over,
@@ -62,11 +63,6 @@ bool shard_count_work(struct shard *shard, uint64_t visits)
     return step_is_over(shard, visits);
 }
 
-struct account *shard_set_payer(struct shard *shard, struct account *account)
-{
-    return step_set_payer(shard, account);
-}
-
 void task_send(struct shard *from, struct task *task, unsigned to)
 {
     from->callbacks.post(from, task, to);
@@ -77,23 +73,15 @@ void task_work(struct shard *from, struct slow_task *slow)
     from->callbacks.work(from, slow);
 }
 
-void shard_count_messages(struct shard *shard, uint64_t count, uint64_t bytes)
-{
-    shard->step.ordinary_ns += step_ordinary_ns(count, bytes);
-}
-
-void shard_begin_step(struct shard *shard, struct account *payer)
+void shard_begin_step(struct shard *shard)
 {
     step_end(shard);
-    step_set_payer(shard, payer);
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
+    step_start(shard);
 }
 
-void shard_charge_search(struct shard *shard, uint64_t visits)
+void shard_count_waiting_bytes(struct shard *shard, int64_t bytes)
 {
-    if (shard->step.is_over && shard->step.payer != NULL && visits > STEP_ORDINARY_VISITS_MAX &&
-        !sharing_is_alone(&shard->broker->sharing, shard->now_ns))
-        step_charge(shard, shard->step.payer, STEP_NS);
+    shard->waiting_bytes += (uint64_t)bytes;
 }
 
 /* --- accounts --------------------------------------------------------------------------------- */
@@ -129,13 +117,6 @@ void node_unsubscribe(struct node_subscription *sub)
     account_remove_node_subscription(sub);
     account_unref(sub->account);
     sub->shard->has_new_interest = true;
-}
-
-void account_charge(struct account *account, struct shard *holder, int64_t bytes)
-{
-    atomic_fetch_add(&account->module_bytes, (uint64_t)bytes);
-    if (holder != NULL)
-        holder->waiting_bytes += (uint64_t)bytes;
 }
 
 /* This and the next function are for node/config, which reads the options of accounts but cannot know the modules. */

@@ -25,6 +25,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/history_order.h"
@@ -222,11 +223,9 @@ bool client_goes_on(struct client *c)
     return !peer_is_ending(&c->peer) && !peer_is_waiting(&c->peer);
 }
 
-uint64_t client_end_user_wait_ns(const struct client *c)
+uint64_t client_end_user_wait_ns(struct client *c)
 {
-    const struct end_user_usage *end_user = client_end_user(c);
-
-    return end_user == NULL ? 0 : step_end_user_wait_ns(end_user, c->peer.shard->now_ns);
+    return end_user_wait_ns(&c->peer, c->peer.shard->now_ns);
 }
 
 void client_begin_operation(struct client *c)
@@ -339,7 +338,6 @@ enum status client_login(struct client *c, const struct login_request *request)
     if (!c->is_logged_in && !protocol_of(c)->is_http && !client_may_stay(c))
         return STATUS_PEER_CLOSED;
     c->login.has_failed = false;
-    step_set_payer(p->shard, c->account);
     client_note_login(c);
     protocol_info_changed(p);
     if (protocol_of(c)->logs_in_first) {
@@ -698,17 +696,17 @@ static void protocol_ping(struct peer *p)
 static void protocol_resumed(struct peer *p)
 {
     struct client *c = client_of(p);
-    struct account *payer;
+    bool is_measured;
 
     if (protocol_of(c)->resumed == NULL)
         return;
-    payer = step_set_payer(p->shard, c->account);
-    step_set_end_user(p->shard, client_end_user(c));
+    step_start(p->shard);
+    is_measured = end_user_begin_work(p);
     protocol_of(c)->resumed(c);
     end_copies(p->shard);
     client_session_end_input(c);
-    step_set_payer(p->shard, payer);
-    step_set_end_user(p->shard, NULL);
+    if (is_measured)
+        end_user_end_work(p);
 }
 
 /* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */
@@ -730,8 +728,7 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
 {
     struct peer *p = &c->peer;
     struct shard *shard = p->shard;
-    struct account *payer = step_set_payer(shard, c->is_logged_in ? c->account : NULL);
-    struct end_user_usage *end_user = step_set_end_user(shard, client_end_user(c));
+    bool is_measured = end_user_begin_work(p);
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
 
@@ -739,8 +736,8 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     last(c);
     delivery_flush(shard);
     end_copies(shard);
-    step_set_payer(shard, payer);
-    step_set_end_user(shard, end_user);
+    if (is_measured)
+        end_user_end_work(p);
     shard->stats.in_msgs += p->in_msgs - msgs_before;
     shard->stats.in_bytes += p->in_bytes - bytes_before;
     shard->delivery->receiver_shards = 0; /* no client waits for a will */

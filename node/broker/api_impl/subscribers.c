@@ -42,8 +42,7 @@ static bool visit_entry(struct interest_entry *entry, void *arg)
     struct subscriber_search *search = arg;
     const struct subscription *sub = subscription_of(entry);
 
-    if (++search->visits == search->visits_max)
-        return false;
+    search->visits++;
     if (subscription_has_sid(sub) && sub->peer->kind->format == search->format)
         return search->on_client(search, sub);
     if (search->on_node != NULL && is_of_other_node(sub))
@@ -68,9 +67,4 @@ bool account_search(struct account *account, struct subscriber_search *search)
     }
     account_read_end(account);
     return goes_on;
-}
-
-bool account_is_throttled(struct account *account, uint64_t now_ns)
-{
-    return work_budget_throttled_ns(&account->work_budget, now_ns) > 0;
 }

@@ -289,8 +289,7 @@ static struct importer importer_of(struct client *c)
                              .account = c->account,
                              .accounts = &c->peer.shard->broker->accounts,
                              .imported = &c->stream_imports,
-                             .subscription_bytes = &c->subscription_bytes,
-                             .now_ns = c->peer.shard->now_ns};
+                             .subscription_bytes = &c->subscription_bytes};
 }
 
 enum status client_rebuild_imports(struct client *c)
@@ -337,7 +336,6 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     subscription_free(sub);
 }
 
-#define END_USER_NS_PER_SUBSCRIPTION UINT64_C(20000)
 #define DUPLICATES_SEARCH_MAX 2000 /* subscriptions; it bounds the time if the limit is raised */
 #define PREFIX_BUCKETS 1024
 #define PREFIX_DEPTHS 130 /* more than the tokens within the default max_subject */
@@ -401,10 +399,6 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
-    /* An end user pays for each subscription. One who keeps subscribing is then throttled alone, before the
-     * announcements to other nodes would throttle the whole account. */
-    if (c->peer.shard->step.end_user != NULL)
-        step_charge(c->peer.shard, c->account, END_USER_NS_PER_SUBSCRIPTION);
     if (atomic_load(&c->account->imports) != NULL) {
         struct importer importer = importer_of(c);
 
@@ -553,13 +547,17 @@ void client_refill(struct peer *p, enum refill how)
     waiting_refill(c, how);
 }
 
-size_t client_waiting_bytes(const struct client *c)
+size_t client_module_bytes(const struct client *c)
 {
     const struct protocol *protocol = &client_protocols[c->port_kind];
 
     return (protocol->held_bytes == NULL ? 0 : protocol->held_bytes(c)) +
-           (c->waiting == NULL ? 0 : waiting_memory_bytes(c)) +
            (stored_knows(c) ? store_callbacks->client_bytes(c) : 0);
+}
+
+size_t client_waiting_bytes(const struct client *c)
+{
+    return client_module_bytes(c) + (c->waiting == NULL ? 0 : waiting_memory_bytes(c));
 }
 
 void client_drop_waiting(struct client *c)

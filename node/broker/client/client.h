@@ -209,6 +209,9 @@ void client_refill(struct peer *p, enum refill how);
  * several clients share counts proportionally. */
 size_t client_waiting_bytes(const struct client *c);
 
+/* Returns the part of that memory that its protocol and the store keep. The shard does not count it. */
+size_t client_module_bytes(const struct client *c);
+
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
 void client_drop_waiting(struct client *c);
 

@@ -53,14 +53,11 @@ void silent_member_set(struct peer *p, bool is_silent)
 {
     struct client *c = client_of(p);
     uint64_t count = (uint64_t)table_count(&c->subs) + table_count(&c->stream_imports);
-    struct account *payer;
 
     if (is_silent == c->is_silent || (is_silent && count > SILENT_MEMBER_SUBSCRIPTIONS_MAX))
         return;
-    payer = step_set_payer(p->shard, c->account);
     count_in_groups(c, is_silent);
     step_count(p->shard, count);
-    step_set_payer(p->shard, payer);
     if (is_silent) {
         log_ratelimited(LOG_INFO, "queue_member.silent",
                         "cid=%llu ip=%s port=%u name=\"%s\" account=%s", (unsigned long long)p->cid,

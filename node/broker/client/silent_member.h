@@ -10,8 +10,8 @@
  * messages would be lost meanwhile. As a silent member, it is passed over after queue_member_timeout.
  *
  * Threads    The client's shard.
- * Limits     A change visits all subscriptions of the client under the lock, and its account pays for that. A client
- *            with more than SILENT_MEMBER_SUBSCRIPTIONS_MAX, imported ones included, never becomes silent. */
+ * Limits     A change visits all subscriptions of the client under the lock. A client with more than
+ *            SILENT_MEMBER_SUBSCRIPTIONS_MAX, imported ones included, never becomes silent. */
 #ifndef NATTER_NODE_BROKER_CLIENT_SILENT_MEMBER_H
 #define NATTER_NODE_BROKER_CLIENT_SILENT_MEMBER_H
 

@@ -6,6 +6,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
 
@@ -300,42 +301,30 @@ static size_t find_portion_end(const struct client *c)
 }
 
 #define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
-#define SEARCH_NS_PER_VISIT 400
-
-static uint64_t replay_ns_per_byte(const struct client *c)
-{
-    bool may_compress =
-        c->peer.shard->options->websocket_compression && c->port_kind == PORT_WEBSOCKET;
-
-    return may_compress ? 30 : 4;
-}
 
 /* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
- * An end user is charged for the search and for the bytes, and so cannot keep the shard busy by asking again and
- * again. */
+ * An end user is charged for the time, and so cannot keep the shard busy by asking again and again. */
 static uint64_t send_portion(struct client *c)
 {
-    struct shard *shard = c->peer.shard;
-    struct end_user_usage *before = shard->step.end_user;
-    uint64_t visits = step_visits(&shard->step);
     size_t pending = c->peer.outbox.pending;
+    bool is_measured = end_user_begin_work(&c->peer);
     uint64_t wait_ns;
 
-    shard->step.end_user = client_end_user(c);
+    step_start(c->peer.shard);
     wait_ns = store_callbacks->refill(c);
-    if (shard->step.end_user != NULL) {
-        step_charge(shard, c->account,
-                    (step_visits(&shard->step) - visits) * SEARCH_NS_PER_VISIT +
-                        (max_of(c->peer.outbox.pending, pending) - pending) *
-                            replay_ns_per_byte(c));
-    }
-    shard->step.end_user = before;
+    if (is_measured)
+        end_user_end_work(&c->peer);
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
         c->waiting->portion.mark = waiting_mark_outbox(c);
         stored_charge_output(c, pending);
     }
     return wait_ns;
+}
+
+bool stored_is_unwritten(const struct client *c)
+{
+    return c->waiting != NULL && c->waiting->portion.charged_bytes > 0;
 }
 
 bool stored_refill(struct client *c, bool is_urgent)
@@ -356,9 +345,7 @@ bool stored_refill(struct client *c, bool is_urgent)
         leave_refill_queue(c->waiting);
     if (!stored_knows(c) || c->peer.is_closing)
         return false;
-    throttled_ns = work_budget_throttled_ns(&c->account->work_budget, shard->now_ns);
-    if (throttled_ns == 0 && client_end_user(c) != NULL)
-        throttled_ns = step_end_user_wait_ns(client_end_user(c), shard->now_ns);
+    throttled_ns = end_user_wait_ns(&c->peer, shard->now_ns);
     portion->pending_max = throttled_ns > 0 || must_queue ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;

@@ -61,6 +61,9 @@ bool stored_may_copy(const struct client *c);
  * client. With <is_urgent>, the portion does not wait for the allowance. Returns whether the store has more. */
 bool stored_refill(struct client *c, bool is_urgent);
 
+/* Whether the outbox has stored messages. */
+bool stored_is_unwritten(const struct client *c);
+
 /* Charges the allowance for the output that was added since the outbox had <pending_before> bytes. */
 void stored_charge_output(struct client *c, size_t pending_before);
 

@@ -77,16 +77,15 @@ static struct interest_change total_of(const struct interest_change *change)
 }
 
 /* The same change for nats-servers. natter also uses the weight to say that all members of a group are silent
- * (client/silent_member.h), or that a plain pattern has very many subscribers. nats-servers get the weight 1 in both
- * cases. */
+ * (client/silent_member.h), and nats-servers get the weight 1 then. */
 static struct interest_change for_nats_servers(const struct interest_change *change)
 {
     struct interest_change plain = *change;
     uint32_t *weights[] = {&plain.weight, &plain.told, &plain.total, &plain.total_told};
 
     for (size_t i = 0; i < sizeof weights / sizeof weights[0]; i++) {
-        if (change->queue.len == 0 || *weights[i] == INTEREST_WEIGHT_SILENT)
-            *weights[i] = *weights[i] > 0;
+        if (*weights[i] == INTEREST_WEIGHT_SILENT)
+            *weights[i] = 1;
     }
     return plain;
 }
@@ -232,38 +231,6 @@ static void close_lost_routes(struct cluster *cluster, struct route *only)
     }
 }
 
-/* The work that an account is charged for each change, which other nodes have to process. */
-#define CHANGE_ELSEWHERE_NS UINT64_C(1250)
-#define CHARGED_CHANGES_MIN 10
-#define CHARGED_CHANGES_MAX 1000
-
-/* A token bucket: 5,000 changes at once and 20,000 per second are free. That is more than one end user can cause with
- * the default limits (END_USER_NS_PER_SUBSCRIPTION in client.c), so one end user cannot get the whole account
- * throttled.
- *
- * The bucket is stored as the time at which it is full again. So these two are refill times, and not CPU time. */
-#define CREDIT_NS (250 * CLOCK_NS_PER_MS)
-#define CREDIT_NS_PER_CHANGE UINT64_C(50000)
-
-/* Other nodes have to process the account's changes, so it is charged for them. Otherwise one that changes its
- * subscriptions all the time would delay the messages of others on the routes. It is never throttled for more than some
- * milliseconds, since very many changes at once are normal when clients leave and return. */
-static void charge_changes(const struct cluster *cluster, struct account *account, uint64_t count)
-{
-    uint64_t now_ns = cluster->home->now_ns;
-    uint64_t *full_ns = &account->work_budget.change_credit_full_ns;
-    uint64_t used_ns = (*full_ns > now_ns ? *full_ns - now_ns : 0) + count * CREDIT_NS_PER_CHANGE;
-
-    *full_ns = now_ns + (used_ns < CREDIT_NS ? used_ns : CREDIT_NS);
-    if (used_ns > CREDIT_NS && count >= CHARGED_CHANGES_MIN &&
-        cluster->registered_count + cluster->lookupd_count > 0 &&
-        work_budget_throttled_ns(&account->work_budget, now_ns) == 0) {
-        step_charge(cluster->home, account,
-                    (count < CHARGED_CHANGES_MAX ? count : CHARGED_CHANGES_MAX) *
-                        CHANGE_ELSEWHERE_NS);
-    }
-}
-
 /* --- changes ---------------------------------------------------------------------------------- */
 
 /* Decides how each route learns of an account's changes. Returns true if some routes have too many lines queued, and
@@ -313,16 +280,14 @@ static void sync_account(struct cluster *cluster, struct account *account)
     bool some_are_slow = choose_forms(cluster, account);
     struct interest_lines lines;
     struct interest_change change;
-    uint64_t count = 0;
 
     init_lines(&lines, NULL);
-    for (; local_interest_take_change(&account->local_interest, &change); count++) {
+    while (local_interest_take_change(&account->local_interest, &change)) {
         write_interest(&lines, cluster, account, &change);
         send_if_uncovered(cluster, account, &lines, &change);
         if (some_are_slow)
             note_change(cluster, account, &change);
     }
-    charge_changes(cluster, account, count);
     send_lines(cluster, account, &lines);
     /* Messages on lanes, the extra connections of other shards, must not overtake this interest. The other node delays
      * them until it has read this MARK line: see lane.h. */

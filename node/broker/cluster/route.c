@@ -30,12 +30,6 @@ bool route_set_interest(struct route *route, struct account *account,
 
 /* --- accounts --------------------------------------------------------------------------------- */
 
-struct account *route_last_account(const struct route *route)
-{
-    return route->freed_accounts == route->peer.shard->broker->accounts.freed ? route->last_account
-                                                                              : NULL;
-}
-
 struct account *route_account(struct route *route, struct bytes name)
 {
     struct account *last = route->last_account;
@@ -78,27 +72,42 @@ bool route_ensure_account(struct route *route, struct bytes name, struct account
 
 /* --- dropped messages ------------------------------------------------------------------------- */
 
-bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes)
+/* Counts and frees messages that were taken from the route's queue. */
+static void drop_messages(struct route *route, struct outbox *dropped)
 {
     struct peer *p = &route->peer;
     struct shard *shard = p->shard;
+    enum loss last_loss = shard->last_loss;
+    uint64_t count = lost_count_routed(shard, &(struct lost){.reason = LOSS_ROUTE_FULL, .peer = p},
+                                       dropped, UINT64_MAX);
+
+    shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
+    route->link.dropped += count;
+    /* They are counted as lost now, and must not count as "perhaps lost" when the route closes. */
+    p->confirmed_msgs += count;
+    p->pinged_msgs += count;
+    outbox_clear(dropped, &shard->slices);
+}
+
+bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes)
+{
+    struct peer *p = &route->peer;
     struct outbox dropped = {0};
     size_t max = link_messages_max(&route->link, p->outbox.pending + route->queue.pending);
     bool has_room = route_queue_make_room(&route->queue, p, outbox, bytes, max, &dropped);
 
-    if (dropped.pending > 0) {
-        enum loss last_loss = shard->last_loss;
-        uint64_t count = lost_count_routed(
-            shard, &(struct lost){.reason = LOSS_ROUTE_FULL, .peer = p}, &dropped, UINT64_MAX);
-
-        shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
-        route->link.dropped += count;
-        /* They are counted as lost now, and must not count as "perhaps lost" when the route closes. */
-        p->confirmed_msgs += count;
-        p->pinged_msgs += count;
-        outbox_clear(&dropped, &shard->slices);
-    }
+    if (dropped.pending > 0)
+        drop_messages(route, &dropped);
     return has_room;
+}
+
+void route_drop_queued(struct route *route)
+{
+    struct outbox dropped = {0};
+
+    route_queue_take_all(&route->queue, &dropped);
+    drop_messages(route, &dropped);
+    peer_mark_dirty(&route->peer); /* a PONG may have waited for them */
 }
 
 void route_set_connections(struct route *route, struct account *account, uint32_t count)

@@ -113,9 +113,6 @@ static inline bool route_knows_origins(const struct route *route)
     return route->info.lnoc && route->info.lnocu;
 }
 
-/* Returns the account of the last line that the route has received, or NULL if that is no longer known. */
-struct account *route_last_account(const struct route *route);
-
 /* Returns the account with this name, or NULL. Takes no lock if it is the same account as
  * before. */
 struct account *route_account(struct route *route, struct bytes name);
@@ -132,6 +129,9 @@ bool route_set_interest(struct route *route, struct account *account,
 /* Whether messages of <bytes> fit into <outbox>, the queue of an account from route_queue_outbox(). Accounts that
  * use more than others may lose messages for them; these are counted. */
 bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes);
+
+/* Drops and counts all messages in the queue, to free their memory. Interest and protocol lines stay. */
+void route_drop_queued(struct route *route);
 
 /* Returns the other node's name for the log, or "" if it is unknown. */
 const char *route_name(const struct route *route);

@@ -244,6 +244,12 @@ bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
     return true;
 }
 
+void route_queue_take_all(struct route_queue *queue, struct outbox *dropped)
+{
+    for (struct account_queue *waiting = queue->oldest; waiting != NULL; waiting = waiting->newer)
+        take_messages(queue, waiting, dropped, SIZE_MAX);
+}
+
 /* --- PONG ------------------------------------------------------------------------------------- */
 
 /* The next PONG has to follow all messages that wait now. */

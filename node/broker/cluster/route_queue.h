@@ -74,6 +74,9 @@ bool route_queue_make_room(struct route_queue *queue, const struct peer *peer,
                            const struct outbox *outbox, size_t bytes, size_t max,
                            struct outbox *dropped);
 
+/* Moves the messages of all accounts to <dropped>. */
+void route_queue_take_all(struct route_queue *queue, struct outbox *dropped);
+
 /* Whether to send changes of an account's interest as lines. Otherwise note them: lines of <max> bytes wait already. */
 bool route_queue_takes_lines(const struct route_queue *queue, const struct peer *peer,
                              const struct account *account, size_t max);

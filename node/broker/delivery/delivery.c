@@ -167,7 +167,6 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
     struct delivery *d = shard->delivery;
 
     from->unconfirmed_shards |= d->receiver_shards;
-    from->receiver_shards = d->receiver_shards;
     d->receiver_shards = 0;
 }
 
@@ -215,35 +214,11 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
     return true;
 }
 
-/* Returns the account that pays for a message that has come through a service import. For a request, that is the
- * account where it was first published. A response is already back in the requester's account, which pays because it
- * has chosen the reply subject, and so the receivers. */
-static struct account *payer_of_import(const struct shard *shard, const struct source *from,
-                                       struct bytes subject)
+/* Call it before a message from another server or shard. It marks the account as active on this shard (sharing.h). */
+static inline void note_active(struct shard *shard, const struct account *account)
 {
-    if ((from->flags & MESSAGE_ANSWER) != 0 || storable_answer_flags(subject) == 0)
-        return from->account;
-    return service_import_first_account(shard, from->left_accounts);
-}
-
-/* Call it before a message from another server or shard. It marks the account as active on this shard (sharing.h),
- * and charges the following work to the publisher's account. <m> is the message if a link has just parsed it, so
- * that the previous payer is not charged for the parsing; otherwise NULL. */
-static inline void begin_work_for(struct shard *shard, const struct source *from,
-                                  struct bytes subject, const struct event *m)
-{
-    struct account *payer =
-        from->left_accounts.len == 0 ? from->account : payer_of_import(shard, from, subject);
-
-    if (from->account != &shard->broker->system)
-        flows_note(&shard->ready, FLOW_ACCOUNTS + from->account->index, shard->now_ns);
-    if (payer == shard->step.payer)
-        return;
-    if (m != NULL)
-        step_excuse_parsing(shard, subject.len + m->reply.len + from->queues.len + m->header_len);
-    delivery_flush(shard);
-    step_set_payer(shard, payer);
-    shard->step.ordinary_ns += step_ordinary_ns(1, m == NULL ? 0 : m->payload.len);
+    if (account != &shard->broker->system)
+        flows_note(&shard->ready, FLOW_ACCOUNTS + account->index, shard->now_ns);
 }
 
 /* Returns the hash of the message's origin. A leaf connection has it cached. */
@@ -311,14 +286,10 @@ __attribute__((always_inline)) static inline bool begin_batch(struct shard *shar
     return open_batch(shard, copy, subject, input_block, from->kind == SOURCE_SHARD_LINKS);
 }
 
-void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject)
-{
-    begin_work_for(shard, from, subject, NULL);
-}
-
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
                           struct block *input_block)
 {
+    note_active(shard, from->account);
     return begin_batch(shard, from, subject, input_block);
 }
 
@@ -569,34 +540,6 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
     return d->batch.count < d->current.limit || flush_full_batch(d);
 }
 
-/* A shorter pause is not worth a line to the other node. */
-#define ASKED_PAUSE_MIN_NS (10 * CLOCK_NS_PER_MS)
-
-/* A route cannot wait for one account. So if the payer of its message is throttled, asks the other node to throttle the
- * account's clients, and again after half of that pause. */
-static void ask_to_throttle(struct route *route)
-{
-    struct shard *shard = route->peer.shard;
-    struct account *payer = shard->step.payer;
-    char line[ACCOUNT_NAME_MAX + 32];
-    struct work_budget *budget;
-    uint64_t pause_ns;
-
-    if (payer == NULL)
-        return;
-    budget = &payer->work_budget;
-    pause_ns = work_budget_throttled_ns(budget, step_now_ns(shard));
-    if (pause_ns < ASKED_PAUSE_MIN_NS || !route_is_natter(route) ||
-        (budget->asked_node == route->link.id && shard->now_ns < budget->asked_until_ns))
-        return;
-    budget->asked_node = route->link.id;
-    budget->asked_until_ns = shard->now_ns + pause_ns / 2;
-    delivery_flush(shard);
-    peer_send(&route->peer,
-              bytes_of(line, (size_t)snprintf(line, sizeof line, "A- %s %u\r\n", payer->name,
-                                              (unsigned)(pause_ns / CLOCK_NS_PER_MS))));
-}
-
 /* Begins a batch with a message from another node. False if there is nothing left to do for the message. Not inlined,
  * to keep delivery_publish_routed() small. */
 __attribute__((noinline)) static bool
@@ -604,8 +547,6 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
 {
     struct shard *shard = from->peer->shard;
 
-    if (from->peer->type == PEER_ROUTE)
-        ask_to_throttle(route_of(from->peer));
     if (!begin_batch(shard, from, m->subject, m->tail.len == 0 ? NULL : input_block))
         return false;
     if (shard->delivery->current.plan->crosses_accounts && source_rule_of(from)->plain != 0) {
@@ -764,7 +705,7 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
     if (link_stamps_left(link) > 0)
         from.stamp = stamp_of_message(link->store.stamp, peer->in_msgs - link->store.first_msg);
     from.left_accounts = take_left_accounts(peer, &from.queues, &from.flags);
-    begin_work_for(peer->shard, &from, m->subject, m);
+    note_active(peer->shard, account);
     note_reroutes(&from);
     if (peer->type == PEER_LEAF) {
         from.origin = link_of(peer)->source.cluster;
@@ -803,12 +744,9 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
 void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
                             const struct event *message)
 {
-    struct source source = {.account = account};
     struct event event = *message;
 
     delivery_flush(from->shard); /* the next message keeps its own stamp */
-    if (message->kind == EVENT_TRACED)
-        begin_work_for(from->shard, &source, message->subject, message);
     if (message->kind != EVENT_TRACED || tracing_begin(from, account, &event))
         lost_count_one(from, reason, account, message->subject);
     if (message->kind == EVENT_TRACED)

@@ -316,9 +316,8 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
 /* Calls the store's callbacks that d->store_work asks for. They may publish, so no batch may be pending. */
 void delivery_call_store(struct delivery *d, struct account *account, struct bytes subject);
 
-/* For delivery_receive(). The first function lets the publisher's account pay from now on: see step.h. The second one
- * delivers the current batch, and starts the next one. False when out of memory: the first message is lost. */
-void delivery_begin_work(struct shard *shard, const struct source *from, struct bytes subject);
+/* For delivery_receive(): delivers the current batch, and starts the next one. False when out of memory: the first
+ * message is lost. */
 bool delivery_begin_batch(struct shard *shard, const struct source *from, struct bytes subject,
                           struct block *input_block);
 

@@ -706,8 +706,6 @@ uint32_t forward_batch(struct shard *shard)
     if (d->scratch.assignment_count > 1)
         qsort(d->scratch.assignments, d->scratch.assignment_count, sizeof *d->scratch.assignments,
               compare_assignments);
-    if (d->current.plan->fanout > 0)
-        plan_charge_fanout(shard, (uint64_t)d->batch.count * d->current.plan->fanout);
     return forward_plain(shard) + forward_assigned(shard);
 }
 

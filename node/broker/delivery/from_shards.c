@@ -129,8 +129,6 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             block_unref(block);
         return;
     }
-    delivery_begin_work(shard, &record->source, record->subject);
-    shard->step.ordinary_ns += step_ordinary_ns(record->count, 0);
     shard->delivery->current.number = record->number;
     for (uint32_t i = 0; i < record->count; i++) {
         struct message m;
@@ -166,8 +164,6 @@ static void receive_note(struct shard *shard, struct shard_messages_record *reco
 
     shard_messages_read_note(record->subject, &note);
     note.message.payload.data = payload.tail;
-    step_set_payer(shard, note.account);
-    shard->step.ordinary_ns += step_ordinary_ns(1, payload.tail_len);
     /* This makes turn_end() of the module run soon. */
     shard->has_new_interest |= shard->index == SHARD_HOME;
     if (payload.tail_len == note.message.payload.len)
@@ -187,8 +183,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     shard_messages_read(bytes, &record);
     p = record.kind == SHARD_MESSAGES_MESSAGES ? NULL
                                                : shard_find(shard, record.source.client_ref.cid);
-    shard->step.blocks_others = true;
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
+    step_start(shard);
     switch (record.kind) {
     case SHARD_MESSAGES_MESSAGES:
     case SHARD_MESSAGES_NOTE:
@@ -209,8 +204,6 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         pace_receive(shard, record.subject);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
-        if (p != NULL)
-            step_set_payer(shard, p->kind->account_of(p));
         no_responders_reported(shard, &record.source.client_ref, record.subject);
         break;
     case SHARD_MESSAGES_FENCE:

@@ -524,7 +524,7 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
             continue;
         }
         p->subscriber_count += match->name.len == 0;
-        p->has_importers |= match->name.len > 0;
+        p->importer_count += match->name.len > 0;
         if (match->shard != cache->own_shard) {
             p->plain_shards |= UINT64_C(1) << match->shard;
             continue;
@@ -710,9 +710,9 @@ static void plan_clear(struct plan *p)
     p->member_count = p->unbatched_count = p->candidate_count = p->text_len = 0;
     p->link_count = p->plain_link_count = p->plain_node_count = p->link_places = 0;
     p->plain_shards = 0;
-    p->copies = p->fanout = p->largest_fanout = p->subscriber_count = 0;
+    p->copies = p->subscriber_count = p->importer_count = 0;
     p->delivers_singly = p->has_ending = false;
-    p->crosses_accounts = p->has_importers = false;
+    p->crosses_accounts = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
     p->depends_on_left_accounts = false;
     p->has_too_many_wildcards = false;
@@ -811,7 +811,6 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     cache->built++;
     p->stamp_at = interest_stamp_at(&account->interest, plan_subject(p), p->hash);
     p->stamp = interest_stamp(p->stamp_at);
-    p->import_change_count = atomic_load(&account->import_change_count);
     if (!collect_matches(&builder, account))
         return false;
     cache->serial++; /* add_match() has marked clients, and plan_note_client() begins again */
@@ -830,14 +829,12 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);
     plain_count = add_groups(p, cache);
-    if (plain_count > 1)
-        plan_note_subscribers(p, shard, (uint32_t)plain_count);
+    if (plain_count >= PLAN_COPIES_MIN)
+        plan_note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
     plan_limit_batches(p, cache);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
-    if (p->link_count > 0)
-        plan_note_fanout(p, shard, cache);
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 
@@ -947,20 +944,16 @@ static struct plan *find_slot(struct plan_cache *cache, const struct source *fro
 
 /* Builds the plan in the slot <p>, whose subject is set. False when out of memory. Not inlined, to keep
  * plan_find() small. */
-__attribute__((noinline)) static bool build_for_payer(struct plan *p, struct shard *shard,
-                                                      struct account *account, bool is_outdated)
+__attribute__((noinline)) static bool lock_and_build(struct plan *p, struct shard *shard,
+                                                     struct account *account)
 {
-    struct account *payer = shard->step.payer;
     bool is_built;
 
-    if (is_outdated && atomic_load(&account->import_change_count) != p->import_change_count)
-        step_set_payer(shard, plan_payer_of_rebuild(p, shard, account));
     account_make_local(account);
     account_read(account);
     is_built = plan_build(p, shard, account);
     account_read_end(account);
     plan_count_build(p, shard);
-    step_set_payer(shard, payer);
     return is_built;
 }
 
@@ -986,7 +979,7 @@ struct plan *plan_find(struct shard *shard, const struct source *from, struct by
     p->marks = from->flags & MESSAGE_MARKS;
     is_built = (is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
                plan_set_subject(p, from->account, subject, from->left_accounts, hash);
-    is_built = is_built && build_for_payer(p, shard, from->account, is_found);
+    is_built = is_built && lock_and_build(p, shard, from->account);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > PLAN_CACHE_BYTES_MAX)
         plan_free_all_except(cache, p);

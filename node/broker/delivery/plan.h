@@ -35,8 +35,6 @@
  *
  * Owns      its arrays, which the next plan in the same slot reuses.
  * Threads   one shard's. Building a plan reads the account's interest under its lock (account_read()).
- * Cost      Building a plan with very many matches is heavy work: see step.h. The publisher pays, unless an account
- *           that imports the subject has just invalidated the plan.
  * Limits    A subject that matches wildcards in more than INTEREST_VISITS_MAX ways may miss patterns with a '*'.
  *           PLAN_CACHE_SLOTS plans in a shard; a new subject replaces an older one. PLAN_CACHE_BYTES_MAX for
  *           all plans of a shard; beyond that, all but the newest are freed. */
@@ -158,7 +156,6 @@ struct plan {
     const struct account *account; /* NULL: the slot is empty */
     struct interest_stamp_at stamp_at;
     uint64_t stamp;
-    uint64_t import_change_count; /* of the account, when the stamp was read */
     uint32_t hash;
     uint32_t subject_len;
     uint32_t left_accounts_len;
@@ -168,11 +165,9 @@ struct plan {
     uint64_t plain_shards; /* bit set of other shards with plain subscriptions */
     /* deliveries on all shards, if clients receive very many copies; otherwise 0 */
     uint32_t copies;
-    uint32_t fanout;         /* subscribers behind each link: see plan_note_fanout() */
-    uint32_t largest_fanout; /* the most subscribers of one pattern behind a link */
-    uint16_t batch_max;      /* messages */
-    uint16_t mixed_max;      /* the same for a batch with several subjects, if <is_general> */
-    uint16_t batch_visits;   /* to count for each batch (step.h); 0: it has few receivers */
+    uint16_t batch_max;    /* messages */
+    uint16_t mixed_max;    /* the same for a batch with several subjects, if <is_general> */
+    uint16_t batch_visits; /* to count for each batch (step.h); 0: it has few receivers */
     uint32_t group_count;
     uint32_t unbatched_count; /* further groups behind these: see plan_split_groups() */
     uint32_t queue_count;
@@ -212,8 +207,8 @@ struct plan {
     uint32_t group_cap, queue_cap, queue_member_cap, remote_cap, link_cap, member_cap, text_cap;
     uint32_t queue_member_count, remote_count, member_count, text_len;
     uint32_t subscriber_count; /* plain subscriptions of the account on all shards */
+    uint32_t importer_count;   /* those of clients of other accounts */
     struct node_subscription *node_subscription; /* on this shard; it sets <crosses_accounts> */
-    bool has_importers; /* on any shard, a client of another account has a plain subscription */
 };
 
 /* A subscription that matches the subject, while a plan is being built. For a subscription on another shard,
@@ -278,35 +273,16 @@ void plan_free(struct plan *p);
 void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 
 /* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
-#define PLAN_COPIES_MIN 1000 /* fewer deliveries are never heavy work */
-void plan_note_subscribers(struct plan *p, struct shard *shard, uint32_t plain_count);
+#define PLAN_COPIES_MIN 1000
+void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */
 void plan_count_build(const struct plan *p, struct shard *shard);
 
-/* A *high fan-out* is at least INTEREST_FANOUT_MIN subscribers of one pattern on another node. A message with high
- * fan-out is cheap here, but much work there, and the messages of other accounts wait behind it on the route. So the
- * publisher's account is charged here in advance: for each plain subscriber with each message, and for each member of a
- * queue group with each new plan. The price is below the real work, and an account that has always been alone
- * (sharing.h) pays nothing.
- *
- * plan_note_fanout() ends the build of a plan with links, and sets <fanout>. plan_charge_fanout() charges for
- * <receivers>. */
-void plan_note_fanout(struct plan *p, struct shard *shard, const struct plan_cache *cache);
-void plan_charge_fanout(struct shard *shard, uint64_t receivers);
-
-/* Notes a batch of <bytes> from the step's end user, who pays for writing it on the node with the most subscribers: see
- * step_set_end_user() and cluster/throttle_sharing.h. */
-void plan_note_output(const struct plan *p, struct shard *shard, size_t bytes);
-
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
 bool plan_filter(struct plan *p, const struct shard *shard, const struct subscription *sub,
                  struct bytes subject, uint64_t *steps);
-
-/* For plan.c: returns the account that pays for replacing the outdated plan <p>. */
-struct account *plan_payer_of_rebuild(const struct plan *p, const struct shard *shard,
-                                      struct account *account);
 
 /* Whether the plan is still up to date. */
 bool plan_is_current(const struct plan *plan);
@@ -321,7 +297,7 @@ bool plan_fits(const struct plan *plan, struct shard *shard, struct account *acc
 static inline uint32_t plan_receiver_count(const struct plan *plan)
 {
     return plan->subscriber_count + plan->queue_count + plan->plain_link_count +
-           (plan->has_importers || plan->crosses_accounts);
+           (plan->importer_count > 0 || plan->crosses_accounts);
 }
 
 static inline struct bytes plan_subject(const struct plan *plan)

@@ -17,6 +17,7 @@
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
@@ -501,7 +502,7 @@ __attribute__((noinline)) static uint32_t deliver_special(struct shard *shard, b
     if (p->unbatched_count > 0)
         reached += deliver_unbatched(shard, payloads);
     release_payloads(payloads, count);
-    /* A large fan-out is no heavy work. Count only enough visits to make the shard read its clock. */
+    /* Count enough visits to make the shard read its clock. */
     step_count(shard, p->member_count < STEP_VISITS_PER_CLOCK_CHECK ? p->member_count
                                                                     : STEP_VISITS_PER_CLOCK_CHECK);
     return reached;
@@ -843,17 +844,16 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
     }
 }
 
-/* The publisher pays in advance for copies on other shards. Otherwise it could fill the ring with seconds of work
- * before they have measured any. */
-#define COPY_ELSEWHERE_NS UINT64_C(100)
-
-static void count_work(struct shard *shard, const struct plan *p, struct tally tally)
+/* Charges an end user for the subscribers at this node. Each KiB of a message counts as one more delivery. */
+static void count_deliveries(const struct delivery *d)
 {
-    uint32_t copies = p->copies;
+    const struct plan *p = d->current.plan;
+    uint64_t count = d->batch.count;
 
-    step_count(shard, copies > 0 ? tally.reached : p->batch_visits);
-    if (tally.asked > 0 && copies > tally.reached && shard->step.payer != NULL)
-        step_charge(shard, shard->step.payer, (copies - tally.reached) * COPY_ELSEWHERE_NS);
+    for (uint32_t i = 0; i < d->batch.count; i++)
+        count += d->batch.messages[i].size / 1024;
+    end_user_count_deliveries(d->source.peer,
+                              count * (p->subscriber_count + p->importer_count + p->queue_count));
 }
 
 static inline void apply_backpressure(struct shard *shard)
@@ -873,7 +873,7 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
 
     apply_backpressure(shard);
     if (p->batch_visits > 0)
-        count_work(shard, p, tally);
+        step_count(shard, p->copies > 0 ? tally.reached : p->batch_visits);
     if (p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
     if (tally.reached == 0 && tally.asked > 0)
@@ -929,8 +929,8 @@ uint32_t deliver_batch(struct shard *shard)
     if ((p->is_stored || p->checks_replies) &&
         storable_count_alike(d, d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);
-    if (shard->step.end_user != NULL && d->source.peer != NULL)
-        plan_note_output(p, shard, d->batch.tail_bytes);
+    if (d->source.peer != NULL && d->source.peer->is_end_user)
+        count_deliveries(d);
     d->scratch.assignment_count = 0;
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);

@@ -374,11 +374,8 @@ static bool reject_reply(const struct source *from, struct bytes reply)
     return true;
 }
 
-#define REQUEST_ELSEWHERE_NS (650 * CLOCK_NS_PER_US)
-
 /* Forwards a request such as $SYS.REQ.ACCOUNT.PING.CONNZ to the system account, restricted to the requester's
- * account. All nodes may respond. The account pays for that in advance: each request is too little work to count as
- * heavy on the other nodes, but a flood of them fills the routes. */
+ * account. All nodes may respond. */
 static uint32_t request_about_account(struct shard *shard, const struct source *from,
                                       const struct event *e)
 {
@@ -389,7 +386,6 @@ static uint32_t request_about_account(struct shard *shard, const struct source *
         .account = &shard->broker->system,
         .subject = system_service_account_subject(from->account, e->subject, text)};
 
-    step_charge(shard, from->account, REQUEST_ELSEWHERE_NS);
     return request_service(shard, from, e, &import, &target);
 }
 
@@ -517,8 +513,6 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
     char reply[SERVICE_REPLY_SUBJECT_LEN];
     struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
     struct event response = *e;
-    struct account *payer;
-    uint32_t reached;
 
     response.subject = return_path->reply;
     if (e->reply.len > 0 && !jetstream_is_ack(e->reply) && !tracing_is_only(shard)) {
@@ -527,11 +521,7 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
         response.reply = bytes_of(reply, sizeof reply);
         response.tail = bytes_of("", 0);
     }
-    payer = step_set_payer(shard, return_path->to); /* the requester has chosen the receivers */
-    shard->step.ordinary_ns += step_ordinary_ns(1, e->payload.len);
-    reached = tracing_publish_across(shard, &crossing, &there, &response, NULL);
-    step_set_payer(shard, payer);
-    return reached;
+    return tracing_publish_across(shard, &crossing, &there, &response, NULL);
 }
 
 /* Handles a message to a "_R_." subject: finds its pending request, and publishes the response. The request ends

@@ -271,17 +271,6 @@ static bool is_requester(const void *item, const void *key)
     return ((const struct requester *)item)->account == key;
 }
 
-size_t service_reply_bytes(const struct shard *shard, const struct account *account)
-{
-    const struct service_replies *r = shard->delivery->service_replies;
-    const struct requester *requester =
-        r == NULL ? NULL : table_find(&r->requesters, account->index, is_requester, account);
-
-    return requester == NULL
-               ? 0
-               : requester->reply_bytes + requester->count * sizeof(struct pending_request);
-}
-
 /* Returns the requests of an account, created if needed. NULL when out of memory. */
 static struct requester *requester_of(struct service_replies *r, struct account *account)
 {

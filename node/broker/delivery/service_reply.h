@@ -55,9 +55,6 @@ bool service_reply_is_own(const struct shard *shard, struct bytes subject);
  * Returns <reply> itself if it belongs to no pending request. Valid as long as <return_path->reply> above. */
 struct bytes service_reply_original(const struct shard *shard, struct bytes reply);
 
-/* Estimated memory for the requests of an account's clients on this shard. */
-size_t service_reply_bytes(const struct shard *shard, const struct account *account);
-
 /* Restarts the timeout, after one of several responses. */
 void service_reply_extend(struct shard *shard, struct bytes subject);
 

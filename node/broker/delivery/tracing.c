@@ -126,7 +126,6 @@ static bool is_tracing_server(struct peer *p)
 static const char *find_obstacle(struct peer *from, const struct event *e,
                                  const struct trace_headers *headers)
 {
-    struct account *payer = from->shard->step.payer;
     struct bytes dest = headers->dest;
     struct bytes word;
 
@@ -145,10 +144,6 @@ static const char *find_obstacle(struct peer *from, const struct event *e,
     if (from->type == PEER_LEAF &&
         leaf_rules_check(leaf_of(from), LEAF_INWARD, headers->dest) != LEAF_CROSSES)
         return "the leaf node may not publish to its destination";
-    if (from->type == PEER_ROUTE && payer != NULL &&
-        work_budget_throttled_ns(&payer->work_budget, step_now_ns(from->shard)) >=
-            WORK_FAR_BEHIND_NS)
-        return "the messages of its account take too much time";
     return NULL;
 }
 

@@ -22,8 +22,7 @@
  * A trace shows nothing of another account, unless its export or import has allow_trace.
  *
  * Threads   the shard's.
- * Cost      Other messages pay one branch for each batch and receiver. The publisher's account pays for a trace:
- *           see step.h. While it is throttled for long, its messages from other nodes are not traced. */
+ * Cost      Other messages pay one branch for each batch and receiver. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_TRACING_H
 #define NATTER_NODE_BROKER_DELIVERY_TRACING_H
 

@@ -13,7 +13,7 @@
  *
  * Threads   the shard's.
  * Costs     messages without subscribers: one branch. With the option, a search as in mappings.h and two copies of the
- *           payload, which are charged to the sender (step.h).
+ *           payload.
  * Limits    A copy has at most max_payload bytes, since a leaf node or hub would close its connection. If the headers
  *           do not fit, it has Nats-Unrouted-Size instead of the payload and the sender's headers. If that is too much,
  *           too, there is no copy. */

@@ -244,7 +244,7 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
 
         if (what->weight > 0 && !concerns_other_side(leaf, what->pattern))
             what->weight = 0;
-        if (!leaf_interest_note_told(&account->leaf_interest, &leaf->view, &changes[i]))
+        if (!leaf_interest_note_told(&leaf->view, &changes[i]))
             leaf->view.has_failed = true;
         else if (what->weight != what->told && !leaf->peer.is_closing)
             write_change(leaf, &text, what);

@@ -131,15 +131,24 @@ static size_t highest_messages_max(const struct peer *p)
     return has_fixed_limit(p) ? peer_max_pending(p) : shared_bytes_max(p->shard);
 }
 
+/* Returns half of what the base memory leaves for messages, but enough for a link that keeps up. */
+static size_t affordable_bytes(const struct shard_memory *memory)
+{
+    uint64_t room = memory->limit_bytes - min_of(memory->limit_bytes, memory->base_bytes);
+
+    return memory->limit_bytes == 0 ? SIZE_MAX : max_of(room / 2, PACE_LAG_BYTES);
+}
+
 size_t link_messages_max(const struct link *link, size_t pending)
 {
     const struct peer *p = &link->peer;
     const struct shard_memory *memory = &p->shard->memory;
     size_t max = highest_messages_max(p);
+    size_t growth_end = affordable_bytes(memory);
 
     if (memory->is_under_pressure || (!has_fixed_limit(p) && memory->message_bytes >= max))
-        return min_of(max, max_of(pace_behind_bytes(p), pending));
-    return max;
+        growth_end = min_of(growth_end, pace_behind_bytes(p));
+    return min_of(max, max_of(growth_end, pending));
 }
 
 size_t link_pending_max(const struct peer *p)

@@ -106,8 +106,7 @@ static struct importer importer_of(struct link *link)
                              .accounts = &link->peer.shard->broker->accounts,
                              .imported = &link->stream_imports,
                              .subscription_bytes = &link->subscription_bytes,
-                             .source = &link->source,
-                             .now_ns = link->peer.shard->now_ns};
+                             .source = &link->source};
 }
 
 /* Locks the accounts whose plans can contain the link. Call it after accounts_lock_several(). It skips accounts that

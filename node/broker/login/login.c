@@ -6,6 +6,7 @@
 
 #include "lib/nats/connect.h"
 #include "node/broker/api/task.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -14,8 +15,6 @@
 #include "node/config/credentials.h"
 
 #include <stdlib.h>
-
-#define VERIFICATION_NS (200 * CLOCK_NS_PER_US) /* estimated, for the signature of a token */
 
 static const struct auth *auth_of(struct peer *p)
 {
@@ -397,7 +396,7 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
 {
     struct peer *p = shard_find(shard, cid);
     struct login *login = p == NULL ? NULL : login_of(p);
-    uint64_t begun_ns = shard->step.clock.now_ns(shard);
+    bool is_measured;
     enum status st;
 
     if (login == NULL || login->verification == NULL)
@@ -408,13 +407,10 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     /* Put off our first PING. The client's own PING is still unread, and the client expects its PONG first. */
     if (!p->is_closing)
         keepalive_begin_pings(p, shard->now_ns);
+    is_measured = end_user_begin_work(p);
     st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
-    /* This work is not part of the end user's input, and can be repeated at will. */
-    if (st == STATUS_OK && p->is_end_user && login->user != NULL && login->user->usage != NULL) {
-        step_charge_end_user(login->user->usage, shard->now_ns,
-                             VERIFICATION_NS +
-                                 min_of(shard->step.clock.now_ns(shard) - begun_ns, 2 * STEP_NS));
-    }
+    if (is_measured)
+        end_user_end_work(p);
     if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))
         peer_refuse(p, st);
 }
@@ -451,14 +447,8 @@ void login_set_user(struct peer *p, const struct user *user)
     login_rate_limit_end(p);
     login->is_admitted = true;
     p->is_end_user = user != NULL && user->is_end_user;
-    if (p->shard->step.sender == p) {
-        struct end_user_usage *usage = user != NULL && user->is_end_user ? user->usage : NULL;
-
-        step_set_end_user(p->shard, usage);
-        /* A new connection must not get around the throttle. */
-        p->shard->step.is_over |=
-            usage != NULL && step_end_user_wait_ns(usage, p->shard->now_ns) > 0;
-    }
+    if (p->shard->step.sender == p) /* a new connection must not get around the limits */
+        p->shard->step.is_over |= end_user_wait_ns(p, p->shard->now_ns) > 0;
     user_unref(before);
     free_certificate(login);
     keepalive_expect(p, 0);

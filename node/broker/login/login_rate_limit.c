@@ -2,6 +2,7 @@
 
 #include "lib/base/log.h"
 #include "node/broker/account/account.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/rate_limit.h"
@@ -27,12 +28,22 @@ static void find_limits(struct peer *p, struct rate_limit *out[LIMIT_COUNT])
     out[ACCOUNT_LIMIT] = account == NULL ? NULL : atomic_load(&account->rate_limit);
 }
 
+static bool has_default_rate(struct peer *p)
+{
+    return login_of(p)->user != NULL && login_of(p)->user->has_default_rate;
+}
+
 /* --- limits that drop messages --------------------------------------------------------------- */
 
 static void log_excess(struct peer *p, struct rate_limit *rate_limit, bool is_user_limit)
 {
     uint64_t count = rate_limit_note_excess(rate_limit, p->shard->now_ns);
 
+    if (is_user_limit && p->is_end_user)
+        peer_note_limit(p, atomic_load(&rate_limit->bytes.full_at_ns) >
+                                   atomic_load(&rate_limit->messages.full_at_ns)
+                               ? END_USER_BYTES
+                               : END_USER_MESSAGES);
     if (count == 0)
         return;
     log_event(LOG_INFO, "quota.exceeded", "of=%s account=\"%s\" user=\"%.100s\" %s=%llu",
@@ -67,8 +78,10 @@ static uint64_t reserve_tokens(struct peer *p, size_t bytes,
                                struct rate_limit *reserved[LIMIT_COUNT])
 {
     uint64_t now_ns = p->shard->now_ns;
-    uint64_t longest_ns = 0;
+    uint64_t longest_ns = has_default_rate(p) ? end_user_reserve_message(p) : 0;
 
+    if (longest_ns > LOGIN_RATE_LIMIT_WAIT_MIN_NS)
+        peer_note_limit(p, END_USER_MESSAGES);
     find_limits(p, reserved);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         uint64_t wait_ns;
@@ -116,6 +129,8 @@ void login_rate_limit_refund(struct peer *p)
 {
     struct rate_limit *limits[LIMIT_COUNT];
 
+    if (has_default_rate(p))
+        end_user_refund_message(p);
     find_limits(p, limits);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] != NULL && !limits[i]->drops)
@@ -147,7 +162,7 @@ void login_rate_limit_reset(struct peer *p)
 
     login_rate_limit_end(p);
     find_limits(p, limits);
-    p->has_delaying_limit = false;
+    p->has_delaying_limit = has_default_rate(p);
     login->has_dropping_limit = false;
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] != NULL && limits[i]->drops)

@@ -18,6 +18,7 @@
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/end_user.h"
@@ -544,6 +545,20 @@ __attribute__((noinline)) static void count_sample(struct client *c, struct byte
                       .has_no_subscribers = c->peer.shard->delivery->results.had_no_subscribers});
 }
 
+/* Calls on_publish() for a message that the traffic statistics count. */
+__attribute__((noinline)) static bool publish_sample(struct client *c, struct delivery *d,
+                                                     struct event *e, struct block *input_block)
+{
+    struct bytes subject = e->subject; /* before mappings */
+    size_t size = e->payload.len;
+    bool goes_on;
+
+    d->results.had_no_subscribers = false;
+    goes_on = on_publish(c, d, e, input_block);
+    count_sample(c, subject, size);
+    return goes_on;
+}
+
 struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags)
 {
@@ -632,8 +647,6 @@ static enum status on_connect(struct client *c, const struct event *e)
         st = apply_connect_options(c);
     if (st == STATUS_OK)
         st = login_check(&c->peer);
-    if (c->peer.shard->step.payer != NULL) /* it was admitted before, perhaps to another account */
-        step_set_payer(c->peer.shard, c->account);
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     if (!c->login.has_task)
         connect_forget_secrets(&c->connect);
@@ -697,24 +710,15 @@ static void reject_operation(struct peer *p, enum status st)
         peer_refuse(p, st);
 }
 
-/* Returns how long the client's account, or else its end user, is still throttled. */
-static uint64_t input_wait_ns(const struct client *c)
-{
-    uint64_t now_ns = c->peer.shard->now_ns;
-    uint64_t wait_ns = work_budget_wait_ns(&c->account->work_budget, now_ns);
-
-    return wait_ns == 0 && client_end_user(c) != NULL
-               ? step_end_user_wait_ns(client_end_user(c), now_ns)
-               : wait_ns;
-}
-
-/* The random part keeps the clients of an account from all resuming at the same moment. */
-static void throttle(struct client *c, uint64_t wait_ns)
+/* Lets the client wait for its next turn, or for its limits as an end user. The random part gives each connection of
+ * that user a chance to be the first. */
+static void wait_for_turn(struct client *c)
 {
     struct shard *shard = c->peer.shard;
+    uint64_t wait_ns = end_user_wait_ns(&c->peer, shard->now_ns);
 
     if (wait_ns > 0)
-        wait_ns -= random_below(&shard->random, (uint32_t)WORK_TOLERANCE_NS);
+        wait_ns -= random_below(&shard->random, (uint32_t)END_USER_WAIT_MIN_NS);
     else if (shard->step.sender == NULL)
         wait_ns = 1; /* a timer has resumed the client, and must not do so again in the same turn */
     peer_wait_until(&c->peer, WAIT_TURN, shard->now_ns + wait_ns);
@@ -724,20 +728,16 @@ void client_session_yield(struct client *c)
 {
     delivery_flush(c->peer.shard);
     if (!c->peer.is_closing && !peer_is_waiting(&c->peer))
-        throttle(c, input_wait_ns(c));
+        wait_for_turn(c);
 }
 
 bool client_session_begin_input(struct client *c)
 {
     struct peer *p = &c->peer;
 
-    if (c->login.is_admitted && !peer_is_waiting(p) && input_wait_ns(c) > 0)
-        throttle(c, input_wait_ns(c));
-    if (!c->login.is_admitted || peer_is_waiting(p))
-        return false;
-    step_set_payer(p->shard, c->account);
-    p->shard->step.end_user = client_end_user(c);
-    return true;
+    if (p->is_end_user && !peer_is_waiting(p) && end_user_wait_ns(p, p->shard->now_ns) > 0)
+        wait_for_turn(c);
+    return c->login.is_admitted && !peer_is_waiting(p);
 }
 
 void client_session_end_input(struct client *c)
@@ -772,8 +772,9 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
     while (!p->is_closing && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
-        if (publishes && is_plain && traffic_skip(p)) {
-            if (on_publish(c, d, &event, input_block))
+        if (publishes && is_plain) {
+            if (traffic_is_sample(p) ? publish_sample(c, d, &event, input_block)
+                                     : on_publish(c, d, &event, input_block))
                 continue;
         } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
             if (!is_plain && history_order_applies(c) && !history_order_allows(c, &event))

@@ -46,14 +46,14 @@ void client_session_turn_away(struct client *c, enum status why);
 
 /* --- for the sessions of other protocols --- */
 
-/* Call it before operations are processed. False if the client is not admitted, or has to wait for its account. */
+/* Call it before operations are processed. False if the client is not admitted, or has to wait. */
 bool client_session_begin_input(struct client *c);
 
 /* Call it afterwards, whatever the first function has returned. */
 void client_session_end_input(struct client *c);
 
-/* Lets the client wait, since its step is over: until its account is no longer throttled, at least until others have
- * had their turn. Does nothing if it is closing or waiting. */
+/* Lets the client wait, since its step is over: until others have had their turn, and the limits of an end user allow
+ * more. Does nothing if it is closing or waiting. */
 void client_session_yield(struct client *c);
 
 /* Applies all rules to a message whose size is allowed, and publishes it: see client_publish(). <input_block> is the

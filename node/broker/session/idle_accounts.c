@@ -47,10 +47,9 @@ static bool has_rules(const struct account *a)
 static bool is_unused(struct broker *broker, struct account *a)
 {
     return account_is_in(a, ACCOUNTS_ALL) && a->is_owned && !a->is_configured && a->refs == 0 &&
-           a->connections + a->leaf_logins + a->remote_connections == 0 && a->client_bytes == 0 &&
+           a->connections + a->leaf_logins + a->remote_connections == 0 &&
            !is_used_by_module(a, ACCOUNT_IN_USE) &&
-           (has_rules(a) ? a->load != NULL : !has_interest(broker, a)) &&
-           a->work_budget.unlogged.count == 0;
+           (has_rules(a) ? a->load != NULL : !has_interest(broker, a));
 }
 
 bool idle_accounts_scan(struct idle_accounts *idle, struct shard *home)

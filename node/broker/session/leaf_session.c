@@ -78,7 +78,6 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
                                .value_versions = store_callbacks != NULL,
-                               .fanout = true,
                                .natter_proto = NATTER_PROTOCOL,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
@@ -197,15 +196,6 @@ static const char *text_or_empty(const char *text)
     return text == NULL ? "" : text;
 }
 
-/* Lets the leaf node wait while its account is throttled. False if that is not necessary. */
-static bool delay_login(struct leaf *leaf, const struct account *account)
-{
-    struct shard *shard = leaf->peer.shard;
-    uint64_t wait_ns = work_budget_throttled_ns(&account->work_budget, shard->now_ns);
-
-    return wait_ns > 0 && peer_wait_until(&leaf->peer, WAIT_OPERATION, shard->now_ns + wait_ns);
-}
-
 /* Leaf nodes recognize these words, and wait longer before they try again. */
 static enum status refuse_old_version(struct leaf *leaf)
 {
@@ -217,8 +207,7 @@ static enum status refuse_old_version(struct leaf *leaf)
     return STATUS_OLD_LEAF;
 }
 
-/* Completes the handshake of a leaf node whose credentials are right. If delay_login() lets it wait,
- * leaf_session_resumed() calls this again. */
+/* Completes the handshake of a leaf node whose credentials are right. */
 static enum status accept_leaf(struct leaf *leaf)
 {
     struct shard *shard = leaf->peer.shard;
@@ -232,8 +221,6 @@ static enum status accept_leaf(struct leaf *leaf)
     if (leaf_version_number(connect->common.version) <
         leaf_version_number(shard->options->leafnode_min_version))
         return refuse_old_version(leaf);
-    if (account != NULL && delay_login(leaf, account))
-        return STATUS_OK;
     copy_cluster_name(shard->broker, own_cluster);
     if (strcmp(cluster, own_cluster) == 0)
         return STATUS_SAME_CLUSTER;
@@ -248,7 +235,6 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
     leaf->link.store.is_known = leaf->is_natter && connect->value_versions;
-    leaf->view.learns_fanout = leaf->is_natter && connect->fanout;
     leaf->view.is_isolated = connect->isolate;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
@@ -362,7 +348,6 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
         .is_hub = leaf->remote->is_leaf,
         .isolate = leaf->remote->requests_isolation,
         .value_versions = info->value_versions && store_callbacks != NULL,
-        .fanout = info->fanout,
         .natter_proto = info->natter_proto == 0 ? 0 : NATTER_PROTOCOL,
         .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
@@ -390,7 +375,6 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = link_check_protocol(&leaf->link, info->natter_proto);
     leaf->proto = info->proto;
-    leaf->view.learns_fanout = leaf->is_natter && info->fanout;
     leaf->link.store.is_known = info->value_versions && store_callbacks != NULL;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
@@ -575,11 +559,6 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     /* On links, queue names with this prefix are marks of messages, and not real groups: see service_import.h. */
     if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
         return STATUS_BAD_SUBJECT;
-    /* A fan-out throttles end users, also at nodes that do not know which subjects the leaf node may receive. */
-    if (weight > 1 && change.queue.len == 0 && leaf->dial == NULL &&
-        permissions_may_subscribe(&leaf->rules.permissions, change.pattern, change.queue) !=
-            SUBSCRIBE_ALLOWED)
-        change.weight = 1;
     return leaf_set_interest(leaf, &change);
 }
 
@@ -711,20 +690,6 @@ static enum status on_other(struct link *link, const struct route_event *e)
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
-static void leaf_session_resumed(struct peer *p)
-{
-    struct leaf *leaf = leaf_of(p);
-    enum status st;
-
-    if (leaf->connect == NULL || !leaf->login.is_admitted)
-        return;
-    st = leaf_login_options_changed(leaf); /* its account may have another token by now */
-    if (st == STATUS_OK)
-        st = accept_leaf(leaf); /* see delay_login() */
-    if (st != STATUS_OK)
-        peer_refuse(&leaf->peer, st);
-}
-
 static size_t leaf_session_need(const struct peer *p, struct bytes rest)
 {
     return leaf_parser_need(&p->limits, rest);
@@ -833,8 +798,8 @@ static const struct link_kind leaf_kind = {
              .login = &leaf_login_rules, .need = leaf_session_need,
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
              .name_of = leaf_session_name, .refill = leaf_session_refill,
-             .resumed = leaf_session_resumed, .closed = leaf_session_closed, .shed = leaf_shed,
-             .free = leaf_session_free, .check = leaf_check},
+             .closed = leaf_session_closed, .shed = leaf_shed, .free = leaf_session_free,
+             .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,

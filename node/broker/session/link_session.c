@@ -83,11 +83,7 @@ static enum status handle_control(struct link *link, const struct route_event *e
     const struct link_kind *kind = kind_of(link);
     struct peer *p = &link->peer;
 
-    if (p->shard->step.payer != NULL)
-        step_excuse_parsing(p->shard,
-                            e->message.subject.len + e->message.queue.len + e->message.payload.len);
     delivery_flush(p->shard);
-    step_set_payer(p->shard, NULL); /* no account pays for this work */
     step_count_operation(p->shard);
     if (e->kind == ROUTE_INTEREST || e->kind == ROUTE_NO_INTEREST) {
         uint32_t weight = e->weight > 0 ? e->weight : 1;
@@ -159,29 +155,17 @@ static enum status handle_error(struct link *link, enum status why, struct bytes
 
 /* --- input ------------------------------------------------------------------------------------ */
 
-/* Lets the rest of the input wait until others have had their turn: see step.h. A link of one account also
- * waits while that is throttled. Returns whether the link is waiting. */
-static bool wait_if_step_is_over(struct link *link)
-{
-    struct shard *shard = link->peer.shard;
-    uint64_t wait_ns = 0;
-
-    if (link->account != NULL)
-        wait_ns = work_budget_wait_ns(&link->account->work_budget, shard->now_ns);
-    if (!peer_is_waiting(&link->peer) && (wait_ns > 0 || shard->step.is_over))
-        peer_wait_until(&link->peer, WAIT_TURN, shard->now_ns + wait_ns);
-    return peer_is_waiting(&link->peer);
-}
-
-/* Whether the rest of the input has to wait. */
+/* Whether the rest of the input has to wait. If the step is over, it waits until others have had their turn. */
 static bool must_stop(struct link *link)
 {
     struct shard *shard = link->peer.shard;
 
-    if (!shard->step.is_over)
-        return peer_is_waiting(&link->peer);
-    delivery_flush(shard);
-    return wait_if_step_is_over(link);
+    if (shard->step.is_over) {
+        delivery_flush(shard);
+        if (!peer_is_waiting(&link->peer))
+            peer_wait_until(&link->peer, WAIT_TURN, shard->now_ns);
+    }
+    return peer_is_waiting(&link->peer);
 }
 
 /* False if the operation has to wait for a rate limit. It is then parsed again. */
@@ -207,7 +191,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
     struct route_event event = {.kind = ROUTE_IGNORED};
     enum status st;
 
-    if (wait_if_step_is_over(link))
+    if (peer_is_waiting(p))
         return 0;
     if (link_is_skipping(link) && !link_skip(link, &in))
         peer_refuse(p, STATUS_BAD_ARGUMENTS);

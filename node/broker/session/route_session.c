@@ -13,7 +13,6 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
-#include "node/broker/cluster/throttle_sharing.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/session/link_session.h"
@@ -225,21 +224,6 @@ static enum status on_route_error(struct route *route, const struct route_event 
     return route->link.is_registered ? STATUS_OK : STATUS_PEER_ERROR;
 }
 
-/* The account is throttled on the other node. Its clients here wait as long, so that less work piles up there. */
-static enum status on_route_throttle(struct route *route, const struct route_event *e)
-{
-    struct shard *shard = route->peer.shard;
-    struct account *account = find_account(route, e);
-    uint64_t pause_ns = 0;
-
-    if (account != NULL && account != &shard->broker->system)
-        pause_ns =
-            work_budget_throttle_elsewhere(&account->work_budget, shard->now_ns, e->throttle_ms);
-    if (pause_ns > 0)
-        step_log_pause(shard, account, 0, pause_ns);
-    return STATUS_OK;
-}
-
 /* Passes MOD or MMSG to the module that the first word names. Ignores it if this build lacks the module. */
 static enum status on_module_line(struct route *route, const struct route_event *e)
 {
@@ -257,8 +241,6 @@ static enum status on_module_line(struct route *route, const struct route_event 
             module = entry->module;
     }
     bytes_skip(&message.args, " ");
-    if (e->kind == ROUTE_MODULE && bytes_equal_str(name, "tokens"))
-        return throttle_sharing_on_line(route, message.args);
     if (e->kind == ROUTE_MODULE)
         return module->on_line == NULL ? STATUS_OK : module->on_line(&route->link, message.args);
     route->peer.in_msgs++;
@@ -283,8 +265,6 @@ static enum status on_route_other(struct link *link, const struct route_event *e
             membership_accepted(route);
         route->cluster->has_changed |= !route->cluster->admission.is_ready;
         return STATUS_OK;
-    case ROUTE_THROTTLE:
-        return on_route_throttle(route, e);
     case ROUTE_TOKEN_KEYS:
         return key_sharing_on_line(route, e->message.args);
     case ROUTE_MODULE:
@@ -448,14 +428,11 @@ static enum status on_lane_interest(struct link *link, const struct route_event 
     return STATUS_PROTOCOL_ORDER;
 }
 
-/* Handles LANE, A- and -ERR. Ignores the rest, such as the INFO with which the other node greets each new
- * connection. */
+/* Handles LANE and -ERR. Ignores the rest, such as the INFO with which the other node greets each new connection. */
 static enum status on_lane_other(struct link *link, const struct route_event *e)
 {
     struct route *route = (struct route *)link;
 
-    if (e->kind == ROUTE_THROTTLE)
-        return on_route_throttle(route, e);
     if (e->kind != ROUTE_LANE)
         return e->kind == ROUTE_ERROR ? STATUS_PEER_ERROR : STATUS_OK;
     if (link->peer.is_closing)

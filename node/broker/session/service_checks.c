@@ -262,8 +262,6 @@ void service_checks_end_relays(struct route *route)
 
 /* --- deregistrations -------------------------------------------------------------------------- */
 
-#define DEREGISTRATION_NS UINT64_C(20000) /* of work for the home shard and the daemons */
-
 struct deregistration {
     struct task task; /* first */
     char account[ACCOUNT_NAME_MAX + 1];
@@ -315,8 +313,8 @@ static bool deregister(struct client *c, const struct subscription *sub, int sec
 
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub)
 {
-    if (c->has_service && deregister(c, sub, 0))
-        step_charge(c->peer.shard, c->account, DEREGISTRATION_NS);
+    if (c->has_service)
+        deregister(c, sub, 0);
 }
 
 void service_checks_closed(struct client *c)

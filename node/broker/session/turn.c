@@ -11,6 +11,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -21,13 +22,14 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     struct shard *shard = p->shard;
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
+    bool is_measured = end_user_begin_work(p);
     size_t taken;
 
     shard->now_ns = now_ns;
     p->heard_ns = now_ns;
     step_end(shard);
+    step_start(shard);
     shard->step.sender = p;
-    shard->step.blocks_others = p->type == PEER_ROUTE;
     shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
     traffic_begin_input(p, now_ns);
     shard->confirms = false;
@@ -38,6 +40,8 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     p->is_in_burst = shard->step.is_over && peer_is_waiting(p) && taken < in.len;
     step_end(shard);
     shard->is_bulk = false;
+    if (is_measured)
+        end_user_end_work(p);
     delivery_note_receivers(shard, p);
     if (shard->confirms || (pace_is_slowed(p) && p->type == PEER_CLIENT))
         peer_await_deliveries(p);
@@ -70,6 +74,19 @@ static struct peer *next_peer(struct shard *shard)
     return flows_next(&shard->ready);
 }
 
+/* Moves an end user's connection to the flow of busy end users, or back to that of its account. Returns false if it is
+ * in the right flow already. */
+static bool move_end_user(struct peer *p)
+{
+    bool is_busy = end_user_is_busy(p);
+
+    if (is_busy == (p->flow->key == FLOW_BUSY_END_USERS))
+        return false;
+    peer_set_flow(p,
+                  is_busy ? FLOW_BUSY_END_USERS : FLOW_ACCOUNTS + leaf_or_client_account(p)->index);
+    return true;
+}
+
 static void serve_ready(struct shard *shard, const struct turn_callbacks *callbacks,
                         bool others_wait)
 {
@@ -85,6 +102,8 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
         bool is_dirty = p->is_dirty;
 
         shard->now_ns = now_ns;
+        if (p->is_end_user && move_end_user(p))
+            continue;
         peer_unmark(p);
         if (leaf_of(p) != NULL && leaf_is_behind(leaf_of(p))) {
             leaf_catch_up(leaf_of(p));

@@ -15,7 +15,7 @@
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/address_limits.h"
 #include "node/broker/shard/fences.h"
-#include "node/broker/shard/sharing.h"
+#include "node/broker/shard/peer.h"
 #include "node/config/options.h"
 
 #include <stdatomic.h>
@@ -73,8 +73,6 @@ struct broker {
     struct losses losses;                 /* of the whole node */
     struct losses losses_without_account; /* the part that no account has: it concerns routes */
 
-    struct sharing sharing; /* whether one account is alone on the node */
-
     _Atomic uint64_t used_shards; /* one bit for each shard that has had peers since the start */
     _Atomic bool has_misplaced_clients; /* with <belongs_on_home>, but on another shard */
     _Atomic uint64_t last_cid;
@@ -98,9 +96,10 @@ struct broker {
     /* The part of the memory budget that is in use without waiting messages. The runtime sets it for
      * login_has_memory(). */
     _Atomic unsigned base_memory_percent;
-    _Atomic uint64_t refused_for_memory;    /* clients since the start */
-    _Atomic uint64_t refused_for_memory_ns; /* the last of them; 0: none */
-    _Atomic uint64_t closed_for_memory;     /* connections since the start */
+    _Atomic uint64_t refused_for_memory;                 /* clients since the start */
+    _Atomic uint64_t refused_for_memory_ns;              /* the last of them; 0: none */
+    _Atomic uint64_t closed_for_memory;                  /* connections since the start */
+    _Atomic uint64_t limited_end_users[END_USER_LIMITS]; /* see peer_note_limit() */
     _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
     _Atomic uint32_t lingering_clients; /* see client_linger() */
     /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */

@@ -6,6 +6,7 @@
  *
  *     unauthenticated client 12, client 13 ...     (they have not logged in)
  *     routes          route 1
+ *     busy end users  client 20, client 21 ...     (see end_user_limits.h)
  *     account shop    client 7, client 9 ...
  *     account web     client 3
  *
@@ -30,7 +31,7 @@ struct peer_queue {
 };
 
 /* Keys of flows. An account has FLOW_ACCOUNTS plus its index. */
-enum { FLOW_UNAUTHENTICATED, FLOW_ROUTES, FLOW_ACCOUNTS };
+enum { FLOW_UNAUTHENTICATED, FLOW_ROUTES, FLOW_BUSY_END_USERS, FLOW_ACCOUNTS };
 
 /* How long a flow is served before the next one. Routes have more, as they carry the messages of all accounts. */
 #define FLOW_QUANTUM_NS INT64_C(250000)

@@ -12,9 +12,8 @@
 #define MESSAGE_NS_MAX (5 * CLOCK_NS_PER_MS)
 #define DEBT_NS_MAX (40 * CLOCK_NS_PER_MS)
 
-/* Under memory pressure, the cost of messages whose consumers all *lag*, which means that they have over LAG_BYTES
+/* Under memory pressure, the cost of messages whose consumers all *lag*, which means that they have over PACE_LAG_BYTES
  * pending. */
-#define LAG_BYTES ((size_t)1 << 20)
 #define LAG_NS_PER_BYTE 1540 /* 650 kB/s */
 #define LAG_DEBT_NS_MAX (100 * CLOCK_NS_PER_MS)
 
@@ -46,13 +45,14 @@ void pace_note_backlog(const struct peer *consumer, size_t pending, const struct
     bool may_slow = !consumer->is_end_user && !peer_has_stopped(consumer);
     bool is_between_links = from->client_ref.type != PEER_CLIENT && consumer->type != PEER_CLIENT;
     /* Its socket has room, so it is the node that cannot write as fast as the publisher sends. */
-    bool is_written_late = receivers > HIGH_FANOUT && pending > LAG_BYTES &&
+    bool is_written_late = receivers > HIGH_FANOUT && pending > PACE_LAG_BYTES &&
                            consumer->type == PEER_CLIENT && consumer->blocked_ns == 0;
 
     if (is_written_late ||
         (may_slow && !is_between_links && pending >= pace_behind_bytes(consumer)))
         pace_note_behind(&shard->pace, messages);
-    shard->pace.has_lagging |= may_slow && shard->memory.is_under_pressure && pending > LAG_BYTES;
+    shard->pace.has_lagging |=
+        may_slow && shard->memory.is_under_pressure && pending > PACE_LAG_BYTES;
 }
 
 /* --- publishers ------------------------------------------------------------------------------- */
@@ -135,7 +135,7 @@ void pace_end_batch(struct shard *shard, const struct source *from, struct pace_
     struct report report = {
         .cid = publisher->cid,
         .behind_ns = cost_ns(publisher->type, bytes, count),
-        .lagging_count = pace->has_lagging && pace->least_pending > LAG_BYTES ? all.count : 0,
+        .lagging_count = pace->has_lagging && pace->least_pending > PACE_LAG_BYTES ? all.count : 0,
         .batch = publisher->batch};
 
     if (from->peer != NULL) {

@@ -30,6 +30,9 @@ struct source;
 /* A consumer with no more pending bytes never slows down a publisher. */
 #define PACE_BACKLOG_BYTES_MIN ((size_t)64 << 10)
 
+/* Under memory pressure, a consumer with more pending bytes *lags*. */
+#define PACE_LAG_BYTES ((size_t)1 << 20)
+
 /* The runtime checks paused publishers this often, so it can allow this much debt without lowering their rate. */
 #define PACE_FREE_DEBT_NS (10 * CLOCK_NS_PER_MS)
 
@@ -56,7 +59,7 @@ struct pace {
     /* of the current batch */
     size_t least_pending;      /* bytes of its fastest consumer here; SIZE_MAX: it has none */
     struct pace_amount behind; /* the sum for the consumers that are behind */
-    bool has_lagging;          /* there is memory pressure, and a consumer has over 1 MiB pending */
+    bool has_lagging;          /* one of its consumers lags */
     uint32_t sent;             /* copies that went to other shards */
 
     uint16_t next_number;

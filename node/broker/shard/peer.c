@@ -81,14 +81,17 @@ void peer_mark_unwritten(struct peer *p)
 {
     struct shard *shard = p->shard;
     bool is_small = p->outbox.pending < PEER_LARGE_WRITE_BYTES;
+    bool may_wait =
+        shard->is_bulk || (p->queue != &p->flow->peers && ++shard->step.writes > STEP_WRITES_MAX);
 
-    if (!shard->is_bulk || p->outbox.pending >= PEER_BULK_BYTES) {
+    if (!may_wait || p->outbox.pending >= PEER_BULK_BYTES) {
         peer_mark_dirty(p);
-    } else if (p->queue == NULL && is_small && only_listens(p)) {
+    } else if (p->queue == NULL && shard->is_bulk && is_small && only_listens(p)) {
         if (shard->gathering.oldest == NULL)
             shard->gathered_ns = shard->now_ns + PEER_GATHER_NS;
         join_queue(p, &shard->gathering);
-    } else if (p->queue == NULL || (p->queue == &shard->gathering && !is_small)) {
+    } else if (p->queue == NULL ||
+               (p->queue == &shard->gathering && (!is_small || !shard->is_bulk))) {
         join_queue(p, &shard->unwritten);
     } else {
         p->is_dirty = true; /* it may be waiting only because its socket is ready */
@@ -201,39 +204,54 @@ struct shard_stats peer_traffic(const struct peer *p)
 
 /* --- errors and closing ---------------------------------------------------------------------- */
 
-#define LIMIT_ADVICE "%s; see limits.%s in authorization.tokens"
+const char *const end_user_limit_names[] = {
+    [END_USER_MAX_CONNECTIONS] = "max_connections",
+    [END_USER_MAX_SUBSCRIPTIONS] = "max_subscriptions",
+    [END_USER_MAX_PAYLOAD] = "max_payload",
+    [END_USER_MESSAGES] = "max_messages_per_second",
+    [END_USER_BYTES] = "max_bytes_per_second",
+    [END_USER_DELIVERIES] = "max_deliveries_per_second",
+    [END_USER_CPU] = "cpu_time",
+};
 
-/* Returns the member of "limits" that raises the limit of an end user, or NULL. */
-static const char *limit_of_end_user(enum status st)
+void peer_note_limit(const struct peer *p, enum end_user_limit limit)
 {
-    return st == STATUS_TOO_MANY_CONNECTIONS     ? "max_connections"
-           : st == STATUS_TOO_MANY_SUBSCRIPTIONS ? "max_subscriptions"
-           : st == STATUS_PAYLOAD_TOO_LARGE      ? "max_payload"
-                                                 : NULL;
+    if (limit == END_USER_NO_LIMIT)
+        return;
+    p->shard->broker->limited_end_users[limit]++;
+    log_ratelimited(LOG_INFO, "end_user.limited", "cid=%llu ip=%s limit=%s advice=\"%s\"",
+                    (unsigned long long)p->cid, p->ip, end_user_limit_names[limit],
+                    limit == END_USER_CPU ? "an end user may use a tenth of a CPU"
+                                          : "see limits in authorization.tokens");
 }
 
-static void log_limit(const struct peer *p, enum status st)
+/* Returns the limit that an end user has reached if it gets this status. */
+static enum end_user_limit limit_of_status(const struct peer *p, enum status st)
 {
-    if (p->is_end_user && limit_of_end_user(st) != NULL)
-        log_ratelimited(LOG_INFO, "end_user.limited", "cid=%llu ip=%s reason=\"" LIMIT_ADVICE "\"",
-                        (unsigned long long)p->cid, p->ip, status_text(st), limit_of_end_user(st));
+    if (!p->is_end_user)
+        return END_USER_NO_LIMIT;
+    return st == STATUS_TOO_MANY_CONNECTIONS     ? END_USER_MAX_CONNECTIONS
+           : st == STATUS_TOO_MANY_SUBSCRIPTIONS ? END_USER_MAX_SUBSCRIPTIONS
+           : st == STATUS_PAYLOAD_TOO_LARGE      ? END_USER_MAX_PAYLOAD
+                                                 : END_USER_NO_LIMIT;
 }
 
 void peer_log_refusal(const struct peer *p, enum status st)
 {
     log_event(LOG_DEBUG, "peer.refused", "kind=%s cid=%llu ip=%s port=%u status=%s", p->kind->name,
               (unsigned long long)p->cid, p->ip, p->port, status_name(st));
-    log_limit(p, st);
+    peer_note_limit(p, limit_of_status(p, st));
 }
 
 void peer_explain(struct peer *p, enum status st)
 {
-    const char *limit = p->is_end_user ? limit_of_end_user(st) : NULL;
+    const char *limit = end_user_limit_names[limit_of_status(p, st)];
     const char *text = status_text(st);
     char with_advice[128];
 
     if (limit != NULL) { /* clients compare only the beginning of these errors */
-        snprintf(with_advice, sizeof with_advice, LIMIT_ADVICE, text, limit);
+        snprintf(with_advice, sizeof with_advice, "%s; see limits.%s in authorization.tokens", text,
+                 limit);
         text = with_advice;
     }
     if (p->kind->explain != NULL)
@@ -347,7 +365,7 @@ void peer_close(struct peer *p, enum status why)
     if (!p->kind->is_lane)
         count_close(p, why);
     log_close(p, why);
-    log_limit(p, why);
+    peer_note_limit(p, limit_of_status(p, why));
     peer_refill(p, REFILL_LAST);
     if (!keeps_front)
         send_status(p, why);
@@ -562,7 +580,6 @@ bool peer_move(struct peer *p, struct shard *to)
     to->broker->has_moved_peers |= p->type != PEER_ROUTE; /* routes pass nothing on to lanes */
     p->shard = to;
     p->flow = flows_get(&to->ready, p->flow->key);
-    p->receiver_shards = 0;
     add_to_shard(p);
     timers_set(&to->timers, &p->deadline.timer, due_ns);
     if (was_marked || p->outbox.pending > 0)

@@ -8,8 +8,8 @@
  *
  *   waiting    Its next operation must not be processed yet: see enum wait_reason. Input that was read already is kept,
  *              and processed when no reason is left.
- *   paused     It publishes faster than others receive, or memory is low. Input that was read already is processed.
- *              The runtime ends the pause: see pace.h. /varz counts them as "stalled_clients", like nats-server.
+ *   paused     It publishes faster than others receive, or than its limits allow. Input that was read already is
+ *              processed. The runtime ends the pause. /varz counts them as "stalled_clients", like nats-server.
  *
  * Nothing here writes to a socket. A peer that needs the runtime is in one of three queues of its shard:
  *
@@ -69,7 +69,7 @@ enum wait_reason {
     WAIT_LANES = 2,     /* for lanes_while_stopped() */
     WAIT_INTEREST = 4,  /* a lane is ahead of the interest on its route */
     WAIT_LEAF_MOVE = 8, /* for the end of the old connection: see session/leaf_move.h */
-    WAIT_TURN = 16,     /* it has used up its step, or its account's time */
+    WAIT_TURN = 16,     /* it has used up its step, or its limits as an end user */
     WAIT_RATE_LIMIT = 32,
     WAIT_OPERATION = 64, /* its last operation is unfinished: see peer_kind.resumed() */
     WAIT_SHARDS = 128,   /* for peer_await_deliveries(): see session/history_order.h */
@@ -79,6 +79,20 @@ enum wait_reason {
 /* The stages of keepalive_watch(). A member of a queue group is WAITING after it was sent a message, ASKED after it was
  * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
+
+/* The limits of an end user, with the names that the log and the metric give them. */
+enum end_user_limit {
+    END_USER_NO_LIMIT,
+    END_USER_MAX_CONNECTIONS,
+    END_USER_MAX_SUBSCRIPTIONS,
+    END_USER_MAX_PAYLOAD,
+    END_USER_MESSAGES,
+    END_USER_BYTES,
+    END_USER_DELIVERIES,
+    END_USER_CPU,
+    END_USER_LIMITS
+};
+extern const char *const end_user_limit_names[END_USER_LIMITS];
 
 /* Functions that differ between clients, routes and leafs. */
 struct peer_kind {
@@ -199,8 +213,7 @@ struct peer {
     uint64_t in_bytes;
     struct traffic_sampler sampler;
     uint64_t receiver_cid;       /* cid of a recent receiver of its messages; 0: none */
-    uint64_t receiver_shards;    /* that received its last messages, one bit each */
-    uint64_t unconfirmed_shards; /* that received any since peer_await_deliveries() */
+    uint64_t unconfirmed_shards; /* that got its messages since peer_await_deliveries() */
     uint64_t debt_until_ns;      /* when it will have paid for its messages: see pace.h */
     uint64_t slowed_until_ns;    /* see pace_is_slowed() */
 
@@ -268,8 +281,8 @@ struct tls_names peer_tls_names(const char *version, const char *suite);
 /* Returns the traffic of the peer, and whether it was a slow consumer. */
 struct shard_stats peer_traffic(const struct peer *p);
 
-/* Lets the peer take turns with others: <key> is FLOW_ROUTES, or FLOW_ACCOUNTS and the index of its account. At first
- * it is among those that have not logged in. */
+/* Lets the peer take turns with others: <key> is that of a flow (flows.h). At first it is among those that have not
+ * logged in. */
 void peer_set_flow(struct peer *p, uint32_t key);
 
 /* Initializes <p>, which must be zeroed, and adds it to its shard. Returns false if memory runs out. */
@@ -373,6 +386,9 @@ void peer_error(struct peer *p, enum status st);
 /* Passes the text of the status to explain(), or sends it as -ERR if the peer speaks NATS. */
 void peer_explain(struct peer *p, enum status st);
 
+/* Logs and counts that an end user has reached a limit. */
+void peer_note_limit(const struct peer *p, enum end_user_limit limit);
+
 /* Logs that an operation was rejected. */
 void peer_log_refusal(const struct peer *p, enum status st);
 
@@ -391,11 +407,12 @@ void peer_mark_polled(struct peer *p);
 void peer_end_poll(struct shard *shard);
 
 /* Schedules the write of new output. Usually that is the same as peer_mark_dirty(). But if the publisher sends very
- * much (shard->is_bulk), up to PEER_BULK_BYTES may collect first, which saves system calls.
+ * much (shard->is_bulk), up to PEER_BULK_BYTES may collect first, which saves system calls. The same goes for a step's
+ * writes beyond STEP_WRITES_MAX, so that other clients need not wait for a large fan-out.
  *
  * A shard with time to spare still writes at once, unless the peer is a client that *only listens*. Such a client has
- * received an earlier message within PEER_LISTEN_NS, and has sent nothing. Its messages gather for PEER_GATHER_NS at
- * most, or until they make a large write. The check reads p->active_ns, so call this before you update that field. */
+ * received an earlier message within PEER_LISTEN_NS, and has sent nothing. Its bulk messages gather for PEER_GATHER_NS
+ * at most, or until they make a large write. The check reads p->active_ns, so call this before you update it. */
 #define PEER_BULK_BYTES ((size_t)64 << 10)
 #define PEER_LARGE_WRITE_BYTES 8192 /* worth a system call at any time */
 #define PEER_LISTEN_NS UINT64_C(100000000)
@@ -423,8 +440,8 @@ static inline bool peer_is_waiting(const struct peer *p)
     return p->waits != 0;
 }
 
-/* Asks the runtime not to read from the peer for now. It reads again when memory, the rings to other shards and the
- * peer's debt (pace.h) allow it. */
+/* Asks the runtime not to read from the peer for now. It reads again when the rings to other shards, the peer's debt
+ * (pace.h) and its limits as an end user allow it. */
 void peer_pause(struct peer *p);
 
 /* Returns cluster.max_pending for a route, and leafnodes.max_pending for a leaf connection. 0 if that is not set, or if

@@ -24,12 +24,12 @@ void protocol_log_event(const struct peer *p, const struct event *e)
 }
 
 static const char *const route_operation_names[] = {
-    [ROUTE_CONNECT] = "CONNECT",     [ROUTE_INFO] = "INFO",         [ROUTE_MESSAGE] = "RMSG",
-    [ROUTE_INTEREST] = "RS+",        [ROUTE_PING] = "PING",         [ROUTE_NO_INTEREST] = "RS-",
-    [ROUTE_PONG] = "PONG",           [ROUTE_ERROR] = "-ERR",        [ROUTE_THROTTLE] = "A-",
-    [ROUTE_VALUE] = "LVAL",          [ROUTE_VALUE_SYNC] = "LVSYNC", [ROUTE_VERSION] = "LVER",
-    [ROUTE_MODULE_MESSAGE] = "MMSG", [ROUTE_LANE] = "LANE",         [ROUTE_MODULE] = "MOD",
-    [ROUTE_TOKEN_KEYS] = "KEYS",     [ROUTE_IGNORED] = "ignored",
+    [ROUTE_CONNECT] = "CONNECT",   [ROUTE_INFO] = "INFO",    [ROUTE_MESSAGE] = "RMSG",
+    [ROUTE_INTEREST] = "RS+",      [ROUTE_PING] = "PING",    [ROUTE_NO_INTEREST] = "RS-",
+    [ROUTE_PONG] = "PONG",         [ROUTE_ERROR] = "-ERR",   [ROUTE_VALUE] = "LVAL",
+    [ROUTE_VALUE_SYNC] = "LVSYNC", [ROUTE_VERSION] = "LVER", [ROUTE_MODULE_MESSAGE] = "MMSG",
+    [ROUTE_LANE] = "LANE",         [ROUTE_MODULE] = "MOD",   [ROUTE_TOKEN_KEYS] = "KEYS",
+    [ROUTE_IGNORED] = "ignored",
 };
 
 /* With leaf nodes, and for what comes from them on routes, three operations have other names. */

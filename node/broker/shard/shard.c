@@ -25,8 +25,6 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
 void shard_fini(struct shard *shard)
 {
     assert(shard->peer_count == 0);
-    if (timer_is_set(&shard->step.log_timer.timer))
-        step_flush_log(shard, UINT64_MAX);
     free(shard->traffic);
     outbox_clear(&shard->discarded, &shard->slices);
     shard_messages_fini(&shard->shard_messages);

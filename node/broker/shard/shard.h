@@ -82,7 +82,9 @@ struct refill_allowance {
 struct shard_memory {
     uint64_t limit_bytes;   /* max_memory; 0: none */
     uint64_t message_bytes; /* of pending messages; without a limit, only of those at this shard */
+    uint64_t base_bytes;    /* all other memory that is in use */
     bool is_under_pressure; /* messages have taken the node to 85 % of its limit */
+    bool is_full;           /* and beyond that limit */
 };
 
 struct shard {
@@ -106,6 +108,8 @@ struct shard {
     struct verify_callbacks password_verifier;
 
     struct shard_step step; /* the runtime sets its clock */
+    bool is_measuring;      /* these two: see end_user_begin_work() */
+    uint64_t measured_since_ns;
     struct block_pool blocks;
     struct slice_pool slices;
     struct renderer renderer;
@@ -180,7 +184,6 @@ static inline void step_count(struct shard *shard, uint64_t visits)
 /* Counts an operation of a peer that is no message, such as SUB or RS+. */
 static inline void step_count_operation(struct shard *shard)
 {
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_OPERATION;
     step_count(shard, STEP_VISITS_PER_OPERATION);
 }
 
@@ -191,36 +194,21 @@ static inline bool step_is_over(struct shard *shard, uint64_t visits)
     return shard->step.is_over;
 }
 
-/* Returns the time of the step's last reading, on the clock of shard->now_ns. */
-static inline uint64_t step_now_ns(const struct shard *shard)
+/* Starts the step's time, unless it runs already. Otherwise it starts only after the first visits, which may be slow. */
+static inline void step_start(struct shard *shard)
 {
-    return shard->now_ns + (shard->step.is_timed ? shard->step.last.ns - shard->step.begun_ns : 0);
+    if (!shard->step.is_timed)
+        step_read_clock(shard);
 }
 
-/* Lets <account> pay for the work from now on. NULL: nobody pays. The system account never does. Returns the previous
- * payer. */
-static inline struct account *step_set_payer(struct shard *shard, struct account *account)
-{
-    struct account *before = shard->step.payer;
-
-    if (account != before)
-        step_change_payer(shard, account);
-    return before;
-}
-
-/* Charges the payer. The work that follows is a new step, without a payer. */
+/* The work that follows is a new step. */
 static inline void step_end(struct shard *shard)
 {
     struct shard_step *step = &shard->step;
 
-    if (step->payer != NULL)
-        step_read_clock(shard);
-    if (step->end_user != NULL)
-        step_set_end_user(shard, NULL);
-    step->payer = NULL;
     step->sender = NULL;
-    step->added_ns = 0;
-    step->is_over = step->is_timed = step->blocks_others = false;
+    step->writes = 0;
+    step->is_over = step->is_timed = step->is_renewed = false;
 }
 
 /* Discards what waits in <outbox>. It can consist of a million small pieces, so they are freed some at a time:

@@ -340,8 +340,6 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         if (waits && batch->source.peer != NULL)
             peer_pause(batch->source.peer);
         shard->stats.forwarded += count;
-        shard->step.ordinary_ns +=
-            STEP_ORDINARY_NS_PER_DELIVERY + step_ordinary_ns(0, len + block_bytes);
         left -= count;
     }
 }
@@ -381,7 +379,6 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     put_message(shard, (void *)at, at + sizeof(struct record_message), &m);
     commit_record(shard, to, len, block_bytes, waits);
     shard->stats.forwarded++;
-    shard->step.ordinary_ns += STEP_ORDINARY_NS_PER_DELIVERY + step_ordinary_ns(0, m.tail_len);
 }
 
 void shard_messages_read_note(struct bytes contents, struct note *out)

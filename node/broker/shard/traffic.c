@@ -20,10 +20,9 @@
 #define CLIENT_BUCKETS 24
 #define NO_SUBSCRIBER_BUCKETS 24
 
-#define SAMPLE_IDLE_NS (25 * CLOCK_NS_PER_US) /* idle time that pays for a sample */
-#define DEBT_NS_MAX (100 * CLOCK_NS_PER_MS) /* a busy phase is forgotten after so much idle time */
-#define SHIFT_MAX 8                         /* weights are powers of two */
-/* Each sample has to be paid for with SAMPLE_IDLE_NS of idle time. The weight doubles with each shard_step() of unpaid
+#define SAMPLE_NS (CLOCK_NS_PER_SEC / TRAFFIC_SAMPLES_PER_SECOND)
+#define SHIFT_MAX 8 /* weights are powers of two */
+/* Each SAMPLE_NS that passes pays for one sample. The weight doubles with each shard_step() of unpaid
  * samples. That step grows with the number of recent samples. Otherwise a short busy phase in steady traffic would
  * cause a few samples of a high weight, which would dominate the statistical error. */
 #define SHARD_STEP_MIN 64
@@ -66,7 +65,7 @@ struct list {
 
 struct traffic {
     struct random random; /* its own, so that sampling does not change the shard's other choices */
-    uint64_t paid_ns;     /* the shard's idle time that has paid for samples */
+    uint64_t paid_ns;     /* the time up to which samples were paid for */
     uint32_t unpaid;      /* samples */
     uint32_t recent;      /* samples; halved in each short period */
     uint32_t period;      /* the short one */
@@ -335,22 +334,14 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
 
 /* --- sampling --------------------------------------------------------------------------------- */
 
-/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. Only idle time beyond half of the
- * busy time counts, so a shard that is busy for two thirds of its time takes the fewest samples. */
+/* Pays for a sample. Returns the weight that the shard can afford, as a power of two. */
 static unsigned pay_for_sample(struct traffic *t, const struct shard *shard)
 {
-    uint64_t spare_ns = shard->now_ns - shard->busy_ns - shard->busy_ns / 2; /* may wrap around */
-    int64_t balance_ns = (int64_t)(spare_ns - t->paid_ns);
+    uint64_t paid = shard->now_ns > t->paid_ns ? (shard->now_ns - t->paid_ns) / SAMPLE_NS : 0;
     uint32_t step = shard_step(t);
 
-    if (balance_ns >= (int64_t)SAMPLE_IDLE_NS) {
-        uint64_t paid = (uint64_t)balance_ns / SAMPLE_IDLE_NS;
-
-        t->paid_ns += paid * SAMPLE_IDLE_NS;
-        t->unpaid = paid < t->unpaid ? t->unpaid - (uint32_t)paid : 0;
-    } else if (balance_ns < -(int64_t)DEBT_NS_MAX) {
-        t->paid_ns = spare_ns + DEBT_NS_MAX;
-    }
+    t->paid_ns += paid * SAMPLE_NS;
+    t->unpaid = paid < t->unpaid ? t->unpaid - (uint32_t)paid : 0;
     t->recent++;
     if (++t->unpaid >= (SHIFT_MAX + 2) * step)
         t->unpaid = (SHIFT_MAX + 2) * step - 1;

@@ -4,9 +4,9 @@
  * one that was published, before mappings.
  *
  * Sampling   A message only decrements a number in its peer. One message, at a random place among <weight> consecutive
- *            ones, is counted for all of them. The shard's idle time pays for samples: while that is enough, the weight
- *            is 1 and counts are exact. Otherwise it doubles, up to TRAFFIC_WEIGHT_MAX. Peers that send little keep a
- *            low weight in any case.
+ *            ones, is counted for all of them. A shard may take TRAFFIC_SAMPLES_PER_SECOND. While that is enough, the
+ *            weight is 1 and counts are exact. Otherwise it doubles, up to TRAFFIC_WEIGHT_MAX. Peers that send little
+ *            keep a low weight in any case.
  * Lists      Each list is a Space-Saving sketch: a new key replaces the least busy one of its bucket. Counts begin when
  *            a key enters, so sharing a place never makes them too high. An account with very many keys leaves about a
  *            quarter of a list to the others.
@@ -24,6 +24,7 @@
 #include "node/broker/shard/peer.h"
 
 #define TRAFFIC_BYTES_MAX ((size_t)1 << 20)
+#define TRAFFIC_SAMPLES_PER_SECOND 4000
 #define TRAFFIC_WEIGHT_MAX 256
 #define TRAFFIC_SUBJECT_MAX 99 /* bytes; subjects as long or longer end with "..." */
 
@@ -42,15 +43,6 @@ static inline void traffic_begin_input(struct peer *p, uint64_t now_ns)
 static inline bool traffic_is_sample(struct peer *p)
 {
     return __builtin_expect(--p->sampler.skip < 0, 0);
-}
-
-/* The same for a message that is no sample. Otherwise it returns false, and changes nothing. */
-static inline bool traffic_skip(struct peer *p)
-{
-    if (!traffic_is_sample(p))
-        return true;
-    p->sampler.skip++;
-    return false;
 }
 
 struct traffic_sample {

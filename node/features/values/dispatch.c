@@ -439,7 +439,6 @@ static void release_messages(struct store *store, struct shard *home, struct seq
     store->released += count;
     store->refreshes_left = DISPATCH_REFRESH_TURNS;
     store_write_end(store, home);
-    shard_count_messages(home, count, bytes);
     delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, messages, count);
     dispatch_free(taken);
 }

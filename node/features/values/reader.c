@@ -962,7 +962,6 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
         next = c->next;
         if (!is_concerned || !c->is_live || note->id <= c->released)
             continue;
-        shard_count_messages(shard, 1, 0);
         if (note->kind == NOTE_ID)
             refresh_id(c, note);
         else

@@ -13,11 +13,10 @@
 
 /* --- the search for subjects ------------------------------------------------------------------ */
 
-/* Sets the memory that the account is charged for this search to <bytes>. */
+/* Sets the memory that the store is charged for this search to <bytes>. */
 static void charge_search(struct store *store, struct search *search, uint64_t bytes)
 {
     store->search_bytes += bytes - search->charged_bytes;
-    account_charge(store->account, NULL, (int64_t)(bytes - search->charged_bytes));
     search->charged_bytes = bytes;
 }
 

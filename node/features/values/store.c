@@ -89,7 +89,6 @@ void store_write_end(struct store *store, struct shard *shard)
         count_protected_bytes(store);
     if (growth != 0) {
         store->charged_bytes += growth;
-        account_charge(store->account, NULL, (int64_t)growth);
         store->node->settings->stored_bytes += growth;
         must_wake |= values_excess_bytes(store->node) > 0;
     }

@@ -210,7 +210,7 @@ struct store {
     struct amount max;
     struct amount used; /* without retained messages; deletions count only as bytes */
     struct figures figures;
-    _Atomic uint64_t charged_bytes;   /* to the account and the node */
+    _Atomic uint64_t charged_bytes;   /* to the node */
     _Atomic uint64_t protected_bytes; /* of these: retained messages and presence values */
     _Atomic uint64_t search_bytes;    /* see scan.h */
 
@@ -312,7 +312,7 @@ void store_wake(struct store *store, struct shard *shard);
 /* Locks the store for writing, and updates its clocks. To read, use account_lock_read(&store->lock). */
 void store_write(struct store *store, struct shard *shard);
 
-/* Unpins the subject, charges the growth of memory to the account, unlocks, and wakes the home shard if needed. */
+/* Unpins the subject, charges the growth of memory to the node, unlocks, and wakes the home shard if needed. */
 void store_write_end(struct store *store, struct shard *shard);
 
 /* Schedules the store's maintenance within <wait_ns>. Each maintenance clears the schedule, so code that still waits

@@ -113,16 +113,11 @@ uint64_t store_client_refill(struct client *client)
     uint64_t wait_ns = NEVER;
 
     if (sc->replay_queue.oldest != NULL || sc->reader_queue.oldest != NULL) {
-        struct client_view view = client_view(client);
-        /* Charge the work to the client's account, even if the store belongs to another one. */
-        struct account *payer = shard_set_payer(view.shard, view.account);
-
         /* The protocol promises this order: "reset", last values, history. */
         reader_announce_values(sc->reader);
         replay_refill(sc);
         wait_ns = readers_refill(sc);
         wait_ns = sc->replay_queue.oldest != NULL ? 0 : wait_ns;
-        shard_set_payer(view.shard, payer);
     }
     if (sc->reader == NULL && table_count(&sc->readers) == 0 && sc->replay_queue.oldest == NULL &&
         sc->publishers == NULL)

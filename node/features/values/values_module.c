@@ -141,7 +141,7 @@ static void maintain_store(struct store *store, struct shard *home)
     event_id_fold_sequences(store);
     store_write_end(store, home);
 
-    shard_begin_step(home, NULL);
+    shard_begin_step(home);
     exchange_maintain(store, home);
     dispatch_publish(store, home, true);
     dispatch_refresh_ids(store, home);
@@ -208,7 +208,7 @@ static void maintain_stores(struct shard *home)
     now_ns = shard_view(home).now_ns;
     if (find_due_ns(home, true) > now_ns && values_excess_bytes(node) == 0)
         return;
-    shard_begin_step(home, NULL);
+    shard_begin_step(home);
     limit_memory(node, home);
     take_woken(node, now_ns);
     for (int i = 0; i < STORES_PER_TURN && timers_next_due(&node->timers) <= now_ns; i++) {
@@ -216,7 +216,7 @@ static void maintain_stores(struct shard *home)
         if (shard_count_work(home, STEP_VISITS_PER_OPERATION))
             break;
     }
-    shard_begin_step(home, NULL);
+    shard_begin_step(home);
 }
 
 /* --- health and figures ----------------------------------------------------------------------- */

@@ -23,6 +23,9 @@
 /* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
 #define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
 
+#define FULL_NODE_BYTES                                                                            \
+    (UINT64_C(1) << 20) /* a queue may hold this much even if the memory is full */
+
 /* The time between two reviews. It grows with the queue, so that they take a small part of the thread. */
 #define REVIEW_NS (500 * CLOCK_NS_PER_MS)
 #define REVIEW_NS_PER_JOB (10 * CLOCK_NS_PER_US)
@@ -76,9 +79,8 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
     memcpy(job->text + e->subject.len, e->reply.data, e->reply.len);
     memcpy(job->text + e->subject.len + e->reply.len, e->payload.data, e->payload.len);
     q->owned_by->bytes += bytes_of_job(job);
-    /* At once, so that a node under memory pressure knows which publisher to slow down. */
     q->owned_by->charged += bytes_of_job(job);
-    account_charge(q->intake.account, q->intake.home, (int64_t)bytes_of_job(job));
+    shard_count_waiting_bytes(q->intake.home, (int64_t)bytes_of_job(job));
     return job;
 }
 
@@ -372,19 +374,25 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
 
 bool jobs_are_at_limit(const struct work_queue *q)
 {
-    return q->stats.depth > 0 && q->stats.bytes + SMALL_JOB_BYTES > (uint64_t)q->rule.max_pending;
+    return q->stats.depth > 0 && q->stats.bytes + SMALL_JOB_BYTES > q->bytes_max;
 }
 
 void jobs_limit(struct work_queue *q)
 {
     struct job *job;
 
+    q->bytes_max = (uint64_t)q->rule.max_pending;
+    if (shard_view(q->intake.home).is_memory_full) {
+        q->bytes_max = min_of(q->bytes_max, max_of(q->kept_bytes, FULL_NODE_BYTES));
+        queue_wake_at(q, queue_now_ns(q) + REVIEW_NS); /* to accept jobs again */
+    }
     while ((job = q->waiting.newest) != NULL &&
-           q->stats.bytes > (uint64_t)q->rule.max_pending +
-                                ((job->flags & JOB_CONFIRMED) != 0 ? CONFIRMED_EXCESS_BYTES : 0)) {
+           q->stats.bytes >
+               q->bytes_max + ((job->flags & JOB_CONFIRMED) != 0 ? CONFIRMED_EXCESS_BYTES : 0)) {
         job_unlink(q, job);
         job_lose(q, job, LOSS_WORK_QUEUE_FULL);
     }
+    q->kept_bytes = q->stats.bytes;
 }
 
 void jobs_confirm(struct work_queue *q)
@@ -437,7 +445,6 @@ void jobs_review(struct work_queue *q)
         enum loss loss = review_job(q, job, now_ns);
 
         q->reviewed = job->newer;
-        shard_count_messages(q->intake.home, 1, 0);
         if (loss == LOSS_NONE) {
             job_offer(q, job);
         } else {
@@ -481,7 +488,6 @@ void job_lose(struct work_queue *q, struct job *job, enum loss reason)
     struct event e = job_event(job);
     struct lost lost = job_count_loss(q, reason, e.subject);
 
-    shard_count_messages(home, 2, job->size);
     job_end_trace(q, job, reason, NULL, NULL);
     job_confirm(q, job, reason);
     tell_requester(home, lost.account, e.reply, reason);

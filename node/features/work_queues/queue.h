@@ -183,13 +183,14 @@ struct work_queue {
     uint64_t advancing_until_ns;
     /* The moving average of the time that this node's workers need for a job. */
     uint64_t usual_work_ns;
+    uint64_t bytes_max;  /* max_pending, or less while the node's memory is full */
+    uint64_t kept_bytes; /* after the last jobs_limit() */
     bool slows_publishers;
     int pressure; /* at the owner: NODE_SLOWS and NODE_IS_FULL, for the other nodes */
     /* Why new jobs are refused, or LOSS_NONE. Only publishers that wait for a confirmation learn it. */
     _Atomic enum loss refusal;
     _Atomic bool is_owned_elsewhere; /* so such a publisher needs a receipt */
     uint32_t awaited_count;          /* waiting jobs with a sender */
-    uint64_t skipped;                /* jobs that workers could not take, in this step */
     uint32_t traced_count;           /* jobs with a trace */
     bool has_marks;                  /* a worker may have a cursor */
     bool has_refusals;               /* a job may have <refused> */
@@ -270,7 +271,7 @@ struct work_account {
     /* Generates reply subjects. Workers see those, so the shard's own generator would reveal its state. */
     struct random random;
     uint64_t bytes;   /* of all jobs */
-    uint64_t charged; /* to the account and the shard; freed jobs count until the turn ends */
+    uint64_t charged; /* to the shard; freed jobs count until the turn ends */
 };
 
 /* --- work_queues.c ---------------------------------------------------------------------------- */
@@ -392,13 +393,14 @@ bool job_leave_to_exporter(struct work_queue *q, struct job *job);
  * ended or whose requester has left, and calls job_offer() for the others. */
 void jobs_review(struct work_queue *q);
 
-/* Applies max_pending. Call it when the workers with room have got their jobs. */
+/* Applies max_pending, and stops the queue's growth while the node's memory is full. Call it when the workers with room
+ * have got their jobs. */
 void jobs_limit(struct work_queue *q);
 
 /* Answers the senders of the waiting jobs. Call it at the owner, after jobs_limit(). */
 void jobs_confirm(struct work_queue *q);
 
-/* Whether no further job fits into max_pending. */
+/* Whether no further job fits into the limit of the last jobs_limit(). */
 bool jobs_are_at_limit(const struct work_queue *q);
 
 /* --- receipts.c ------------------------------------------------------------------------------- */

@@ -290,7 +290,6 @@ static void time_out(struct work_queue *q, struct job *job)
         "a worker must respond to each job within max_work; it gets new jobs once it answers a "
         "PING");
     q->stats.timed_out++;
-    shard_count_messages(q->intake.home, 1, 0);
     worker_ping(job->worker);
     worker_end_flight(job);
 }
@@ -338,7 +337,6 @@ static void pass_on(struct work_queue *q)
     while ((job = q->waiting.oldest) != NULL && (q->owner == NULL || queue_has_time(q))) {
         struct event e = job_event(job);
 
-        shard_count_messages(home, 1, job->size);
         if (q->owner != NULL) {
             if (!queue_owner_send(q, q->owner, NULL, job))
                 return;
@@ -402,17 +400,16 @@ static void serve_queue(struct work_queue *q)
         queue_wake_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
 }
 
-/* Serves the queues that are dirty or due, or all with <is_for_all>. Each gets its own budget of work (a step), which
- * is charged to the account. */
+/* Serves the queues that are dirty or due, or all with <is_for_all>. Each gets its own step. */
 static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for_all)
 {
     struct shard *home = all->home;
 
     for (struct work_queue **at = &all->queues, *q; (q = *at) != NULL;) {
         if (is_for_all || atomic_load(&q->is_dirty) || q->due_ns <= now_ns) {
-            shard_begin_step(home, all->account);
+            shard_begin_step(home);
             serve_queue(q);
-            shard_begin_step(home, NULL);
+            shard_begin_step(home);
         }
         if (q->is_removed && !has_jobs(q)) {
             account_lock_write(all->lock);
@@ -427,7 +424,7 @@ static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for
     all->node->due_ns = min_of(all->node->due_ns, workers_move_clients(all, now_ns));
     all->node->due_ns = min_of(all->node->due_ns, receipts_expire(all, now_ns));
     if (all->bytes != all->charged) {
-        account_charge(all->account, home, (int64_t)(all->bytes - all->charged));
+        shard_count_waiting_bytes(home, (int64_t)(all->bytes - all->charged));
         all->charged = all->bytes;
     }
 }

@@ -23,9 +23,6 @@
 /* A job in flight keeps a payload only up to this size, since max_pending does not limit such jobs. */
 #define KEPT_PAYLOAD_MAX 128
 
-/* How often a queue looks whether its account is still throttled. */
-#define REST_NS (4 * CLOCK_NS_PER_MS)
-
 /* A client that must move is closed this long after its last job, since it may still send messages about that job. */
 #define QUIET_NS (250 * CLOCK_NS_PER_MS)
 
@@ -77,11 +74,6 @@ static void free_client_if_unused(struct work_account *all, struct worker_client
 
 /* --- coming and going ------------------------------------------------------------------------- */
 
-static int64_t worker_bytes(const struct job_worker *w)
-{
-    return (int64_t)(sizeof *w + w->pattern.len + w->sid.len);
-}
-
 struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct bytes sid)
 {
     struct job_worker *w = calloc(1, sizeof *w + pattern.len + sid.len);
@@ -91,7 +83,6 @@ struct job_worker *worker_new(struct work_queue *q, struct bytes pattern, struct
     w->queue = q;
     w->pattern = bytes_of(memcpy(w->text, pattern.data, pattern.len), pattern.len);
     w->sid = bytes_of(memcpy(w->text + pattern.len, sid.data, sid.len), sid.len);
-    account_charge(q->intake.account, NULL, worker_bytes(w));
     return w;
 }
 
@@ -105,7 +96,6 @@ static void free_if_unused(struct job_worker *w)
         w->client->load -= w->load;
         free_client_if_unused(w->queue->owned_by, w->client);
     }
-    account_charge(w->queue->intake.account, NULL, -worker_bytes(w));
     free(w);
 }
 
@@ -791,7 +781,6 @@ static struct job *find_job(struct job_worker *w)
 
     for (; job != NULL && !worker_accepts(w, job); job = job->newer) {
         w->cursor = job;
-        q->skipped++;
         if (shard_count_work(q->intake.home, 1)) {
             queue_mark_dirty(q);
             job = NULL;
@@ -812,20 +801,10 @@ static bool give_job(struct job_worker *w)
     if (job == NULL)
         return false;
     job = jobs_pass_backlog(w, job);
-    shard_count_messages(q->intake.home, 1, job->size);
     if (w->node != NULL)
         return queue_owner_send(q, w->node, w, job);
     job_unlink(q, job);
     worker_hand_over(w, job);
-    return true;
-}
-
-/* Workers that skip jobs can cause any amount of work, so they wait while their account is throttled. */
-static bool must_rest(struct work_queue *q)
-{
-    if (!q->has_marks || !account_is_throttled(q->intake.account, queue_now_ns(q)))
-        return false;
-    queue_wake_at(q, queue_now_ns(q) + REST_NS);
     return true;
 }
 
@@ -855,11 +834,10 @@ static struct job_worker *choose_worker(struct work_queue *q)
 
 void workers_dispatch(struct work_queue *q)
 {
-    uint64_t ordinary_skips = 0;
     struct worker_list idle = {0};
     struct job_worker *w;
 
-    if (q->owner != NULL ? queue_owner_is_joining(q) : must_rest(q))
+    if (q->owner != NULL && queue_owner_is_joining(q))
         return;
     while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
         bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;
@@ -875,20 +853,14 @@ void workers_dispatch(struct work_queue *q)
             w->is_ready = worker_room(w) > 0;
             if (w->is_ready)
                 QUEUE_ADD(&q->ready, w);
-            ordinary_skips += STEP_VISITS_PER_OPERATION;
         } else if (w->is_ready) {
             QUEUE_ADD(&idle, w);
-            q->skipped++;
         }
         if (shard_count_work(q->intake.home, 1)) {
             queue_mark_dirty(q);
             break;
         }
     }
-    /* Each dispatched job pays for some skipping. The rest is charged to the account, which may get throttled. */
-    if (q->owner == NULL && q->has_marks && q->skipped > ordinary_skips)
-        shard_charge_search(q->intake.home, q->skipped - ordinary_skips);
-    q->skipped = 0;
     while ((w = idle.oldest) != NULL) {
         QUEUE_REMOVE(&idle, w);
         QUEUE_ADD(&q->ready, w);

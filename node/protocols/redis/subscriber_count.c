@@ -55,18 +55,15 @@ static void note_node(struct subscriber_search *search, uint64_t cid, struct byt
 }
 
 static void count_here(struct shard *shard, struct account *account, char kind,
-                       struct bytes subject, uint64_t visits_max, struct tally *tally)
+                       struct bytes subject, struct tally *tally)
 {
     tally->search = (struct subscriber_search){.format = &redis_message_format,
                                                .subject = subject,
                                                .on_client = count_client,
-                                               .on_node = note_node,
-                                               .visits_max = visits_max};
+                                               .on_node = note_node};
     tally->kind = kind;
     tally->count = tally->route_count = 0;
     account_search(account, &tally->search);
-    /* A search that was cut short must not claim that there is no subscriber. */
-    tally->count += tally->search.visits == visits_max && tally->count == 0;
     shard_count_work(shard, tally->search.visits);
 }
 
@@ -172,7 +169,7 @@ const struct count_question *subscriber_count_ask(struct client *c, char kind, s
     struct tally tally;
     size_t asked;
 
-    count_here(shard, client.account, kind, subject, UINT64_MAX, &tally);
+    count_here(shard, client.account, kind, subject, &tally);
     *count = tally.count;
     if (tally.route_count == 0 || !route_permissions_export(shard, client.account, subject))
         return NULL;
@@ -218,14 +215,8 @@ static void answer(struct link *link, struct bytes name, uint64_t id, char kind,
     char line[64];
 
     tally.count = 0;
-    if (account != NULL && route_permissions_import(home, account, subject)) {
-        bool is_throttled = account_is_throttled(account, shard_view(home).now_ns);
-
-        shard_set_payer(home, account);
-        count_here(home, account, kind, subject,
-                   is_throttled ? SUBSCRIBER_COUNT_THROTTLED_VISITS : UINT64_MAX, &tally);
-        shard_set_payer(home, NULL);
-    }
+    if (account != NULL && route_permissions_import(home, account, subject))
+        count_here(home, account, kind, subject, &tally);
     snprintf(line, sizeof line, "TALLY %llu %llu", (unsigned long long)id,
              (unsigned long long)tally.count);
     link_send_line(link, redis_slot, line, bytes_of("", 0));

@@ -13,9 +13,7 @@
  *
  * Ownership  A question belongs to the shard that has it, and is freed after done().
  * Threads    Ask on the client's shard. The other functions are for the home shard.
- * Cost       Each node visits each subscription to the subject, and charges that work to the account. If the account
- *            is throttled, an asked node stops after SUBSCRIBER_COUNT_THROTTLED_VISITS, and may report too few.
- *            It cannot wait instead, because the route also carries other accounts. */
+ * Cost       Each node visits each subscription to the subject. */
 #ifndef NATTER_NODE_PROTOCOLS_REDIS_SUBSCRIBER_COUNT_H
 #define NATTER_NODE_PROTOCOLS_REDIS_SUBSCRIBER_COUNT_H
 
@@ -24,7 +22,6 @@
 #include "node/broker/api/feature.h"
 
 #define SUBSCRIBER_COUNT_NS CLOCK_NS_PER_SEC
-#define SUBSCRIBER_COUNT_THROTTLED_VISITS 1000
 
 struct count_question;
 

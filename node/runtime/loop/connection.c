@@ -5,9 +5,11 @@
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -238,24 +240,12 @@ bool connection_move(struct connection *conn, struct worker *to)
     return true;
 }
 
-void connection_drop_unsent(struct worker *worker, bool only_end_users)
-{
-    for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
-        next = conn->next;
-        if (conn->ending != NULL && ending_is_costly(conn->ending) &&
-            (!only_end_users || conn->ending->is_of_end_user)) {
-            conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
-            connection_abort(conn);
-        }
-    }
-}
-
 size_t connection_message_bytes(const struct connection *conn)
 {
     struct peer *p = conn->peer;
 
     if (p == NULL)
-        return outbox_memory_bytes(&conn->ending->unsent.outbox);
+        return outbox_memory_bytes(&conn->ending->unsent.outbox) + conn->ending->kernel_bytes;
     return conn->cut_len + outbox_memory_bytes(&p->outbox) +
            (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p))) +
            (route_of(p) == NULL ? 0 : route_of(p)->queue.pending);
@@ -408,8 +398,13 @@ static void write_outbox(struct connection *conn)
         tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);
     }
     while (!is_full && (writable = peer_writable(p)) > 0) {
+        /* An end user pays for the stored messages that it has asked for, which may have to be compressed. */
+        bool is_measured = p->is_end_user && client_of(p) != NULL &&
+                           stored_is_unwritten(client_of(p)) && end_user_begin_work(p);
         ssize_t n = connection_write_front(conn, &p->outbox, writable, &is_full);
 
+        if (is_measured)
+            end_user_end_work(p);
         if (n < 0) {
             conn->is_reset = stream_was_reset(&conn->stream, n) && may_have_disconnect(conn);
             if (conn->is_reset || may_have_backlog(p)) {

@@ -46,7 +46,6 @@ struct connection {
     bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
     bool is_reset : 1;          /* see may_have_disconnect() in connection.c */
     bool is_input_over;         /* the other side has closed, or sent too much after the end */
-    uint64_t paused_until_ns;   /* the earliest end of a pause for lack of memory */
     struct connection *next_paused;
     struct connection *next;
     struct connection **back; /* see list.h */
@@ -103,9 +102,6 @@ bool connection_has_write_progress(struct peer *peer);
 
 /* Implements probe_socket of struct shard. */
 bool connection_probe_socket(struct peer *peer);
-
-/* Closes ended connections that still have much to write. Used under memory pressure. */
-void connection_drop_unsent(struct worker *worker, bool only_end_users);
 
 /* Moves it to another worker while all workers are stopped. False if it stays: memory ran out, or its peer is
  * waiting. */

@@ -28,7 +28,6 @@
 #define DELIVERY_CHECK_SECONDS 0.1 /* see close_when_delivered() */
 #define DELIVERING_MAX 256         /* connections of one worker in that state */
 #define ORPHANED_BYTES_MAX 1024    /* enough for an error message */
-#define COSTLY_BYTES ((size_t)64 << 10)
 
 static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events);
 
@@ -105,7 +104,7 @@ static void start_lingering(struct connection *conn, bool has_said_close)
 {
     struct ending *ending = conn->ending;
 
-    if (conn->is_input_over || (!has_said_close && !peer_may_read_on(ending->why)) ||
+    if (conn->is_input_over || (!has_said_close && !ending->may_read_on) ||
         (ending->is_limited && conn->worker->lingering > LINGERING_MAX)) {
         close_when_delivered(conn);
         return;
@@ -136,7 +135,7 @@ static void write_unsent(struct connection *conn)
         }
         outbox_consume(&ending->unsent.outbox, &conn->worker->shard.slices, (size_t)n);
     }
-    (void)has_output_in_kernel(conn); /* for ending_is_costly() */
+    (void)has_output_in_kernel(conn); /* for connection_message_bytes() */
     if (ending->unsent.outbox.pending == 0 && ending->has_reason)
         said_close = 0;
     else if (ending->unsent.outbox.pending == 0)
@@ -161,7 +160,6 @@ static struct ending *make_ending(struct connection *conn)
     ending->is_of_end_user = p->is_end_user;
     ending->is_of_nats_client =
         client_of(p) != NULL && !client_protocol_is_module(client_of(p)->port_kind);
-    ending->account = client_of(p) == NULL ? NULL : client_of(p)->account;
     ev_init(&ending->timer, on_end_timer);
     ending->timer.data = conn;
     conn->worker->lingering += ending->is_limited;
@@ -193,9 +191,11 @@ void ending_begin(struct connection *conn)
         return;
     }
     ending->has_reason = has_reason;
-    /* Keep reading if the other side may still read our output (peer_may_read_on()). Also do so if the protocol has
-     * sent a reason: the body of a refused HTTP request may still arrive. */
-    conn->is_input_over = !has_reason && !peer_may_read_on(ending->why);
+    ending->may_read_on = peer_may_read_on(ending->why) ||
+                          (ending->why == STATUS_SLOW_PENDING && !has_reason && !discards);
+    /* Keep reading if the other side may still read our output. Also do so if the protocol has sent a reason: the body
+     * of a refused HTTP request may still arrive. */
+    conn->is_input_over = !has_reason && !ending->may_read_on;
     conn->peer->unsent_to = is_refused ? NULL : &ending->unsent;
     handshake_end(conn);
     connection_end_session(conn);
@@ -269,12 +269,6 @@ void ending_event(struct connection *conn, int events)
         write_unsent(conn);
     else
         discard_input(conn);
-}
-
-bool ending_is_costly(const struct ending *ending)
-{
-    return ending->is_delivering ||
-           ending->unsent.outbox.pending + ending->kernel_bytes >= COSTLY_BYTES;
 }
 
 void ending_free(struct connection *conn)

@@ -19,23 +19,22 @@
 
 #include <ev.h>
 
-struct account;
 struct connection;
 
 struct ending {
     enum status why; /* why the session ended */
     /* The protocol has written <why> into the output itself: see explain() in api/protocol.h. */
     bool has_reason;
-    bool is_written;         /* nothing is left to write: waits for the other side */
-    bool is_delivering;      /* waits only for the kernel to send the rest */
-    bool is_limited;         /* counts towards LINGERING_MAX */
-    bool lacks_login;        /* its output counts for unfinished_logins.h */
-    bool is_of_nats_client;  /* over TCP or WebSocket */
-    bool is_of_end_user;     /* the client was an end user with a token */
-    struct account *account; /* of a client; otherwise NULL */
-    struct unsent unsent;    /* output left when the session ended */
-    size_t discarded_bytes;  /* input discarded since then */
-    uint32_t kernel_bytes;   /* output in the socket, if that was measured */
+    bool may_read_on;       /* the other side may still read the output */
+    bool is_written;        /* nothing is left to write: waits for the other side */
+    bool is_delivering;     /* waits only for the kernel to send the rest */
+    bool is_limited;        /* counts towards LINGERING_MAX */
+    bool lacks_login;       /* its output counts for unfinished_logins.h */
+    bool is_of_nats_client; /* over TCP or WebSocket */
+    bool is_of_end_user;    /* the client was an end user with a token */
+    struct unsent unsent;   /* output left when the session ended */
+    size_t discarded_bytes; /* input discarded since then */
+    uint32_t kernel_bytes;  /* output in the socket, if that was measured */
     ev_timer timer;
     uint64_t ends_by_ns;     /* stop writing or lingering at this time */
     uint64_t delivers_by_ns; /* stop waiting for the kernel at this time */
@@ -47,9 +46,6 @@ void ending_begin(struct connection *connection);
 
 /* Handles the events of the socket. May free <connection>. */
 void ending_event(struct connection *connection, int events);
-
-/* Whether the connection should be aborted under memory pressure, because of its undelivered output. */
-bool ending_is_costly(const struct ending *ending);
 
 /* Frees connection->ending, with what is left of the output. For connection_abort(). */
 void ending_free(struct connection *connection);

@@ -6,6 +6,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/turn.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
@@ -30,38 +31,6 @@
 #define READ_SHARED_NS (CLOCK_NS_PER_MS / 4)
 #define READ_FANOUT_NS CLOCK_NS_PER_MS
 #define FANOUT_MIN 8 /* deliveries of a message */
-
-/* --- end users --------------------------------------------------------------------------------- */
-
-static struct end_user_usage *end_user_of(const struct connection *conn)
-{
-    return conn->peer->is_end_user ? client_end_user(client_of(conn->peer)) : NULL;
-}
-
-/* Charges an end user for the time since <begun_ns>, which includes decryption and decompression. The charge is capped,
- * because the thread may not have run meanwhile. Heavy work is charged in addition: see step.h. */
-static void charge_end_user(const struct connection *conn, uint64_t begun_ns)
-{
-    uint64_t now_ns;
-
-    if (end_user_of(conn) == NULL)
-        return;
-    now_ns = clock_now_ns();
-    step_charge_end_user(end_user_of(conn), now_ns, min_of(now_ns - begun_ns, 2 * STEP_NS));
-}
-
-/* The session checks the throttle too, but some input never reaches it, such as WebSocket's control frames. */
-static bool pause_throttled_end_user(struct connection *conn, uint64_t now_ns)
-{
-    uint64_t wait_ns =
-        end_user_of(conn) == NULL ? 0 : step_end_user_wait_ns(end_user_of(conn), now_ns);
-
-    if (wait_ns > 0) {
-        conn->paused_until_ns = now_ns + wait_ns;
-        peer_pause(conn->peer);
-    }
-    return wait_ns > 0;
-}
 
 /* --- incomplete operations --------------------------------------------------------------------- */
 
@@ -181,12 +150,9 @@ void input_put_back(struct connection *conn, struct bytes received)
 
 void input_resume(struct connection *conn)
 {
-    uint64_t begun_ns = conn->worker->shard.now_ns;
-
     conn->was_waiting = false;
     if (conn->cut_len > 0)
         process_gathered(conn);
-    charge_end_user(conn, begun_ns);
     connection_update_watch(conn);
 }
 
@@ -383,23 +349,27 @@ static void on_input_end(struct connection *conn)
 bool input_read(struct connection *conn)
 {
     struct worker *worker = conn->worker;
-    uint64_t message_bytes = pressure_message_bytes(&worker->shard);
     struct block *input = input_block(worker);
     uint64_t in_msgs = conn->peer->in_msgs;
     uint64_t out_msgs = worker->shard.stats.out_msgs;
-    uint64_t begun_ns = worker->shard.now_ns;
+    bool is_measured;
     ssize_t n;
 
-    if (pause_throttled_end_user(conn, begun_ns))
+    /* The session checks this too, but some input never reaches it, such as WebSocket's control frames. */
+    if (conn->peer->is_end_user && end_user_wait_ns(conn->peer, worker->shard.now_ns) > 0) {
+        peer_pause(conn->peer);
         return false;
+    }
     if (input == NULL) {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
+    is_measured = end_user_begin_work(conn->peer); /* with decryption and decompression */
     n = conn->cut_need > 0              ? read_gathered(conn, input)
         : conn->cut_len >= GATHER_BYTES ? read_growing(conn)
                                         : read_next(conn, input);
-    charge_end_user(conn, begun_ns);
+    if (is_measured)
+        end_user_end_work(conn->peer);
     if (n >= LONG_READ_BYTES_MIN) {
         uint64_t now_ns = clock_now_ns();
 
@@ -412,13 +382,9 @@ bool input_read(struct connection *conn)
         on_input_end(conn);
     else if (n == STREAM_FAILED)
         on_read_failure(conn);
-    /* Only messages and large remainders can take enough memory to justify a pause. */
+    /* Only messages and large remainders can take much memory. */
     if (conn->peer->in_msgs == in_msgs && conn->cut_need == 0 && conn->cut_len < GATHER_BYTES)
         return false;
     pressure_update(&worker->pressure, &worker->shard);
-    if (pressure_must_pause(&worker->pressure, conn->peer, message_bytes)) {
-        conn->paused_until_ns = worker->shard.now_ns + PRESSURE_PAUSE_MS * CLOCK_NS_PER_MS;
-        peer_pause(conn->peer);
-    }
     return n >= (ssize_t)FULL_READ_BYTES_MIN;
 }

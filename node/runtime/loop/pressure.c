@@ -9,7 +9,6 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/service_reply.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
@@ -35,39 +34,27 @@
 #define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
 #define UNREPORTED_SHARE 1024
 
-/* A connection that holds less is not closed because of memory pressure, except if is_full_of_messages(). */
-#define HELD_BYTES_MIN ((size_t)64 << 10)
-
-/* A route or leaf connection serves many clients. Below the hard limit, it is only closed if it uses 1/8 of the
- * budget. */
-#define LINK_PART 8
-
-/* The hard limit is 1/8 above the budget. The last resort spares connections with less memory than this for messages
- * and for other state. It does nothing if all others together hold less than 1/16 of the budget. */
-#define HARD_LIMIT_PART 8
+/* Eviction spares connections with less memory than this for messages and for other state. It does nothing if all others
+ * together hold less than 1/16 of the budget, since the base memory has then filled the node. */
 #define IDLE_MESSAGE_BYTES 1024
 #define IDLE_STATE_BYTES (16u << 10)
 #define RELEASABLE_PART_MIN 16
+#define EXCESS_STEPS 256 /* see victim_bytes_min() */
+
+/* A route without queued messages is only closed if it holds 1/8 of the budget. */
+#define ROUTE_PART 8
+
+/* The hard limit is 1/8 above the budget. */
+#define HARD_LIMIT_PART 8
 #define UNCOUNTED_PART_MAX 16 /* see trim_if_underestimated() */
-#define REGROWTH_PART 64      /* see apply_hard_limit() */
 
 /* Clients that catch up with stored messages may fill the memory up to 75 %, and may always use 1/128 of it. Their
- * portions can pin blocks of OUTBOX_PIN_FACTOR times that size, which must not take the node from 85 % to 95 %. */
+ * portions can pin blocks of OUTBOX_PIN_FACTOR times that size, which must not take the node to its limit. */
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
-/* A client has stalled if it has read nothing for this long, or has not sent the rest of a message. */
-#define STALLED_NS (2 * CLOCK_NS_PER_SEC)
-
-/* A publisher is not paused if its input has added at most this much memory. That is enough for a message to one or
- * two subscribers that keep up. */
-#define HARMLESS_BYTES (2 * SLICE_BYTES)
-
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
-
-#define END_USER_BYTES_MIN (UINT64_C(16) << 20) /* see close_stalled_end_users() */
-#define END_USERS_NS (5 * CLOCK_NS_PER_MS)
 
 /* --- the budget --------------------------------------------------------------------------------- */
 
@@ -154,7 +141,8 @@ uint64_t pressure_used_bytes(struct pressure *pressure)
            sum_block_bytes(pressure);
 }
 
-uint64_t pressure_message_bytes(const struct shard *shard)
+/* Returns the memory for the messages that wait at this shard: their blocks, slices and copies. */
+static uint64_t shard_message_bytes(const struct shard *shard)
 {
     return shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes +
            (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES;
@@ -267,7 +255,7 @@ static void report_bytes(const struct pressure_end *end, _Atomic uint64_t *repor
     uint64_t before = atomic_load_explicit(reported, memory_order_relaxed);
     uint64_t change = bytes > before ? bytes - before : before - bytes;
 
-    if (end->level != MEMORY_NORMAL || change >= UNREPORTED_BYTES_MAX ||
+    if (end->budget.is_high || change >= UNREPORTED_BYTES_MAX ||
         change * end->pressure->shard_count >= end->budget.bytes / UNREPORTED_SHARE)
         atomic_store_explicit(reported, bytes, memory_order_release);
 }
@@ -276,27 +264,40 @@ static void measure(struct pressure_end *end, struct shard *shard)
 {
     struct pressure *pressure = end->pressure;
     uint64_t blocks;
+    uint64_t messages;
+    uint64_t used;
 
     report_transit(pressure, shard);
-    report_bytes(end, &pressure->block_bytes[shard->index], pressure_message_bytes(shard));
+    report_bytes(end, &pressure->block_bytes[shard->index], shard_message_bytes(shard));
     report_bytes(end, &pressure->spare_bytes[shard->index], spare_bytes_of(shard));
     blocks = sum_block_bytes(pressure);
     if (blocks > atomic_load_explicit(&pressure->block_bytes_peak, memory_order_relaxed))
         atomic_store(&pressure->block_bytes_peak, blocks);
     sample_if_due(end, shard);
-    end->level = memory_budget_update(&end->budget, pressure_used_bytes(pressure));
-    if (end->level != MEMORY_NORMAL)
-        end->level = memory_budget_level_for_messages(&end->budget, sum_message_bytes(pressure));
-    shard->memory = (struct shard_memory){.limit_bytes = end->budget.bytes,
-                                          .message_bytes = blocks,
-                                          .is_under_pressure = end->level != MEMORY_NORMAL};
+    used = pressure_used_bytes(pressure);
+    messages = sum_message_bytes(pressure);
+    memory_budget_update(&end->budget, used);
+    shard->memory = (struct shard_memory){
+        .limit_bytes = end->budget.bytes,
+        .message_bytes = blocks,
+        .base_bytes = used - min_of(used, messages),
+        .is_under_pressure = memory_budget_is_under_pressure(&end->budget, messages)};
+    shard->memory.is_full = shard->memory.is_under_pressure && used > end->budget.bytes;
+}
+
+/* Returns the memory above the budget. */
+static uint64_t excess_bytes(const struct pressure_end *end)
+{
+    uint64_t used = end->budget.is_high ? pressure_used_bytes(end->pressure) : 0;
+
+    return used - min_of(used, end->budget.bytes);
 }
 
 void pressure_update(struct pressure_end *end, struct shard *shard)
 {
     if (end->budget.bytes != MEMORY_BUDGET_NONE)
         measure(end, shard);
-    shard->must_end_turn = end->level == MEMORY_CRITICAL;
+    shard->must_end_turn = shard->memory.is_full;
 }
 
 /* A delivery can ask thousands of times, so this measures only if the shard's memory has changed. */
@@ -310,7 +311,7 @@ static bool is_out_of_memory(struct shard *shard)
         shard->shard_messages.transit_bytes != 0)
         pressure_update(end, shard);
     end->asked_block_bytes = shard->blocks.bytes_in_use;
-    return end->level == MEMORY_CRITICAL &&
+    return shard->memory.is_under_pressure &&
            pressure_used_bytes(end->pressure) > hard_limit_bytes(end);
 }
 
@@ -329,9 +330,9 @@ bool pressure_wants_trim(const struct pressure_end *end)
     uint64_t used = atomic_load(&pressure->resident_bytes) + atomic_load(&pressure->kernel_bytes);
     uint64_t much = end->budget.bytes / 8;
 
-    return memory_budget_update(&resident, used) != MEMORY_NORMAL &&
-           (atomic_load(&pressure->tolerated_bytes) > 0 ||
-            atomic_load(&pressure->block_bytes_peak) > sum_block_bytes(pressure) + much ||
+    memory_budget_update(&resident, used);
+    return resident.is_high &&
+           (atomic_load(&pressure->block_bytes_peak) > sum_block_bytes(pressure) + much ||
             atomic_load(&pressure->hole_bytes) > atomic_load(&pressure->hole_bytes_min) + much);
 }
 
@@ -348,7 +349,6 @@ void pressure_end_trim(struct pressure_end *end)
     atomic_store(&end->pressure->block_bytes_peak, sum_block_bytes(end->pressure));
     atomic_store(&end->pressure->hole_bytes_min, atomic_load(&end->pressure->hole_bytes));
     atomic_store(&end->pressure->sampled_ns, 0);
-    atomic_store(&end->pressure->tolerated_bytes, 0);
 }
 
 /* --- the kernel's buffers ----------------------------------------------------------------------- */
@@ -397,105 +397,7 @@ static void share_sockets(struct pressure_end *end, struct shard *shard)
     }
 }
 
-/* --- the memory of accounts ------------------------------------------------------------------- */
-
-void pressure_end_fini(struct pressure_end *end)
-{
-    free(end->victims);
-    free(end->counted);
-    *end = (struct pressure_end){.pressure = end->pressure};
-}
-
-static struct account *account_of(const struct connection *conn)
-{
-    if (conn->peer != NULL)
-        return leaf_or_client_account(conn->peer);
-    return conn->ending != NULL ? conn->ending->account : NULL;
-}
-
-static void add_bytes(struct pressure_end *end, struct account *account, uint64_t bytes)
-{
-    if (account == NULL || account->index >= end->counted_cap)
-        return; /* a route, or an account created just now */
-    end->counted[account->index] += bytes;
-    atomic_fetch_add(&account->client_bytes, bytes);
-}
-
-bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bool is_wanted)
-{
-    struct accounts *accounts = &worker->shard.broker->accounts;
-    uint32_t before = end->counted_cap;
-
-    if (!array_grow(&end->counted, &end->counted_cap, atomic_load(&accounts->count),
-                    sizeof *end->counted))
-        return false;
-    memset(end->counted + before, 0, (end->counted_cap - before) * sizeof *end->counted);
-    for (struct account *a = accounts->first; a != NULL && a->index < end->counted_cap;
-         a = accounts_next_local(a)) {
-        atomic_fetch_sub(&a->client_bytes, end->counted[a->index]);
-        end->counted[a->index] = 0;
-        if (is_wanted)
-            add_bytes(end, a, service_reply_bytes(&worker->shard, a));
-    }
-    for (struct connection *conn = worker->connections; conn != NULL && is_wanted;
-         conn = conn->next)
-        add_bytes(end, account_of(conn),
-                  connection_message_bytes(conn) + connection_state_bytes(conn));
-    return true;
-}
-
-/* Returns how long to wait between two measurements of all connections: <interval_ns>, or more if there are very many
- * connections or pending messages, since a measurement visits each of them. A nanosecond per byte is about 50 ns per
- * slice. */
-static uint64_t measuring_interval_ns(const struct shard *shard, uint64_t interval_ns)
-{
-    return max_of(interval_ns, shard->peer_count * UINT64_C(500) +
-                                   (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
-                                   shard->waiting_bytes / 4);
-}
-
-/* Measures what accounts use under memory pressure, every PRESSURE_PAUSE_MS. */
-static void sample_accounts(struct pressure_end *end, struct worker *worker)
-{
-    struct shard *shard = &worker->shard;
-    bool is_short = end->level >= MEMORY_HIGH;
-
-    if (is_short ? end->sampled_ns != 0 &&
-                       shard->now_ns - end->sampled_ns <
-                           measuring_interval_ns(shard, PRESSURE_PAUSE_MS * CLOCK_NS_PER_MS)
-                 : end->sampled_ns == 0)
-        return;
-    if (!pressure_count_accounts(end, worker, is_short))
-        return;
-    end->sampled_ns = is_short ? shard->now_ns : 0;
-    end->most_bytes = 0;
-    for (struct account *a = shard->broker->accounts.first; a != NULL; a = accounts_next_local(a)) {
-        if (account_memory_bytes(a) > end->most_bytes)
-            end->most_bytes = account_memory_bytes(a);
-    }
-}
-
-static bool uses_much_memory(const struct pressure_end *end, const struct account *account)
-{
-    return account_memory_bytes(account) >= end->most_bytes / 2;
-}
-
-bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_t bytes_before)
-{
-    const struct route *route = route_of(p);
-    const struct account *account;
-
-    /* Spare a publisher whose messages have stayed on this shard, and needed little memory. If they went to other
-     * shards, this shard cannot tell how much they need there. */
-    if (end->level == MEMORY_NORMAL ||
-        ((p->receiver_shards & ~(UINT64_C(1) << p->shard->index)) == 0 &&
-         pressure_message_bytes(p->shard) <= bytes_before + HARMLESS_BYTES))
-        return false;
-    /* A route counts for the account of its last message. During a burst, that is most likely the burst's account. */
-    account = route != NULL && end->level == MEMORY_HIGH ? route_last_account(route)
-                                                         : leaf_or_client_account(p);
-    return account == NULL ? end->level == MEMORY_CRITICAL : uses_much_memory(end, account);
-}
+/* --- leaking subscribers ----------------------------------------------------------------------- */
 
 /* The memory for the subscriptions of a client or a leaf node. 0 for others: a route or hub serves many tenants. */
 static uint64_t subscription_bytes_of(struct peer *p)
@@ -538,76 +440,34 @@ static void close_leaking_subscriber(struct pressure_end *end, struct shard *sha
     peer_close(largest, STATUS_TOO_MANY_SUBSCRIPTIONS);
 }
 
-/* --- closing connections ----------------------------------------------------------------------- */
+/* --- eviction ---------------------------------------------------------------------------------- */
 
-/* True if messages use most of the memory, here and in the kernel. Then very many clients with full sockets can be the
- * reason, although little waits for each of them. A few bytes can keep a whole block in use. */
-static bool is_full_of_messages(const struct pressure_end *end)
+/* Returns the memory that evicting the connection releases, or 0 if it is spared. */
+static uint64_t releasable_bytes(const struct pressure_end *end, const struct connection *conn)
 {
-    return sum_message_bytes(end->pressure) > end->budget.bytes / 2;
-}
-
-/* A connection has not stalled if it is the node that does not read from it, or has yet to serve its socket. */
-static bool has_stalled(const struct connection *conn)
-{
-    const struct peer *p = conn->peer;
-    uint64_t now_ns = p->shard->now_ns;
-    bool awaits_input = !p->is_paused && !conn->was_waiting && (conn->events & EV_READ) == 0;
-    bool awaits_room = p->blocked_ns != 0 && (conn->events & EV_WRITE) == 0;
-
-    return p->awaited_shards == 0 && ((awaits_input && conn->cut_len >= HELD_BYTES_MIN &&
-                                       now_ns >= p->heard_ns + STALLED_NS) ||
-                                      (awaits_room && now_ns >= p->blocked_ns + STALLED_NS));
-}
-
-static bool is_worth_releasing(const struct pressure_end *end, uint64_t bytes)
-{
-    return bytes >= end->budget.bytes / RELEASABLE_PART_MIN / end->pressure->shard_count;
-}
-
-/* Returns the order in which connections are closed, the highest first. 0 spares the connection. */
-typedef uint64_t rank_fn(const struct pressure_end *end, const struct connection *conn);
-
-/* The order under memory pressure: first the accounts that use much memory, within these the connections that have
- * stalled, and then those that hold the most. */
-static uint64_t rank_by_messages(const struct pressure_end *end, const struct connection *conn)
-{
-    struct peer *p = conn->peer;
-    uint64_t rank;
-
-    if (p == NULL || peer_is_closing(p) ||
-        (end->level != MEMORY_CRITICAL && (p->type != PEER_CLIENT || !has_stalled(conn))))
-        return 0;
-    rank = connection_message_bytes(conn);
-    /* Backpressure stops publishers within their messages. That is no reason to close them, unless it adds up. */
-    if (!has_stalled(conn) && !is_worth_releasing(end, end->unfinished_bytes))
-        rank -= conn->cut_len;
-    if (p->type != PEER_CLIENT && rank < end->budget.bytes / LINK_PART)
-        return 0;
-    if (rank < HELD_BYTES_MIN) {
-        bool closes_small_ones = end->level == MEMORY_CRITICAL && is_full_of_messages(end);
-
-        return closes_small_ones && p->blocked_ns != 0 ? rank : 0;
-    }
-    if (has_stalled(conn))
-        rank |= UINT64_C(1) << 62;
-    if (account_of(conn) == NULL || uses_much_memory(end, account_of(conn)))
-        rank |= UINT64_C(1) << 63;
-    return rank;
-}
-
-/* The order of the last resort: the bytes that closing releases, whatever they are used for. Routes are included only
- * if messages fill the node although it is already closing clients. */
-static uint64_t rank_by_memory(const struct pressure_end *end, const struct connection *conn)
-{
-    const struct peer *p = conn->peer;
+    struct route *route = conn->peer == NULL ? NULL : route_of(conn->peer);
     size_t messages = connection_message_bytes(conn);
     size_t state = connection_state_bytes(conn);
 
-    if (p != NULL &&
-        (peer_is_closing(p) || (p->type == PEER_ROUTE && end->level != MEMORY_CRITICAL)))
+    if (conn->peer != NULL && peer_is_closing(conn->peer))
+        return 0;
+    if (route != NULL && route->queue.pending > 0)
+        return route->queue.pending;
+    if (route != NULL && messages < end->budget.bytes / ROUTE_PART)
         return 0;
     return messages < IDLE_MESSAGE_BYTES && state < IDLE_STATE_BYTES ? 0 : messages + state;
+}
+
+/* Returns for how many connections this one stands. Otherwise an end user could spread its backlog, so that each of its
+ * connections holds less than a backend. No limit applies to its connections that have ended. */
+static uint64_t weight_of(const struct connection *conn)
+{
+    const struct client *c = conn->peer == NULL ? NULL : client_of(conn->peer);
+    const struct end_user_usage *usage = c == NULL ? NULL : client_end_user(c);
+
+    if (conn->peer == NULL && conn->ending->is_of_end_user)
+        return END_USER_CONNECTIONS;
+    return usage == NULL ? 1 : min_of(atomic_load(&usage->connections), END_USER_CONNECTIONS);
 }
 
 struct victim {
@@ -623,21 +483,26 @@ static int compare_victims(const void *a, const void *b)
     return (x->rank < y->rank) - (x->rank > y->rank);
 }
 
-/* Lists the connections that may be closed in end->victims, in the order of their ranks. Returns their number. */
+/* Lists the connections of at least <rank_min> in end->victims, the largest first, and returns their number. */
 static uint32_t list_victims(struct pressure_end *end, const struct worker *worker,
-                             rank_fn *rank_of)
+                             uint64_t rank_min)
 {
+    uint64_t releasable = 0;
     uint32_t count = 0;
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
-        uint64_t rank = rank_of(end, conn);
+        uint64_t bytes = releasable_bytes(end, conn);
+        uint64_t rank = bytes * weight_of(conn);
 
-        if (rank > 0 &&
+        releasable += bytes;
+        if (rank > 0 && rank >= rank_min &&
             array_grow(&end->victims, &end->victim_cap, count + 1, sizeof *end->victims))
             end->victims[count++] = (struct victim){rank, conn};
     }
-    if (count > 0)
-        qsort(end->victims, count, sizeof *end->victims, compare_victims);
+    if (count == 0 ||
+        releasable < end->budget.bytes / RELEASABLE_PART_MIN / end->pressure->shard_count)
+        return 0;
+    qsort(end->victims, count, sizeof *end->victims, compare_victims);
     return count;
 }
 
@@ -655,107 +520,101 @@ void pressure_note_release(struct pressure_end *end, uint64_t bytes)
         subtract(&end->pressure->block_bytes_peak, bytes);
 }
 
-/* Closing also frees what the kernel holds. The next sample measures it; until then, subtract it. */
-static void close_connection(struct pressure *pressure, struct connection *conn)
+/* Drops the queued messages of a route, or else closes the connection. May free it. */
+static void evict_connection(struct pressure *pressure, struct connection *conn)
 {
-    struct client *c = client_of(conn->peer);
+    struct peer *p = conn->peer;
+    size_t state = connection_state_bytes(conn);
 
+    if (p != NULL && client_of(p) != NULL)
+        state += client_module_bytes(client_of(p));
+    if (p != NULL && route_of(p) != NULL && route_of(p)->queue.pending > 0) {
+        route_drop_queued(route_of(p));
+        return;
+    }
+    /* The next sample measures what the kernel has freed. Freed state stays resident, like the memory of a burst. */
     subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
-    if (conn->cut_len > conn->peer->outbox.pending) {
+    subtract(&pressure->besides_bytes, state);
+    atomic_fetch_add(&pressure->block_bytes_peak, state);
+    if (p == NULL) {
+        conn->ending->unsent.reason = LOSS_OUT_OF_MEMORY;
+        connection_abort(conn);
+        return;
+    }
+    if (conn->cut_len > p->outbox.pending) {
+        struct account *account = leaf_or_client_account(p);
+
         log_ratelimited(LOG_WARN, "memory.unfinished", "cid=%llu ip=%s account=\"%s\" bytes=%u",
-                        (unsigned long long)conn->peer->cid, conn->peer->ip,
-                        account_of(conn) == NULL ? "" : account_of(conn)->name, conn->cut_len);
-        lost_count_one(conn->peer, LOSS_OUT_OF_MEMORY, account_of(conn), bytes_of("", 0));
-        peer_close(conn->peer, STATUS_UNFINISHED_MESSAGE);
+                        (unsigned long long)p->cid, p->ip, account == NULL ? "" : account->name,
+                        conn->cut_len);
+        lost_count_one(p, LOSS_OUT_OF_MEMORY, account, bytes_of("", 0));
+        peer_close(p, STATUS_UNFINISHED_MESSAGE);
     } else {
-        peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
+        peer_close(p, STATUS_OUT_OF_MEMORY);
     }
-    if (c != NULL)
-        client_drop_waiting(c);
-    waiting_free_discarded(&conn->worker->shard, false);
     input_drop(conn);
-}
-
-/* Whether <p> has more than its part of its end user's <share> bytes: as blocked output, or as messages that wait
- * behind a replay or under a slow_subscribers rule. Healthy clients have some of these, also if thousands share
- * one name. */
-static bool exceeds_share(struct peer *p, uint64_t connections, uint64_t share)
-{
-    const struct client *c = client_of(p);
-    uint64_t queued = c == NULL || c->waiting == NULL ? 0 : c->waiting->bytes;
-
-    return queued * min_of(connections, END_USER_CONNECTIONS) > share ||
-           (p->blocked_ns != 0 && p->outbox.pending * connections > share &&
-            outbox_memory_bytes(&p->outbox) * connections > share);
-}
-
-/* Closes the stalled connections of end users who have too much pending output. An end user with 100 matching
- * subscriptions gets each message 100 times, and could fill the memory alone. This acts before
- * there is memory pressure, which would pause all publishers of the account. An end user with four connections may have
- * a quarter of <share> on each. */
-static void close_stalled_end_users(struct pressure_end *end, struct worker *worker)
-{
-    struct shard *shard = &worker->shard;
-    uint64_t share =
-        end->budget.bytes / 8 > END_USER_BYTES_MIN ? end->budget.bytes / 8 : END_USER_BYTES_MIN;
-
-    if (shard->now_ns < end->end_users_due_ns ||
-        sum_message_bytes(end->pressure) < end->budget.bytes / 3)
-        return;
-    end->end_users_due_ns = shard->now_ns + measuring_interval_ns(shard, END_USERS_NS);
-    /* Ended connections count towards no limit of an end user, so one end user can have hundreds. */
-    if (end->level != MEMORY_NORMAL || is_full_of_messages(end))
-        connection_drop_unsent(worker, true);
-    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        /* A leaf connection can be an end user, and so can a login that was refused. */
-        const struct user *user = p->is_end_user && !p->is_closing ? login_of(p)->user : NULL;
-
-        if (user != NULL && user->usage != NULL &&
-            exceeds_share(p, atomic_load(&user->usage->connections), share))
-            close_connection(end->pressure, p->owner);
+    if (client_of(p) != NULL) {
+        client_drop_waiting(client_of(p));
+        worker_free_peer(p); /* all others could be read before its next turn */
     }
 }
 
-/* Closes connections until the level of pressure falls. Discarded output is freed first, because that may be enough. */
-static void close_largest_connections(struct pressure_end *end, struct worker *worker)
+/* Returns how much a connection must hold to be evicted: 1/16 of the budget at first, and half as much for each further
+ * 1/256 by which the node exceeds it. Each shard sees only its own connections, so this lets the shards with the
+ * largest ones act first. */
+static uint64_t victim_bytes_min(const struct pressure_end *end)
 {
-    struct shard *shard = &worker->shard;
-    enum memory_level level = end->level;
-    uint32_t count;
-
-    if (level == MEMORY_NORMAL ||
-        shard->now_ns < end->searched_ns +
-                            measuring_interval_ns(shard, level == MEMORY_CRITICAL ? 0 : SAMPLE_NS))
-        return;
-    end->searched_ns = shard->now_ns;
-    end->unfinished_bytes = 0;
-    for (const struct connection *conn = worker->connections; conn != NULL; conn = conn->next)
-        end->unfinished_bytes += conn->cut_len;
-    count = list_victims(end, worker, rank_by_messages);
-    for (uint32_t i = 0; count > 0; i++) {
-        while (!shard_free_discarded(shard))
-            continue;
-        measure(end, shard);
-        if (i == count || end->level < level)
-            break;
-        close_connection(end->pressure, end->victims[i].conn);
-    }
+    return end->budget.bytes / RELEASABLE_PART_MIN >>
+           min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63);
 }
 
-/* Returns how much a connection must hold to be closed at the hard limit: 32 KiB at first, and half as much for each
- * further 1/128 of the budget. Each shard sees only its own connections, so this lets shards with large ones act
- * first. */
-static uint64_t victim_bytes_min(const struct pressure_end *end, uint64_t used)
+/* Returns how long to wait after a search without a result. It has visited each connection and pending message. A
+ * nanosecond per byte is about 50 ns per slice. */
+static uint64_t search_interval_ns(const struct shard *shard)
 {
-    return HELD_BYTES_MIN / 2 >>
-           min_of((used - hard_limit_bytes(end)) * 128 / end->budget.bytes, 16);
+    return max_of(SAMPLE_NS_MIN,
+                  shard->peer_count * UINT64_C(500) +
+                      (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
+                      shard->waiting_bytes / 4);
 }
 
-static void trim_and_measure(struct pressure_end *end, struct shard *shard)
+/* Frees all discarded output now, and returns whether the node is still above its budget. */
+static bool is_still_full(struct pressure_end *end, struct shard *shard)
 {
-    malloc_trim(0);
-    pressure_end_trim(end);
+    waiting_free_discarded(shard, false);
+    while (!shard_free_discarded(shard))
+        continue;
     measure(end, shard);
+    return excess_bytes(end) > 0;
+}
+
+/* Above the budget, evicts the connections that hold the most, until the rest fits. It measures after each of them,
+ * because output that several connections share is only freed with the last one. */
+static void evict_largest(struct pressure_end *end, struct worker *worker)
+{
+    struct shard *shard = &worker->shard;
+    uint64_t used;
+    uint64_t bytes_min;
+    uint32_t count;
+    uint32_t evicted = 0;
+
+    if (excess_bytes(end) == 0 || !is_still_full(end, shard))
+        return;
+    used = pressure_used_bytes(end->pressure);
+    bytes_min = victim_bytes_min(end);
+    if (shard->now_ns < end->search_due_ns && bytes_min >= end->searched_bytes_min)
+        return;
+    count = list_victims(end, worker, bytes_min);
+    if (count == 0) {
+        end->search_due_ns = shard->now_ns + search_interval_ns(shard);
+        end->searched_bytes_min = bytes_min;
+        return;
+    }
+    do
+        evict_connection(end->pressure, end->victims[evicted++].conn);
+    while (is_still_full(end, shard) && evicted < count);
+    log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
+                    (unsigned long long)used, (unsigned long long)end->budget.bytes);
 }
 
 /* The memory of an earlier burst counts as free until the next trim, although something else may be using it by now.
@@ -766,58 +625,18 @@ static void trim_if_underestimated(struct pressure_end *end, struct shard *shard
     uint64_t resident =
         atomic_load(&pressure->resident_bytes) + atomic_load(&pressure->kernel_bytes);
 
-    if (resident > hard_limit_bytes(end) &&
-        resident > pressure_used_bytes(pressure) + end->budget.bytes / UNCOUNTED_PART_MAX)
-        trim_and_measure(end, shard);
+    if (resident <= hard_limit_bytes(end) ||
+        resident <= pressure_used_bytes(pressure) + end->budget.bytes / UNCOUNTED_PART_MAX)
+        return;
+    malloc_trim(0);
+    pressure_end_trim(end);
+    measure(end, shard);
 }
 
-/* The last resort: above the hard limit, closes the connections that hold the most, until the rest fits into the
- * budget.
- *
- * Resident memory may not fall although memory is freed, so this counts the released bytes instead of measuring them.
- * Until the next trim it then acts again only if the process grows, which shows that the freed memory is in use
- * again. */
-static void apply_hard_limit(struct pressure_end *end, struct worker *worker)
+void pressure_end_fini(struct pressure_end *end)
 {
-    struct pressure *pressure = end->pressure;
-    uint64_t used = end->budget.level == MEMORY_CRITICAL ? pressure_used_bytes(pressure) : 0;
-    uint64_t releasable = 0;
-    uint64_t released = 0;
-    uint32_t count;
-
-    if (used <= max_of(hard_limit_bytes(end), atomic_load(&pressure->tolerated_bytes)) ||
-        worker->shard.now_ns < end->hard_limit_due_ns)
-        return;
-    count = list_victims(end, worker, rank_by_memory);
-    while (count > 0 && end->victims[count - 1].rank < victim_bytes_min(end, used))
-        count--;
-    for (uint32_t i = 0; i < count; i++)
-        releasable += end->victims[i].rank;
-    if (!is_worth_releasing(end, releasable)) {
-        end->hard_limit_due_ns =
-            worker->shard.now_ns + measuring_interval_ns(&worker->shard, SAMPLE_NS_MIN);
-        return;
-    }
-    for (uint32_t i = 0; i < count && released < used - end->budget.bytes; i++) {
-        struct connection *conn = end->victims[i].conn;
-
-        released += end->victims[i].rank;
-        if (conn->peer == NULL) {
-            connection_abort(conn);
-            continue;
-        }
-        close_connection(pressure, conn);
-        if (conn->peer->type == PEER_CLIENT) /* all others could be read before its next turn */
-            worker_free_peer(conn->peer);
-    }
-    log_ratelimited(LOG_WARN, "memory.hard_limit", "used=%llu budget=%llu released=%llu",
-                    (unsigned long long)used, (unsigned long long)end->budget.bytes,
-                    (unsigned long long)released);
-    trim_and_measure(end, &worker->shard);
-    /* If that was too little, the other shards have to close connections, too. */
-    if (released >= used - hard_limit_bytes(end))
-        atomic_store(&pressure->tolerated_bytes,
-                     pressure_used_bytes(pressure) + end->budget.bytes / REGROWTH_PART);
+    free(end->victims);
+    *end = (struct pressure_end){.pressure = end->pressure};
 }
 
 /* --- each turn --------------------------------------------------------------------------------- */
@@ -833,21 +652,16 @@ static void set_refill_allowance(const struct pressure_end *end, struct shard *s
                                       room == 0 ? 0 : shard->refills.bytes + room / 4 / shards);
 }
 
-static void log_level(struct pressure_end *end, const struct shard *shard)
+static void log_pressure(struct pressure_end *end, const struct shard *shard)
 {
-    static const char *const actions[] = {
-        [MEMORY_NORMAL] = "none",
-        [MEMORY_HIGH] = "slow_publishers",
-        [MEMORY_CRITICAL] = "close_slowest",
-    };
-
-    if (end->level == end->logged)
+    if (shard->memory.is_under_pressure == end->has_logged_pressure)
         return;
-    log_event(end->level > end->logged ? LOG_WARN : LOG_INFO, "memory.pressure",
-              "action=%s used=%llu budget=%llu shard=%u", actions[end->level],
+    end->has_logged_pressure = shard->memory.is_under_pressure;
+    log_event(end->has_logged_pressure ? LOG_WARN : LOG_INFO, "memory.pressure",
+              "action=%s used=%llu budget=%llu shard=%u",
+              end->has_logged_pressure ? "slow_publishers" : "none",
               (unsigned long long)pressure_used_bytes(end->pressure),
               (unsigned long long)end->budget.bytes, shard->index);
-    end->logged = end->level;
 }
 
 void pressure_turn(struct pressure_end *end, struct worker *worker)
@@ -857,7 +671,6 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
 
     if (budget_bytes != end->budget.bytes) {
         end->budget = (struct memory_budget){.bytes = budget_bytes};
-        end->level = MEMORY_NORMAL;
         shard->is_out_of_memory = budget_bytes == MEMORY_BUDGET_NONE ? NULL : is_out_of_memory;
         shard->refills.bytes_max = SIZE_MAX;
         if (budget_bytes == MEMORY_BUDGET_NONE)
@@ -868,18 +681,13 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
     share_sockets(end, shard);
     if (budget_bytes == MEMORY_BUDGET_NONE) {
-        shard->memory = (struct shard_memory){.message_bytes = pressure_message_bytes(shard)};
+        shard->memory = (struct shard_memory){.message_bytes = shard_message_bytes(shard)};
         return;
     }
-    if (end->level != MEMORY_NORMAL) /* rather than close another client */
-        waiting_free_discarded(shard, false);
     measure(end, shard);
-    log_level(end, shard);
-    sample_accounts(end, worker);
-    close_stalled_end_users(end, worker);
-    close_largest_connections(end, worker);
+    log_pressure(end, shard);
     trim_if_underestimated(end, shard);
-    apply_hard_limit(end, worker);
+    evict_largest(end, worker);
     close_leaking_subscriber(end, shard);
     set_refill_allowance(end, shard);
 }

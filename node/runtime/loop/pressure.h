@@ -1,27 +1,17 @@
 /* pressure: keeps the node within its memory budget. docs/internals/overload.md gives the reasons.
  *
  * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times per
- * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. If
- * messages use a substantial part of the budget, the node acts on the total (memory_budget.h):
+ * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. The
+ * *base memory* is all that stays when no message waits: the binary, connections, subscriptions, and the part that is
+ * reserved for last values. There are three rules:
  *
- *     from 85 %   the node closes clients that have stalled with much output, or within a message. Clients and links
- *                 whose messages need more memory are read only every PRESSURE_PAUSE_MS, if their account uses much
- *     from 95 %   routes are paused for any account. The node closes the connections that use the most memory, even
- *                 if they still make progress
+ *     refuse   As the base memory fills, the node refuses new clients (login_has_memory()) and subscriptions. It also
+ *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.
+ *     wait     From 85 % (memory_budget.h), shard/pace.h slows down messages whose consumers all lag.
+ *     evict    From 100 %, the node closes the connections that hold the most. A route first loses its queued messages.
  *
- * The *hard limit* is an eighth above the budget. Beyond it, as a last resort, the node closes the connections that
- * hold the most memory, whether or not that memory is for messages.
- *
- * The *base memory* is all that stays when no message waits: the binary, connections, subscriptions, and the part that
- * is reserved for last values. If that fills the node, pausing publishers frees nothing. The node then closes a client
- * that *leaks*, which means that it has a huge number of subscriptions, and refuses new clients (login_has_memory()).
- *
- * An account uses much memory if it uses at least half as much as the one that uses most. So accounts that did not
- * cause the shortage go on as before, and their connections are closed last.
- *
- * End users, who log in with tokens, are closed earlier: when messages use a third of the budget, and the end user's
- * pending output exceeds an eighth of the budget (at least 16 MiB). So a stalled browser does not slow its account
- * down.
+ * Eviction happens at the end of a turn. The *hard limit* is an eighth above the budget: from there on, a delivery
+ * makes no further copies of its messages (shard.is_out_of_memory).
  *
  * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
@@ -29,8 +19,8 @@
  * The default budget follows the control group's limit when that changes.
  *
  * struct pressure is shared by all workers, and each worker has an *end* of its own. worker.c calls pressure_turn()
- * in each turn, and input.c calls pressure_must_pause() after reading. *Holes* are freed parts of the heap that are
- * still resident. To *trim* is to return free memory to the system, with malloc_trim().
+ * in each turn, and input.c calls pressure_update() after reading. *Holes* are freed parts of the heap that are still
+ * resident. To *trim* is to return free memory to the system, with malloc_trim().
  *
  * Threads   Each worker uses only its own end. The sums are atomic. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_PRESSURE_H
@@ -44,9 +34,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Paused publishers are read this often. */
-#define PRESSURE_PAUSE_MS 100
-
 struct connection;
 struct pressure;
 struct victim;
@@ -56,24 +43,15 @@ struct worker;
 struct pressure_end {
     struct pressure *pressure;
     struct memory_budget budget;
-    /* The level that the worker acts on. It is lower than budget.level if messages use little of the memory. */
-    enum memory_level level;
-    enum memory_level logged;   /* the level that was logged last */
-    uint64_t searched_ns;       /* the last search for connections to close */
-    uint64_t unfinished_bytes;  /* of the shard's incomplete input at that search */
-    uint64_t hard_limit_due_ns; /* when to retry the last resort, which has found too little */
-    struct victim *victims;     /* the result of a search */
+    bool has_logged_pressure;
+    /* After a search without victims, the next one waits until this time, unless it is for smaller connections. */
+    uint64_t search_due_ns;
+    uint64_t searched_bytes_min;
+    struct victim *victims; /* the result of a search */
     uint32_t victim_cap;
-    unsigned base_percent;     /* the base memory at the last search for a leaking subscriber */
-    uint64_t end_users_due_ns; /* when to look for stalled end users again */
-    uint32_t socket_bytes;     /* what the kernel may hold for a client; 0: it decides */
-    size_t asked_block_bytes;  /* of the shard, at the last call of its is_out_of_memory() */
-
-    /* these are only kept under memory pressure */
-    uint64_t *counted; /* by account index: what this shard has added to its <client_bytes> */
-    uint32_t counted_cap;
-    uint64_t most_bytes; /* memory of the account that uses most */
-    uint64_t sampled_ns; /* when that was measured; 0: not yet */
+    unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
+    uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
+    size_t asked_block_bytes; /* of the shard, at the last call of its is_out_of_memory() */
 };
 
 struct pressure {
@@ -88,16 +66,14 @@ struct pressure {
     _Atomic uint64_t base_due_ns;         /* when the allocator may be asked again */
     _Atomic uint64_t hole_bytes;          /* resident, but free or spare; 0: it was not measured */
     _Atomic uint64_t hole_bytes_min;      /* the lowest <hole_bytes> since the last trim */
-    _Atomic uint64_t block_bytes[SHARDS_MAX]; /* see pressure_message_bytes() */
+    _Atomic uint64_t block_bytes[SHARDS_MAX]; /* of the messages that wait there */
     _Atomic uint64_t spare_bytes[SHARDS_MAX]; /* allocated, but unused */
     /* of blocks between two shards; briefly negative if the receiver reports first */
     _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
     _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
-    /* Replaces the hard limit from a use of the last resort until the next trim; otherwise 0. */
-    _Atomic uint64_t tolerated_bytes;
-    _Atomic bool follows_cgroup; /* the budget is the default for the control group's limit */
-    _Atomic bool counts_kernel;  /* <kernel_bytes> was not always 0 */
+    _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
+    _Atomic bool counts_kernel;        /* <kernel_bytes> was not always 0 */
     ev_timer follower;
 };
 
@@ -118,13 +94,10 @@ uint64_t pressure_used_bytes(struct pressure *pressure);
 /* Call this for each new socket. */
 void pressure_add_socket(const struct pressure_end *end, const struct peer *p, int fd);
 
-/* Returns the memory for the messages that wait at this shard: their blocks, slices and copies. */
-uint64_t pressure_message_bytes(const struct shard *shard);
-
 /* Returns when even an idle shard needs a turn, since its clients may hold the memory that others lack. */
 uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard);
 
-/* Call this after reading messages, before pressure_must_pause(): one turn can read from very many publishers. */
+/* Call this after reading messages: one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);
 
 /* True if much memory is free but still resident, and memory is low with it. */
@@ -143,13 +116,5 @@ void pressure_end_fini(struct pressure_end *end);
 
 /* Call this at the end of each turn. Updates the sums, and closes connections if necessary. */
 void pressure_turn(struct pressure_end *end, struct worker *worker);
-
-/* Adds up the memory of the worker's clients for each account, in account->client_bytes. Without <is_wanted>, subtracts
- * it again. False if memory runs out. Call it for each worker on its own thread. */
-bool pressure_count_accounts(struct pressure_end *end, struct worker *worker, bool is_wanted);
-
-/* True if <p>, which has just published, must not be read for PRESSURE_PAUSE_MS. <bytes_before> is the result of
- * pressure_message_bytes() before its input. */
-bool pressure_must_pause(const struct pressure_end *end, struct peer *p, uint64_t bytes_before);
 
 #endif

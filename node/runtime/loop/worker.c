@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/websocket/websocket_stream.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
@@ -351,8 +352,6 @@ static void on_turn_end(struct ev_loop *loop, ev_prepare *watcher, int events)
     handshake_turn(worker);
     unfinished_logins_turn(worker);
     pressure_turn(&worker->pressure, worker);
-    if (worker->pressure.level == MEMORY_CRITICAL)
-        connection_drop_unsent(worker, false);
     trim_under_pressure(worker);
     trim_after_last_values(worker);
     turn_end(shard);
@@ -424,7 +423,7 @@ void worker_release_paused(struct worker *worker)
         struct connection *next = conn->next_paused;
 
         conn->is_in_paused_list = false;
-        if (pace_is_in_debt(conn->peer, now_ns) || now_ns < conn->paused_until_ns ||
+        if (pace_is_in_debt(conn->peer, now_ns) || end_user_wait_ns(conn->peer, now_ns) > 0 ||
             connection_must_wait_for_room(conn))
             worker_add_paused(worker, conn);
         else

@@ -138,9 +138,9 @@ void worker_free_peer(struct peer *p); /* the same for one of them */
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
-/* A publisher is paused while it is in debt (shard/pace.h), memory is low, or a ring is full. worker_add_paused() puts
- * it into the list <paused>. worker_release_paused() resumes the connections of that list whose reasons have all ended.
- * A timer calls it every WORKER_PAUSE_MS. */
+/* A publisher is paused while it is in debt (shard/pace.h), over its limits as an end user, or a ring is full.
+ * worker_add_paused() puts it into the list <paused>. worker_release_paused() resumes the connections of that list
+ * whose reasons have all ended. A timer calls it every WORKER_PAUSE_MS. */
 #define WORKER_PAUSE_MS ((int)(PACE_FREE_DEBT_NS / CLOCK_NS_PER_MS))
 void worker_add_paused(struct worker *worker, struct connection *connection);
 void worker_release_paused(struct worker *worker);

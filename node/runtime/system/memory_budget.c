@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static_assert(MEMORY_HIGH_LEAVE < MEMORY_HIGH_ENTER, "or the level changes constantly");
-static_assert(MEMORY_CRITICAL_LEAVE < MEMORY_CRITICAL_ENTER, "or the level changes constantly");
-static_assert(MEMORY_HIGH_ENTER <= MEMORY_CRITICAL_LEAVE, "SHORT must follow CRITICAL");
+static_assert(MEMORY_HIGH_LEAVE < MEMORY_HIGH_ENTER, "or <is_high> changes constantly");
+
+#define MESSAGES_PART_MIN 12
 
 uint64_t memory_budget_default(uint64_t cgroup_limit_bytes)
 {
@@ -23,29 +23,17 @@ static uint64_t percent_of(uint64_t bytes, unsigned percent)
     return bytes / 100 * percent + bytes % 100 * percent / 100;
 }
 
-enum memory_level memory_budget_update(struct memory_budget *budget, uint64_t used_bytes)
+void memory_budget_update(struct memory_budget *budget, uint64_t used_bytes)
 {
-    unsigned critical_percent =
-        budget->level == MEMORY_CRITICAL ? MEMORY_CRITICAL_LEAVE : MEMORY_CRITICAL_ENTER;
-    unsigned short_percent = budget->level == MEMORY_NORMAL ? MEMORY_HIGH_ENTER : MEMORY_HIGH_LEAVE;
+    unsigned percent = budget->is_high ? MEMORY_HIGH_LEAVE : MEMORY_HIGH_ENTER;
 
-    if (budget->bytes == MEMORY_BUDGET_NONE)
-        budget->level = MEMORY_NORMAL;
-    else if (used_bytes >= percent_of(budget->bytes, critical_percent))
-        budget->level = MEMORY_CRITICAL;
-    else if (used_bytes >= percent_of(budget->bytes, short_percent))
-        budget->level = MEMORY_HIGH;
-    else
-        budget->level = MEMORY_NORMAL;
-    return budget->level;
+    budget->is_high =
+        budget->bytes != MEMORY_BUDGET_NONE && used_bytes >= percent_of(budget->bytes, percent);
 }
 
-enum memory_level memory_budget_level_for_messages(const struct memory_budget *budget,
-                                                   uint64_t message_bytes)
+bool memory_budget_is_under_pressure(const struct memory_budget *budget, uint64_t message_bytes)
 {
-    if (budget->level == MEMORY_NORMAL || message_bytes < budget->bytes / MESSAGES_UNSLOWED_PART)
-        return MEMORY_NORMAL;
-    return message_bytes < budget->bytes / MESSAGES_UNCLOSED_PART ? MEMORY_HIGH : budget->level;
+    return budget->is_high && message_bytes >= budget->bytes / MESSAGES_PART_MIN;
 }
 
 uint64_t memory_allocated_bytes(void)

@@ -78,7 +78,6 @@ describe('monitoring', { timeout: 280_000 }, () => {
         await addNode('small', 'max_memory: 64mb, max_pending: 1gb, write_deadline: "5m"', { daemons: [] });
         await addNode('tiny', 'max_memory: 16mb', { daemons: [] });
         await addNode('impatient', 'max_pending: 1mb', { daemons: [] });
-        await addNode('shared', 'accounts { A { users: [ {user: a, password: a} ] }, B { users: [ {user: b, password: b} ] } }\nno_auth_user: a', { daemons: [] });
         const full = await cluster.daemon({ lines: 'max_subjects: 100' });
         targets.full = full.httpPort;
         await addNode('idle', 'work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]', { daemons: [] });
@@ -132,15 +131,6 @@ describe('monitoring', { timeout: 280_000 }, () => {
     it('each panel of the dashboard shows something', async () => {
         const subscriber = await client(nodes.a.port, 'SUB crowd 1\r\nSUB $SRV.*.stock.1 2\r\nSUB $SRV.PING.stock.1 3\r\n');
         const publisher = await client(nodes.a.port, message('crowd', 100));
-        // Only work that delays another account is heavy.
-        const crowd = await client(nodes.shared.port, Array.from({ length: 5000 }, (_, i) => `SUB crowd.* ${i}\r\n`).join(''));
-        let subjects = 0;
-        await until(async () => {
-            (await client(nodes.shared.port, `CONNECT {"verbose":false,"user":"b","pass":"b"}\r\n${message('other', 1)}`)).destroy();
-            (await client(nodes.shared.port, message(`crowd.${subjects++}`, 1))).destroy();
-            return await metric('shared', 'account_heavy_work_seconds_total') > 0;
-        }, 'an account has caused heavy work');
-        crowd.destroy();
         const stranger = net.connect(nodes.a.port, '127.0.0.1', () => stranger.end('what?\r\n')).on('error', () => {});
         for (const { title, expr } of panelQueries())
             await until(async () => (await prometheus.query(expr)).length > 0, `"${title}" has data: ${expr}`);

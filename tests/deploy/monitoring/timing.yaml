@@ -342,7 +342,7 @@ tests:
               instance: a:8222
             exp_annotations:
               summary: Node a:8222 uses 85% of its memory
-              description: From 85% the node applies backpressure to publishers, and from 95% it disconnects clients.
+              description: From 85% the node applies backpressure to publishers, and at 100% it disconnects clients.
               runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
   - name: a node that is full for a moment, and then for good

@@ -135,7 +135,7 @@ it('keeps harmful replies and forged headers from the backend', async (t) => {
 });
 
 it('answers a burst of requests from nats.js with its inbox prefix, and requests by HTTP without one', async (t) => {
-    const node = await startMember(t, guideConfig().replace(/limits \{.*/, ''));
+    const node = await startMember(t, guideConfig().replace(/limits \{.*/, 'limits { max_messages_per_second: -1 }'));
     const service = await nats.connect({ port: node.port, user: 'backend', pass: 'x' });
     const ann = await nats.connect({ port: node.port, token: tokenOf('ann.lee'), inboxPrefix: `_INBOX._user.${encode('ann.lee')}` });
     t.after(() => Promise.all([service.close(), ann.close()]));
@@ -205,13 +205,19 @@ it('closes nobody for a burst of 10 MB to end users who read late', async (t) =>
     await until(() => bytes >= 30 * 10_000 * 1021);
 });
 
-it('closes a stalled end user with many copies before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+// Checks that the node has evicted connections, and that this has cost <publisher> neither its connection nor a pause.
+async function assertEvictedWithoutPause(node, publisher) {
+    await node.logs('memory.evicted');
+    assert.match(await say(publisher), /PONG/);
+    assert.equal((await node.page('varz')).stalled_clients, 0);
+}
+
+it('closes a stalled end user with many copies, and does not pause the backend', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`.replace('limits {', '$& max_subscriptions: -1,'));
     const publisher = await backend(node);
     for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
     for (let i = 0; i < 300; i++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`);
-    await until(() => node.log.includes('memory.closed'));
-    assert.doesNotMatch(node.log, /slow_publishers/);
+    await assertEvictedWithoutPause(node, publisher);
 });
 
 for (const [name, rule] of Object.entries({
@@ -228,11 +234,11 @@ for (const [name, rule] of Object.entries({
             await say(publisher, times(10, message).join(''));
             return node.log.includes('memory.closed');
         });
-        assert.doesNotMatch(node.log, /slow_publishers/);
+        await assertEvictedWithoutPause(node, publisher);
     });
 }
 
-it('drops the output of the ended connections of an end user before there is memory pressure', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+it('drops the output of the ended connections of an end user at the memory limit', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
     const publisher = await backend(node);
     for (let i = 0; i < 15; i++) {
@@ -241,7 +247,7 @@ it('drops the output of the ended connections of an end user before there is mem
         eve.write('NONSENSE\r\n');
         await until(async () => (await node.page('varz')).connections === 1);
     }
-    assert.doesNotMatch(node.log, /memory.pressure/);
+    await assertEvictedWithoutPause(node, publisher);
 });
 
 // Returns an end user who has ended its connection with 500 kB of unread output, which fits into the kernel's buffer.
@@ -293,21 +299,16 @@ it("refuses a reply subject that would store a response outside the end user's q
     assert.match(await say(eve, 'PUB api room.eve 0\r\n\r\n'), /Permissions Violation .* use an inbox/);
 });
 
-it('lets an end user who changes subscriptions wait alone', async (t) => {
-    const node = await startMember(t, guideConfig(), [(await startMember(t, guideConfig())).routePort]);
-    const round = times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('');
-    const begin = Date.now();
-    await person(node, 'eve', round.repeat(20));
-    assert.ok(Date.now() - begin > 1500);
-    assert.doesNotMatch(node.log, /account.throttled/);
-});
-
 const cpuMs = (node) => fs.readdirSync(`/proc/${node.pid}/task`)
     .reduce((sum, thread) => sum + parseInt(fs.readFileSync(`/proc/${node.pid}/task/${thread}/schedstat`)) / 1e6, 0);
 
 // These return a socket of the end user, and what it sends again and again.
 const floods = {
     'CONNECT lines': async (node) => [await person(node, 'eve'), 'CONNECT {}\r\n'],
+    'changes of subscriptions': async (node, t) => {
+        await startMember(t, guideConfig(), [node.routePort]);
+        return [await person(node, 'eve'), times(500, (i) => `SUB news.${i} ${i}\r\n`).join('') + times(500, (i) => `UNSUB ${i}\r\n`).join('')];
+    },
     'WebSocket control frames': async (node) => {
         const socket = listen(dial(node.websocketPort));
         const login = `CONNECT {"auth_token":"${tokenOf('eve')}"}\r\nPING\r\n`;
@@ -328,7 +329,7 @@ const floods = {
 for (const [name, prepare] of Object.entries(floods)) {
     it(`limits the CPU time of an end user who floods the node with ${name}`, async (t) => {
         const node = await startMember(t, guideConfig().replace('WEB {', '$& last_value: [ "news.>" ],'));
-        const [socket, text] = await prepare(node);
+        const [socket, text] = await prepare(node, t);
         const chunk = Buffer.from(text.repeat(1e6 / text.length), 'latin1');
         const send = () => socket.write(chunk, (error) => error || setImmediate(send));
         const [begin, before] = [Date.now(), cpuMs(node)];

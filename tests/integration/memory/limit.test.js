@@ -144,7 +144,7 @@ it('keeps all confirmed messages at a node whose subscribers stall, and hands th
     const [short, ...others] = await threeNodes(t, options);
     const history = async (node) => (await (await web(node, 'subscribe?subject=room.7.>&until=now')).text()).match(/(?<=number )\d+/g);
     await notify(await join(others[0]), 40_000, 200, 1000);
-    await Promise.all(times(8, (i) => stall(short, `flood.${i}`)));
+    const stalled = await Promise.all(times(8, (i) => stall(short, `flood.${i}`)));
     const publisher = await join(short);
     const confirmed = [];
     while (!short.log.includes('memory.closed')) {
@@ -156,6 +156,7 @@ it('keeps all confirmed messages at a node whose subscribers stall, and hands th
     assert.equal((await condition(short)).last_values.refused, 0);
     await until(async () => (await history(short)).length === confirmed.length);
     assert.doesNotMatch(short.log, /memory.closed kind=route/);
+    stalled.forEach((socket) => socket.destroy());
     await recovers(short);
 
     for (const node of others) await node.stop();
@@ -164,10 +165,11 @@ it('keeps all confirmed messages at a node whose subscribers stall, and hands th
     assert.deepEqual(await history(nodes[1]), confirmed);
 });
 
-it('closes stalled clients that hold the memory, also when nobody publishes any more', async (t) => {
+it('closes a stalled client when a reload lowers the limit, although nobody publishes any more', async (t) => {
     const node = await startMember(t, 'max_memory: 64mb, write_deadline: "10m"');
     const [, publisher] = [await stall(node, 'flood'), await join(node)];
     while (!node.log.includes('slow_publishers')) await say(publisher, pub('flood', 100_000));
+    await node.reloadAndWait('max_memory: 48mb, write_deadline: "10m"');
     await node.logs('memory.closed');
     await recovers(node);
     await roundTripMs(node, publisher);
@@ -206,17 +208,6 @@ it('closes no reader when a burst to thousands of sids takes half of its memory'
     closeAll(readers);
 });
 
-it('slows only publishers whose messages have to wait', { skip: process.env.NATTER_SHARDS !== '1' }, async (t) => {
-    const node = await startMember(t, 'max_memory: 64mb, work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]');
-    const [client, publisher] = [await join(node), await join(node)];
-    while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
-    const before = (await node.page('varz')).stalled_clients;
-    await say(publisher, pub('jobs', 1000));
-    await say(publisher);
-    assert.ok((await node.page('varz')).stalled_clients > before);
-    await roundTripMs(node, client);
-});
-
 // --- clients that grow after their login
 
 // Lets <count> clients send <text> and read nothing. The node's container would have 128 MiB.
@@ -230,7 +221,7 @@ async function survivesGrowth(t, count, text) {
     const growing = await fill(() => join(node), count);
     assert.equal(growing.length, count);
     await Promise.all(growing.map((socket) => new Promise((resolve) => socket.pause().write(text, resolve))));
-    await until(() => node.log.includes('memory.hard_limit') || peakBytes(node) > 128 * MIB);
+    await until(() => node.log.includes('memory.evicted') || peakBytes(node) > 128 * MIB);
     await until(async () => (await condition(node)).memory_used < 112 * MIB || peakBytes(node) > 128 * MIB);
     for (const socket of [backend, ...idle]) assert.ok(await say(socket), 'an idle client was closed');
     const closed = (await node.metrics()).match(/^natter_memory_closed_connections_total (\d+)/m)?.[1];
@@ -241,11 +232,11 @@ async function survivesGrowth(t, count, text) {
     await recovers(node);
 }
 
-it('applies its hard limit to clients that stop within a message', (t) => survivesGrowth(t, 2400, pub('a', 64_000).slice(0, 63_000)));
+it('evicts clients that stop within a message', (t) => survivesGrowth(t, 2400, pub('a', 64_000).slice(0, 63_000)));
 
-it('applies its hard limit to many clients that hold little each', (t) => survivesGrowth(t, 9000, pub('a', 16_000).slice(0, 15_000)));
+it('evicts many clients that hold little each', (t) => survivesGrowth(t, 9000, pub('a', 16_000).slice(0, 15_000)));
 
-it('applies its hard limit to unread requests for stored values', (t) =>
+it('evicts clients with unread requests for stored values', (t) =>
     survivesGrowth(t, 140, `SUB inbox.* 1\r\n${`PUB $SYS.REQ.LAST_VALUE inbox.${'x'.repeat(3900)} 7\r\nstock.*\r\n`.repeat(256)}`));
 
 // --- legitimate clients under memory pressure
@@ -282,6 +273,18 @@ async function nodeWithBackpressure(t, options, prepare) {
     return node;
 }
 
+it('slows only publishers whose subscribers all lag', async (t) => {
+    const node = await nodeWithBackpressure(t, '');
+    const [client, publisher] = [await join(node), await join(node)];
+    const reader = readSlowly(await join(node, { name: 'slow' }, 'SUB flood 1\r\n'));
+    while ((await node.page('varz')).stalled_clients === 0) await say(publisher, pub('flood', 10_000).repeat(50));
+    const { pending_bytes: pending } = (await node.page('connz')).connections.find(({ name }) => name === 'slow');
+    assert.ok(pending < 6 * MIB, `${pending} bytes; from 8 MiB the subscriber would be behind without memory pressure`);
+    await say(publisher);
+    await roundTripMs(node, client);
+    reader.destroy();
+});
+
 it('sends a new subscriber its history during sustained backpressure', async (t) => {
     const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", keep: 1000 } ]',
         (publisher) => say(publisher, pub('room.7', 8000).repeat(1000)));
@@ -293,14 +296,14 @@ it('sends a new subscriber its history during sustained backpressure', async (t)
     assertInTime(Date.now() - begin, 5000);
     t.diagnostic(`8 MB of history took ${Date.now() - begin} ms`);
     assert.equal(history.match(/x{8000}/g).length, 1000, node.log);
-    assert.doesNotMatch(node.log, /action=(none|close_slowest)/);
+    assert.doesNotMatch(node.log, /action=none|memory.evicted/);
     stalled.forEach((socket) => socket.destroy());
 });
 
 it('does not close a publisher that backpressure stops within a large message', async (t) => {
     const node = await nodeWithBackpressure(t, '');
     const publisher = await join(node);
-    while (!node.log.includes('close_slowest')) assert.ok(await say(publisher, pub('jobs', 900_000)));
+    while ((await condition(node)).memory_used < 0.95 * 64 * MIB) assert.ok(await say(publisher, pub('jobs', 900_000)));
     assert.ok(await say(publisher, pub('jobs', 900_000).repeat(2)));
 });
 
@@ -309,6 +312,14 @@ it('does not take a client for stalled while its rate limit delays a large messa
     const node = await nodeWithBackpressure(t, `authorization { users: [ { user: backend, password: example }
         { user: limited, password: example, limits { max_bytes_per_second: 30kb } } ] }`);
     assert.ok(await say(await join(node, limited), pub('a', 150_000).repeat(2)));
+});
+
+it('keeps to its limit when a work queue may hold more than the memory', async (t) => {
+    const node = await nodeWithBackpressure(t, '');
+    const publisher = await join(node);
+    const isHeldBack = async () => (await node.page('varz')).stalled_clients > 10;
+    for (let sent = 0; sent < 500 && !await isHeldBack(); sent++) await say(publisher, pub('jobs', 100_000));
+    assert.ok(peakBytes(node) < 80 * MIB, `${peakBytes(node) / MIB} MiB`);
 });
 
 // --- subscriptions

@@ -156,9 +156,9 @@ static void receive_round(struct wire *client)
         cr_assert(wire_await(client, "MSG news 1 8000\r\n"));
 }
 
-/* Each shard has one client, and sends more than 1 MiB through its ring to each other shard. Publishers are throttled
- * only above 80 % of max_memory. */
-Test(bursts, idle_node_with_many_shards_is_not_throttled_after_a_burst)
+/* Each shard has one client, and sends more than 1 MiB through its ring to each other shard. Backpressure starts
+ * at 85 % of max_memory. */
+Test(bursts, idle_node_with_many_shards_releases_its_memory_after_a_burst)
 {
     struct wire clients[SHARDS];
     int64_t deadline;

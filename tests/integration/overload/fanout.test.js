@@ -78,14 +78,13 @@ async function reachesAll(t, protocol, { hasOtherAccount }) {
     await until(() => trouble() || readers.every((reader) => reader.arrived >= BURST), 'all arrive', BURST_TIMEOUT_MS);
     assert.equal(trouble(), undefined);
     assert.equal(readers.filter((reader) => reader.arrived !== BURST || reader.misplaced > 0).length, 0);
-    if (!hasOtherAccount) assert.doesNotMatch(near.log + far.log, /account\.throttled/);
     t.diagnostic(`${readers.length * BURST} deliveries in ${Date.now() - begun} ms`);
 }
 
 for (const [name, protocol] of Object.entries(protocols))
     it(`delivers a burst to many ${name} readers`, (t) => reachesAll(t, protocol, { hasOtherAccount: false }));
 
-// Devices need a plan for each subject, so their account is throttled.
+// Devices need a plan for each subject, so their account takes turns with the other one.
 it('delivers it beside another account, too', (t) => reachesAll(t, protocols.MQTT, { hasOtherAccount: true }));
 
 it('delivers to more queue groups than one line can name, and once to a plain subscriber', async (t) => {

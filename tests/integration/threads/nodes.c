@@ -124,13 +124,6 @@ static void write_config(unsigned index, const char *lanes)
     fclose(file);
 }
 
-/* With this clock no work is heavy. Otherwise a sanitizer would make nodes throttle accounts and drop messages. */
-static uint64_t stopped_thread_ns(const struct shard *shard)
-{
-    (void)shard;
-    return 0;
-}
-
 static void *run_node(void *arg)
 {
     require(node_start(arg), "a node does not start");
@@ -163,8 +156,6 @@ static void start_node(unsigned index)
     unlink(own->path);
     require(settings != NULL && node_init(&own->node, settings->options), "a node does not start");
     own->node.settings = settings;
-    for (unsigned i = 0; i < SHARDS; i++)
-        own->node.workers[i].shard.step.clock.thread_ns = stopped_thread_ns;
     require(pthread_create(&own->thread, NULL, run_node, &own->node) == 0, "a node has no thread");
     call_node(index, (struct call){.act = open_entrances, .arg = &index});
 }

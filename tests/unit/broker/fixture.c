@@ -228,11 +228,6 @@ static uint64_t step_clock(const struct shard *shard)
     return thread_clock(shard) + fixture.absent_ns;
 }
 
-void fixture_share(void)
-{
-    fixture.broker.sharing.until_ns = UINT64_MAX;
-}
-
 static int log_fd = -1;
 
 void fixture_keep_log(void)
@@ -534,7 +529,7 @@ void fixture_serve(void)
     }
 }
 
-/* A client that has used up its budget of work goes on in the next turn. */
+/* A client that has used up its step goes on in the next turn. */
 static void present_rest(struct guest *p)
 {
     while (p->was_waiting && !peer_is_ending(p->peer)) {

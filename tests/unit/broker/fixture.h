@@ -46,9 +46,6 @@ struct fake_ring {
 #define FIXTURE_NS_PER_VISIT UINT64_C(200)
 #define FIXTURE_NS_PER_COLLISION UINT64_C(100)
 
-/* From now on the node behaves as if another account were active, so heavy work is charged. */
-void fixture_share(void);
-
 /* The fixture silences the log. Call the first function after fixture_open(); the second then returns the lines since
  * then, up to 8 kB. */
 void fixture_keep_log(void);

@@ -112,7 +112,10 @@ static struct expected slow_consumer(void)
     struct client *slow = subscriber(0);
 
     fixture.options.max_pending = 10000;
-    publish(20, 1000);
+    publish(1, 1000);
+    take(slow, 0);
+    pass(2); /* a client that still reads would get its messages */
+    publish(19, 1000);
     cr_expect_eq(slow->peer.status, STATUS_SLOW_PENDING);
     return (struct expected){"$G", 10};
 }

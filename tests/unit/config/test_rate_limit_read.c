@@ -3,6 +3,9 @@
 
 #include "tests/unit/config/auth_case.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
+
 TestSuite(rate_limit_read, .fini = end);
 
 Test(rate_limit_read, applies_to_accounts_users_and_the_global_account)
@@ -71,4 +74,29 @@ Test(rate_limit_read, invalid_limits_are_rejected)
                                   "max_messages_burst: 3600 } } }"));
     cr_expect(is_refused("authorization { users: [ { user: a, password: b, limits: 5 } ] }",
                          "1:58: limits: expected a map, but got an integer"));
+}
+
+static const char *issuer_with(const char *members)
+{
+    static const char secret[] = "0123456789abcdef0123456789abcdef";
+    static char text[300];
+    int fd = memfd_create("secret", 0);
+
+    cr_assert_eq(write(fd, secret, strlen(secret)), (ssize_t)strlen(secret));
+    snprintf(text, sizeof text,
+             "authorization { tokens: [ { secret_file: \"/proc/self/fd/%d\", "
+             "permissions { publish: chat }, %s } ] }",
+             fd, members);
+    return text;
+}
+
+Test(rate_limit_read, max_deliveries_per_second_is_refused_if_zero_or_for_backends)
+{
+    cr_expect(is_refused_with(issuer_with("limits { max_deliveries_per_second: 0 }"),
+                              "expected at least 1, or -1 for no limit"));
+    cr_expect(
+        is_refused_with(issuer_with("backends: true, limits { max_deliveries_per_second: 5 }"),
+                        "does not apply to backends"));
+    cr_expect_not_null(build_auth(issuer_with("limits { max_deliveries_per_second: 5 }")), "%s",
+                       complaints);
 }

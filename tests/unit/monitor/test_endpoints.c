@@ -375,11 +375,11 @@ Test(endpoints, metrics_show_the_counters)
         .sum = {.in_msgs = 1, .out_bytes = UINT64_MAX, .slow_consumers = 3, .delayed = 5}};
     facts.certificates = (struct tls_report){
         .certificates = {{"clients", 1797596468}}, .count = 1, .is_stale = true};
-    work_budget_charge(&fixture.broker.global.work_budget, 0, 1500000000);
     facts.lock_wait_ns[0] = 250000000;
-    join(0);
+    peer_note_limit(&join(0)->peer, END_USER_DELIVERIES);
     expect_line("natter_lock_wait_seconds_total 0.250000");
-    expect_line("natter_account_heavy_work_seconds_total{account=\"$G\"} 1.5");
+    expect_line("natter_end_user_limited_total{limit=\"max_deliveries_per_second\"} 1");
+    expect_line("natter_end_user_limited_total{limit=\"cpu_time\"} 0");
     expect_line("natter_build_info{version=\"" NATTER_VERSION
                 "\",name=\"a \\\"node\\\"\",id=\"NA1\",cluster=\"\"} 1");
     expect_line("natter_start_time_seconds 1700000000");

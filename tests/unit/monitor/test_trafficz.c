@@ -245,11 +245,11 @@ Test(trafficz, finds_each_subject_with_a_thousandth_of_the_traffic_among_a_milli
         snprintf(subject, sizeof subject, "h.%d", i);
         expect_about(page, subject, "msgs_rate", 100);
         expect_about(page, subject, "bytes_rate", 1600);
-        cr_expect_lt(number_of(find_subject(page, subject), "msgs_margin"), 500, "of 6000");
+        cr_expect_lt(number_of(find_subject(page, subject), "msgs_margin"), 1000, "of 6000");
     }
 }
 
-Test(trafficz, busy_shard_counts_few_samples_but_all_messages_of_quiet_clients)
+Test(trafficz, samples_stay_within_their_budget_but_all_messages_of_quiet_clients_count)
 {
     struct client *loud = join(0);
     struct client *quiet = join(0);
@@ -262,9 +262,8 @@ Test(trafficz, busy_shard_counts_few_samples_but_all_messages_of_quiet_clients)
         if (i % 400000 == 0)
             count_message(quiet, 'q', 0, 0);
         fixture.now_ns += 1000;
-        fixture.shards[0]->busy_ns += 1000;
     }
-    cr_expect_lt(samples, 2000000 / TRAFFIC_WEIGHT_MAX + 2000);
+    cr_expect_lt(samples, 2 * TRAFFIC_SAMPLES_PER_SECOND + 2000, "%u in two seconds", samples);
     page = get_json("/trafficz");
     expect_about(page, "a.0", "msgs", 1000000);
     expect_about(page, "a.1", "msgs", 1000000);
@@ -275,6 +274,18 @@ Test(trafficz, busy_shard_counts_few_samples_but_all_messages_of_quiet_clients)
     for (uint32_t i = 0; i < 100; i++)
         count_message(loud, 'a', 2, 0);
     expect_number(find_subject(get_json("/trafficz"), "a.2"), "msgs_margin", 0);
+}
+
+Test(trafficz, counts_are_exact_below_the_budget_of_samples)
+{
+    struct client *c = join(0);
+
+    for (uint32_t i = 0; i < TRAFFIC_SAMPLES_PER_SECOND; i++) {
+        count_message(c, 'a', 0, 0);
+        fixture.now_ns += 2 * CLOCK_NS_PER_SEC / TRAFFIC_SAMPLES_PER_SECOND;
+    }
+    expect_number(find_subject(get_json("/trafficz"), "a.0"), "msgs", TRAFFIC_SAMPLES_PER_SECOND);
+    expect_number(find_subject(get_json("/trafficz"), "a.0"), "msgs_margin", 0);
 }
 
 Test(trafficz, subject_with_few_large_messages_stays_among_many_small_ones)
@@ -303,7 +314,7 @@ Test(trafficz, account_with_very_many_subjects_leaves_room_for_others)
         if (i < 25 || (i >= 50000 && i < 50025))
             count_message(bob, 'w', i, 0);
         count_message(ali, 'n', i, 0);
-        fixture.now_ns += CLOCK_NS_PER_MS / 10;
+        fixture.now_ns += 2 * CLOCK_NS_PER_SEC / TRAFFIC_SAMPLES_PER_SECOND; /* counts are exact */
     }
     item(get_json("/trafficz?acc=WEB&limit=100"), "subjects", 0, 50);
     item(get_json("/trafficz?limit=5000"), "subjects", 0, REQUEST_LIMIT_MAX);

@@ -27,7 +27,6 @@ static void describe_event(struct story *story, const struct route_event *event)
         [ROUTE_PONG] = "pong",
         [ROUTE_NO_INTEREST] = "no interest",
         [ROUTE_ERROR] = "error",
-        [ROUTE_THROTTLE] = "throttle",
         [ROUTE_VALUE] = "value",
         [ROUTE_VALUE_SYNC] = "sync",
         [ROUTE_VERSION] = "version",
@@ -44,8 +43,6 @@ static void describe_event(struct story *story, const struct route_event *event)
     story_add_field(story, " queue ", message->queue, "");
     if (event->weight > 0)
         story_add(story, " of %u", event->weight);
-    if (event->throttle_ms > 0)
-        story_add(story, " for %u ms", event->throttle_ms);
     story_add_field(story, " to <", event->queues, ">");
     story_add_field(story, " (", message->args, ")");
     if (message->has_headers)
@@ -278,7 +275,7 @@ Test(route_parser, error_is_returned_without_quotes)
 
 Test(route_parser, operations_of_gateways_are_ignored)
 {
-    expect_events("A+ acc\r\na+ x\n", "ignored; ignored");
+    expect_events("A+ acc\r\na+ x\nA- acc\r\n", "ignored; ignored; ignored");
     expect_events("+OK\r\nPING\r\npong \r\nPINGPONG\r\n", "ignored; ping; pong; ping");
 }
 
@@ -320,13 +317,6 @@ Test(route_parser, leaf_nodes_send_no_accounts)
     expect_leaf_events("LS- foo q 1\r\n", "BAD_ARGUMENTS");
     expect_leaf_events("LMSG 2\r\nhi\r\n", "BAD_ARGUMENTS");
     expect_leaf_events("RMSG $G foo 2\r\nhi\r\n", "UNKNOWN_OPERATION");
-}
-
-Test(route_parser, account_has_to_rest)
-{
-    expect_events("A- acc 17\r\na-  acc  4294967295 \r\n", "throttle acc for 17 ms; BAD_ARGUMENTS");
-    expect_events("A- acc x\r\n", "BAD_ARGUMENTS");
-    expect_events("A- acc\r\n", "throttle acc"); /* a gateway means something else */
 }
 
 Test(route_parser, last_values_have_words_and_a_payload)

@@ -155,26 +155,6 @@ static inline void start_node(void)
     start_node_with("");
 }
 
-static inline uint64_t stopped_thread_ns(const struct shard *shard)
-{
-    (void)shard;
-    return 0;
-}
-
-static inline void stop_thread_clock(struct worker *worker, void *arg)
-{
-    (void)arg;
-    worker->shard.step.clock.thread_ns = stopped_thread_ns;
-}
-
-/* Charges no account for its CPU time. With ThreadSanitizer on a slow machine, ordinary messages count as heavy work
- * (step.h), and two busy accounts would be throttled to a few hundred messages per second. */
-static inline void disable_throttling(void)
-{
-    for (unsigned i = 0; i < WORKERS; i++)
-        run_on_worker(i, stop_thread_clock, NULL);
-}
-
 static inline void stop_worker_loop(struct worker *worker, void *arg)
 {
     (void)arg;

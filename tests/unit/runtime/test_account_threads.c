@@ -57,7 +57,6 @@ Test(account_threads, importer_changes_while_another_shard_plans_at_the_end_of_i
                     "      imports: [ {stream: {account: C, subject: \"news.>\"}, prefix: b} ] }\n"
                     "  C { users: [ {user: c, password: x} ], exports: [ {stream: \"news.>\"} ] }\n"
                     "}\n");
-    disable_throttling();
     join_as(&subscriber, LOGIN("a"));
     join_as(&publisher, LOGIN("c"));
     move_client(1, 1);

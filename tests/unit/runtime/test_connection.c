@@ -288,10 +288,11 @@ static void kick_first_client(struct worker *worker, void *arg)
     connection_flush(connection_at(worker, 1));
 }
 
-static void drop_unsent(struct worker *worker, void *arg)
+static void run_out_of_memory(struct worker *worker, void *arg)
 {
     (void)arg;
-    connection_drop_unsent(worker, false);
+    atomic_store(&worker->pressure.pressure->budget_bytes, 1 << 20);
+    pressure_turn(&worker->pressure, worker);
 }
 
 Test(connection, output_of_a_closed_client_counts_as_lost_when_it_is_given_up, .timeout = TIMEOUT)
@@ -312,7 +313,7 @@ Test(connection, output_of_a_closed_client_counts_as_lost_when_it_is_given_up, .
     say_and_wait(&publisher, "");
     run_on_worker(0, kick_first_client, NULL);
     cr_expect_eq(usage_lost_total(losses), 0, "it can still read them");
-    run_on_worker(0, drop_unsent, NULL);
+    run_on_worker(0, run_out_of_memory, NULL);
     cr_expect_gt(losses->by_reason[LOSS_OUT_OF_MEMORY], 0);
     cr_expect_eq(usage_lost_total(losses) + losses->perhaps, BULK_MESSAGES);
     stream_close(&subscriber);

@@ -100,7 +100,6 @@ Test(last_value_threads, stores_of_two_threads_share_the_memory_of_the_node)
     struct figures sum;
 
     start_node_with("accounts {" ACCOUNT("a", "\"p.*\"") ACCOUNT("b", "\"p.*\"") "}");
-    disable_throttling();
     run_with_workers_stopped(set_small_budget, NULL);
     publish_on_both_workers(LOGIN("a"), LOGIN("b"), MESSAGES_EACH);
     sum = await_bytes(MEMORY_BYTES / 4);

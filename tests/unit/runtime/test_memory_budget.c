@@ -13,44 +13,33 @@ Test(memory_budget, default_is_three_quarters_of_the_cgroup_limit)
     cr_expect_eq(memory_budget_default(CGROUP_NO_LIMIT), MEMORY_BUDGET_NONE);
 }
 
-Test(memory_budget, without_a_budget_the_level_is_always_normal)
+static bool is_high_at(uint64_t used_bytes)
+{
+    memory_budget_update(&budget, used_bytes);
+    return budget.is_high;
+}
+
+Test(memory_budget, without_a_budget_memory_is_never_high)
 {
     budget.bytes = MEMORY_BUDGET_NONE;
-    cr_expect_eq(memory_budget_update(&budget, UINT64_MAX), MEMORY_NORMAL);
+    cr_expect_not(is_high_at(UINT64_MAX));
 }
 
-Test(memory_budget, level_rises_at_85_and_95_percent)
+Test(memory_budget, memory_is_high_from_85_percent_until_it_falls_below_80)
 {
-    cr_expect_eq(memory_budget_update(&budget, 849), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_update(&budget, 850), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_update(&budget, 949), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_update(&budget, 950), MEMORY_CRITICAL);
-    cr_expect_eq(memory_budget_update(&budget, 2000), MEMORY_CRITICAL);
-}
-
-Test(memory_budget, level_falls_at_90_and_80_percent)
-{
-    memory_budget_update(&budget, 960);
-    cr_expect_eq(memory_budget_update(&budget, 940), MEMORY_CRITICAL);
-    cr_expect_eq(memory_budget_update(&budget, 900), MEMORY_CRITICAL);
-    cr_expect_eq(memory_budget_update(&budget, 899), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_update(&budget, 940), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_update(&budget, 800), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_update(&budget, 799), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_update(&budget, 840), MEMORY_NORMAL);
-}
-
-Test(memory_budget, level_can_skip_a_step)
-{
-    cr_expect_eq(memory_budget_update(&budget, 990), MEMORY_CRITICAL);
-    cr_expect_eq(memory_budget_update(&budget, 10), MEMORY_NORMAL);
+    cr_expect_not(is_high_at(849));
+    cr_expect(is_high_at(850));
+    cr_expect(is_high_at(2000));
+    cr_expect(is_high_at(800));
+    cr_expect_not(is_high_at(799));
+    cr_expect_not(is_high_at(840));
 }
 
 Test(memory_budget, no_overflow_with_the_largest_numbers)
 {
     budget.bytes = UINT64_MAX;
-    cr_expect_eq(memory_budget_update(&budget, UINT64_MAX / 2), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_update(&budget, UINT64_MAX), MEMORY_CRITICAL);
+    cr_expect_not(is_high_at(UINT64_MAX / 2));
+    cr_expect(is_high_at(UINT64_MAX));
 }
 
 /* There is no upper bound, because a sanitizer needs extra memory for touched pages. */
@@ -87,13 +76,12 @@ Test(memory_budget, fails_without_proc_statm)
     cr_expect_eq(used, 7);
 }
 
-Test(memory_budget, few_messages_are_neither_slowed_nor_closed_in_a_full_node)
+Test(memory_budget, pressure_needs_high_memory_and_a_twelfth_of_it_in_messages)
 {
     budget.bytes = 1200;
     memory_budget_update(&budget, 1190);
-    cr_expect_eq(memory_budget_level_for_messages(&budget, 99), MEMORY_NORMAL);
-    cr_expect_eq(memory_budget_level_for_messages(&budget, 199), MEMORY_HIGH);
-    cr_expect_eq(memory_budget_level_for_messages(&budget, 200), MEMORY_CRITICAL);
+    cr_expect_not(memory_budget_is_under_pressure(&budget, 99));
+    cr_expect(memory_budget_is_under_pressure(&budget, 100));
     memory_budget_update(&budget, 900);
-    cr_expect_eq(memory_budget_level_for_messages(&budget, 800), MEMORY_NORMAL);
+    cr_expect_not(memory_budget_is_under_pressure(&budget, 800));
 }

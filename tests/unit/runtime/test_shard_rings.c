@@ -16,11 +16,18 @@ static struct shard shards[SHARDS];
 static struct ev_loop *loops[SHARDS];
 static struct shard_rings_end *ends[SHARDS];
 
+static uint64_t stopped_clock(const struct shard *shard)
+{
+    (void)shard;
+    return 0;
+}
+
 static void open_rings(void)
 {
     cr_assert(shard_rings_init(&shard_rings, SHARDS));
     for (unsigned i = 0; i < SHARDS; i++) {
         cr_assert(shard_init(&shards[i], &broker, i, SHARDS, 1));
+        shards[i].step.clock.now_ns = stopped_clock;
         loops[i] = ev_loop_new(EVFLAG_AUTO);
         ends[i] = shard_rings_attach(&shard_rings, &shards[i], loops[i]);
     }
@@ -85,7 +92,7 @@ Test(shard_rings, shard_stops_looking_at_a_ring_that_is_empty)
     cr_expect_eq(ring_bell_active(&ends[READER]->bell), 0);
 }
 
-/* Idle time pays for the samples of traffic.h. */
+/* The worker decides by its busy time whether to keep polling. */
 Test(shard_rings, time_spent_on_records_is_not_idle_time)
 {
     receive_all(READER);

@@ -237,23 +237,6 @@ static void delay_worker(struct random *random)
     run_on_worker(0, unblock_and_move, random);
 }
 
-static void set_memory_level(struct worker *worker, void *level)
-{
-    worker->pressure.budget.level = *(enum memory_level *)level;
-}
-
-/* If the machine has a memory limit, the end of the turn resets the level, and this has no effect. */
-static void simulate_low_memory(struct random *random)
-{
-    enum memory_level levels[] = {MEMORY_HIGH, MEMORY_NORMAL};
-    unsigned worker = random_below(random, WORKERS);
-
-    for (int i = 0; i < 2; i++) {
-        run_on_worker(worker, set_memory_level, &levels[i]);
-        move_connection(random);
-    }
-}
-
 static struct settings *versions[2];
 
 static void set_options(struct worker *worker, void *options)
@@ -275,8 +258,7 @@ static void reload_options(struct random *random)
 
 static void cause_random_event(struct random *random)
 {
-    static void (*const events[])(struct random *) = {delay_worker, simulate_low_memory,
-                                                      reload_options};
+    static void (*const events[])(struct random *) = {delay_worker, reload_options};
     uint32_t chosen = random_below(random, 12);
 
     if (chosen < sizeof events / sizeof events[0])

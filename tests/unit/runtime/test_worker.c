@@ -42,7 +42,7 @@ Test(worker, runs_all_commands_in_order_however_long_they_take, .timeout = 300)
     stop_node();
 }
 
-enum { LARGE_MESSAGES = 100, LARGE_BYTES = 65536 };
+enum { LARGE_MESSAGES = 50, LARGE_BYTES = 65536 }; /* they fit into a ring */
 
 static void do_nothing(struct worker *worker, void *arg)
 {

@@ -161,7 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} uses {{ $value | humanizePercentage }} of its memory
-          description: From 85% the node applies backpressure to publishers, and from 95% it disconnects clients.
+          description: From 85% the node applies backpressure to publishers, and at 100% it disconnects clients.
           runbook: docs/guides/alerts.md#nattermemorynearlyusedup
 
       - alert: NatterNodeFull

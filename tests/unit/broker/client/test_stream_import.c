@@ -175,7 +175,14 @@ Test(stream_import, overlapping_imports_deliver_twice_up_to_the_maximum)
     fixture_close();
 }
 
-/* The exporter counts each imported subscription that is added, removed or touched. */
+/* Changes whenever an imported subscription that matches <subject> is added, removed or touched. */
+static uint64_t exporter_stamp(const char *subject)
+{
+    struct bytes name = bytes_of_str(subject);
+
+    return interest_stamp(interest_stamp_at(&ali->account->interest, name, bytes_hash(name)));
+}
+
 Test(stream_import, reload_does_no_work_for_unchanged_imports)
 {
     uint64_t before;
@@ -183,14 +190,15 @@ Test(stream_import, reload_does_no_work_for_unchanged_imports)
     open(2);
     say(eve, "SUB > 7\r\n");
     say(join_as(0, "kid"), "SUB shop.st.> 1\r\n");
-    before = atomic_load(&ali->account->import_change_count);
+    before = exporter_stamp("w.1.2") + exporter_stamp("st.a");
     for (int i = 0; i < 3; i++)
         configure(text_of("accounts { " SHOP WEB(PREFIXED REORDERED) FAR " NEW%d {} }", i));
-    cr_expect_eq(atomic_load(&ali->account->import_change_count), before);
+    cr_expect_eq(exporter_stamp("w.1.2") + exporter_stamp("st.a"), before);
     publish(ali, "w.1.2");
     cr_expect_str_eq(heard(eve), "MSG x.2.1 7 1\r\nx\r\n");
     configure("accounts { " SHOP WEB(
         PREFIXED "{stream: {account: SHOP, subject: \"w.*.*\"}, to: \"x.$1.$2\"}") FAR "}");
+    cr_expect_neq(exporter_stamp("w.1.2") + exporter_stamp("st.a"), before);
     publish(ali, "w.1.2");
     cr_expect_str_eq(heard(eve), "MSG x.1.2 7 1\r\nx\r\n");
     fixture_close();

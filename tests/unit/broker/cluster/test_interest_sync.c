@@ -302,7 +302,6 @@ static struct fake_route *dial_in_beside_many(struct client *c)
     struct fake_route *late;
 
     say(c, numbered_subscriptions(MANY));
-    pass(0.1); /* its account may be throttled */
     fake_route_heard(b);
     late = fake_route_connects("c");
     late->is_impatient = true;

@@ -214,7 +214,7 @@ Test(pending_interest, much_of_it_does_not_make_a_route_slow)
 Test(pending_interest, new_route_learns_the_interest_of_all_accounts_in_turns)
 {
     struct fake_route *c = fake_route_connects("c");
-    struct client *other = join_account("OTHER"); /* it begins in $G, which is throttled later */
+    struct client *other = join_account("OTHER");
     const char *text;
     const char *at;
 

@@ -292,6 +292,30 @@ Test(forward_shared, pong_follows_all_messages)
     cr_expect_str_eq(all + strlen(all) - strlen("PONG\r\n"), "PONG\r\n");
 }
 
+Test(forward_shared, dropping_the_queue_counts_its_messages_and_keeps_interest_and_pongs)
+{
+    struct client *a = join(0);
+    const char *all;
+    unsigned got;
+
+    b = natter_dials_in("c");
+    fake_route_say(b, "RS+ $G foo\r\n");
+    for (int i = 0; i < 1000; i++)
+        say_large(a, "foo", 'x', 1000);
+    say(a, "SUB bar 1\r\n");
+    fake_route_say(b, "PING\r\n");
+    route_drop_queued(b->route);
+    all = fake_route_heard(b);
+    got = count_of(all, "RMSG $G foo 1000\r\n");
+    cr_expect_lt(got, 500);
+    cr_expect_eq(b->route->link.dropped, 1000 - got);
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_ROUTE_FULL], 1000 - got);
+    cr_expect_eq(count_of(all, "RS+ $G bar\r\n"), 1);
+    cr_expect_eq(count_of(all, "PONG\r\n"), 1);
+    say(a, "PUB foo 2\r\nhi\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "RMSG $G foo 2\r\nhi\r\n");
+}
+
 Test(forward_shared, each_ping_is_answered_once)
 {
     struct client *a = join(0);

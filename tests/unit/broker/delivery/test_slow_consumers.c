@@ -15,7 +15,7 @@ static bool is_open(const struct client *c)
     return !peer_is_closing(&c->peer);
 }
 
-Test(slow_consumers, client_above_max_pending_is_closed)
+Test(slow_consumers, stopped_client_above_max_pending_is_closed_and_loses_its_output)
 {
     struct client *slow = join(0);
     struct client *from = join(0);
@@ -25,6 +25,8 @@ Test(slow_consumers, client_above_max_pending_is_closed)
     say(slow, "SUB foo 1\r\n");
     for (int i = 0; i < 9; i++)
         sayf(from, "%s%s\r\n", one, large('x', 10000));
+    take(slow, 0);
+    pass(2);
     cr_expect(is_open(slow));
     sayf(from, "%s%s\r\n", one, large('x', 10000));
     cr_expect_not(is_open(slow));
@@ -32,6 +34,25 @@ Test(slow_consumers, client_above_max_pending_is_closed)
     cr_expect_eq(slow->peer.outbox.pending, 0, "no -ERR is sent, and pending data is discarded");
     cr_expect_eq(fixture.shards[0]->stats.slow_consumers, 1);
     cr_expect(is_open(from));
+}
+
+Test(slow_consumers, backend_above_max_pending_that_still_reads_gets_its_pending_messages)
+{
+    struct client *slow = join(0);
+    struct client *from = join(0);
+
+    fixture.options.max_pending = 100000;
+    say(slow, "SUB foo 1\r\n");
+    for (int i = 0; i < 9; i++)
+        say_large(from, "foo", 'x', 10000);
+    take(slow, 0);
+    pass(1.5);
+    take(slow, 1);
+    pass(1.5);
+    say_large(from, "foo", 'x', 10000);
+    cr_expect_eq(slow->peer.status, STATUS_SLOW_PENDING);
+    cr_expect_eq(count_of(heard(slow), "SG foo 1 10000\r\n"), 10);
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
 }
 
 Test(slow_consumers, unread_replies_count_towards_max_pending)

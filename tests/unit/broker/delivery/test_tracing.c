@@ -338,7 +338,7 @@ Test(tracing, disabled_trace_is_an_ordinary_message)
     cr_expect_str_eq(heard(bob), with_headers("HMSG a 1", headers));
 }
 
-Test(tracing, event_of_many_receivers_stays_below_max_payload_and_its_account_pays)
+Test(tracing, event_of_many_receivers_stays_below_max_payload)
 {
     uint64_t visits;
     struct client *ann;
@@ -466,6 +466,8 @@ Test(tracing, full_route_and_slow_subscriber_are_the_reasons_of_their_entries)
     say(bob, "SUB near 1\r\n");
     while (bob->peer.outbox.pending < 1970)
         say(ann, "PUB near 1\r\nx\r\n");
+    take(bob, 0);
+    bob->peer.blocked_ns -= 2 * CLOCK_NS_PER_SEC; /* it has stopped, so it loses its output */
     cr_expect_str_eq(trace(ann, "near", DEST),
                      "in acc=$G subj=near; eg sub=near reason=slow_consumer");
 }
@@ -485,21 +487,7 @@ Test(tracing, hop_does_not_make_a_message_too_large_for_a_leaf_node)
     cr_expect_str_eq(fake_leaf_heard(leaf), with_headers("HMSG a", DEST));
 }
 
-Test(tracing, throttled_account_gets_no_events_for_messages_from_other_nodes)
-{
-    struct fake_route *b;
-    struct client *bob;
-
-    cluster_open(1);
-    b = tracing_node("b");
-    bob = join(0);
-    say(bob, "SUB > 1\r\n");
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * WORK_LONG_NS);
-    fake_route_say(b, with_headers("HMSG $G a", DEST));
-    cr_expect_str_eq(heard(bob), with_headers("HMSG a 1", ""));
-}
-
-Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pays)
+Test(tracing, large_message_is_not_copied_for_each_leaf_node)
 {
     enum { LEAFS = 8, FILL = 50000 };
     struct leaf *leafs[LEAFS];
@@ -516,7 +504,6 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     }
     ann = join(0);
     say(ann, "SUB trace 1\r\n");
-    fixture_share();
     sayf(ann, "HPUB a %zu %zu\r\nNATS/1.0\r\n" DEST "K: %s\r\n\r\n\r\n", len, len,
          large('x', FILL));
     steps = steps_in(heard(ann));
@@ -524,7 +511,6 @@ Test(tracing, large_message_is_not_copied_for_each_leaf_node_and_its_account_pay
     cr_expect_eq(count_of(steps, "reason=not_traced"), LEAFS - 3, "%s", steps);
     for (size_t i = 0; i < LEAFS; i++)
         cr_expect_eq(leafs[i]->peer.out_msgs, 1);
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 100 * CLOCK_NS_PER_US);
 }
 
 Test(tracing, message_with_very_large_headers_is_not_traced_here_or_elsewhere)
@@ -545,32 +531,6 @@ Test(tracing, message_with_very_large_headers_is_not_traced_here_or_elsewhere)
     sent = fake_route_heard(b);
     cr_expect_not_null(strstr(sent, "HMSG $G a "));
     cr_expect_null(strstr(sent, "Nats-Trace-Dest"));
-}
-
-Test(tracing, flood_of_small_traces_from_another_node_throttles_their_account)
-{
-    struct fake_route *b;
-
-    cluster_open(1);
-    b = tracing_node("b");
-    fixture_share();
-    fixture.work_ns_a_reading = 100 * CLOCK_NS_PER_US;
-    for (unsigned i = 0; i < 200; i++)
-        fake_route_say(b, with_headers("HMSG $G a", ONLY));
-    cr_expect_gt(work_budget_throttled_ns(&fixture.broker.global.work_budget, fixture.now_ns), 0);
-}
-
-Test(tracing, long_event_costs_its_account_more)
-{
-    struct client *bob;
-
-    fixture_open(1);
-    bob = join(0);
-    for (unsigned i = 0; i < 30; i++)
-        sayf(bob, "SUB a %03000u 1%u\r\n", i, i);
-    fixture_share();
-    say(join(0), with_headers("HPUB a", ONLY));
-    cr_expect_geq(fixture.broker.global.work_budget.heavy_ns, 500 * CLOCK_NS_PER_US);
 }
 
 /* A leaf node chooses its own list of denied subjects. */

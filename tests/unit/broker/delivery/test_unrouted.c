@@ -145,18 +145,6 @@ Test(unrouted, copies_go_to_other_servers_whose_messages_have_no_copies)
                      message("HMSG $G dead | _sys_.", BLOCK("b", "no_subscriber", ""), ""));
 }
 
-Test(unrouted, slow_copy_is_charged_to_the_account_of_the_sender)
-{
-    fixture_open(1);
-    begin(ORDERS);
-    fixture_share();
-    say_large(sender, "orders.a", 'x', 200000);
-    cr_expect_eq(sender->account->work_budget.heavy_ns, 0);
-    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
-    sayf(sender, "HPUB orders.a 4000 4000\r\n%s\r\n", large('x', 4000));
-    cr_expect_gt(sender->account->work_budget.heavy_ns, 0);
-}
-
 Test(unrouted, flood_of_small_messages_lets_others_have_their_turn)
 {
     static char flood[5000 * 18];

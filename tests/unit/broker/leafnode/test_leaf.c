@@ -732,21 +732,6 @@ Test(leaf_session, slow_leaf_node_loses_messages_but_stays_connected)
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG big 3000\r\n"), 1);
 }
 
-Test(leaf_session, leaf_node_waits_while_its_account_is_throttled)
-{
-    struct leaf *leaf = fake_leaf_joins("west");
-    struct client *a = join(0);
-
-    say(a, "SUB news 1\r\n");
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
-    fake_leaf_say(leaf, "LMSG news 2\r\nhi\r\n");
-    cr_expect(peer_is_waiting(&leaf->peer));
-    cr_expect_str_eq(heard(a), "");
-    pass(1);
-    fake_leaf_say(leaf, "PING\r\n");
-    cr_expect_str_eq(heard(a), "MSG news 1 2\r\nhi\r\n");
-}
-
 /* Says four messages, and returns how many arrive. */
 static unsigned count_passed(struct leaf *leaf, struct client *to,
                              const struct rate_limit_limits *limits)
@@ -867,42 +852,6 @@ Test(leaf_session, permissions_are_checked_once_for_all_interest_of_a_leaf_node)
 
     cr_expect_eq(work_to_find_leaf("b", text_of("\"%0*d\"", 3 * LEAF_RULES_BYTES_PER_VISIT, 0)),
                  visits + 3);
-}
-
-Test(leaf_session, login_costs_the_account_nothing_and_waits_while_it_is_throttled)
-{
-    struct work_budget *budget = &fixture.broker.global.work_budget;
-    struct leaf *leaf = fake_leaf_connects();
-    uint64_t heavy_ns;
-
-    subscribe_often("news", 1000);
-    pass(1);
-    heavy_ns = atomic_load(&budget->heavy_ns);
-    fixture_share();
-    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
-    fake_leaf_joins("north");
-    fixture.work_ns_a_reading = 0;
-    cr_expect_eq(atomic_load(&budget->heavy_ns), heavy_ns);
-    work_budget_charge(budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
-    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\"}\r\nLS+ orders\r\n");
-    cr_expect(leaf->account == NULL && !leaf->peer.is_closing);
-    pass(1);
-    fake_leaf_say(leaf, "");
-    cr_expect_eq(link_interest_count(&leaf->link), 1);
-    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LS+ news\r\n"), 1);
-}
-
-/* Its user may not exist any more. */
-Test(leaf_session, reload_closes_a_leaf_node_that_waits_for_its_login)
-{
-    struct leaf *leaf = fake_leaf_connects();
-
-    configure("leaf_users: [ " SITE " ]");
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
-    fake_leaf_say(leaf, "CONNECT {\"name\":\"a\",\"user\":\"site\",\"pass\":\"secret\"}\r\n");
-    cr_expect(!leaf->peer.is_closing);
-    configure("leaf_users: [ { user: shop, password: other } ]");
-    cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
 }
 
 /* --- lack of memory --------------------------------------------------------------------------- */

@@ -285,15 +285,3 @@ Test(leaf_imports, a_trace_ends_before_the_other_account)
         cr_expect_eq(count_of(text, "west"), 0);
     }
 }
-
-Test(leaf_imports, claimed_fanout_counts_only_within_the_permissions_and_the_account)
-{
-    struct fake_route *b = natter_dials_in("b");
-    const char *lines;
-
-    leaf_with("west", "eve", "LS+ shop.ev.* 512\r\nLS+ shop.ev.a 256\r\nLS+ shop.ev.a 512\r\n");
-    lines = fake_route_heard(b);
-    cr_expect_eq(count_of(lines, " WEB shop.ev.*\r\n"), 1);
-    cr_expect_eq(count_of(lines, " WEB shop.ev.a 512\r\n"), 1);
-    cr_expect_eq(count_of(lines, " SHOP ev.a\r\n"), 1);
-}

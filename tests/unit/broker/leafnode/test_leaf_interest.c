@@ -181,27 +181,24 @@ Test(leaf_interest, changed_interest_does_not_raise_the_limits_of_a_slow_leaf_no
 
 /* --- one list for all ------------------------------------------------------------------------- */
 
-Test(leaf_interest, connections_share_one_list_that_counts_for_their_account)
+Test(leaf_interest, connections_share_one_list_that_is_freed_with_the_last_of_them)
 {
-    struct account *account = &fixture.broker.global;
+    const struct table *entries = &fixture.broker.global.leaf_interest.entries;
     struct client *a = join(0);
     struct leaf *leafs[CROWD];
-    uint64_t without;
-    uint64_t with_one;
+    uint32_t with_one;
 
     say_numbered(&a->peer, "SUB s.", 0, 200);
-    without = account_memory_bytes(account);
     leafs[0] = fake_leaf_joins("west");
-    with_one = account_memory_bytes(account) - without;
-    cr_expect_gt(with_one, 200 * 50);
+    with_one = table_count(entries);
+    cr_expect_geq(with_one, 200);
     for (int i = 1; i < CROWD; i++)
         leafs[i] = fake_leaf_joins(text_of("site%d", i));
-    cr_expect_gt(account_memory_bytes(account) - without, with_one);
-    cr_expect_lt(account_memory_bytes(account) - without, 2 * with_one);
+    cr_expect_lt(table_count(entries), 2 * with_one);
     for (int i = 0; i < CROWD; i++)
         fixture_part(&leafs[i]->peer);
     leave(a);
-    cr_expect_eq(account_memory_bytes(account), 0);
+    cr_expect_eq(table_count(entries), 0);
 }
 
 Test(leaf_interest, each_connection_learns_the_members_of_all_others)
@@ -325,54 +322,4 @@ Test(leaf_interest, handover_waits_until_all_interest_is_withdrawn)
     cr_expect_eq(link_interest_count(&leaf->link), 0);
     pass(0.01);
     cr_expect_str_eq(fake_leaf_heard(leaf), "PING\r\n");
-}
-
-static struct leaf *leaf_that_learns_fanouts(const char *cluster)
-{
-    struct leaf *leaf = fake_leaf_connects();
-
-    fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\",\"cluster\":\"%s\",\"natter_proto\":1,"
-                                "\"fanout\":true}\r\n",
-                                cluster, cluster));
-    fake_leaf_heard(leaf);
-    return leaf;
-}
-
-Test(leaf_interest, only_connections_that_ask_for_it_learn_the_size_of_a_fanout)
-{
-    struct leaf *west = leaf_that_learns_fanouts("west"), *others[CROWD];
-    struct client *subscriber = join(0);
-
-    for (int i = 0; i < CROWD; i++)
-        others[i] = fake_leaf_joins(text_of("site%d", i));
-    for (int i = 0; i < CROWD; i++)
-        fake_leaf_heard(others[i]);
-    for (int i = 0; i < 600; i++)
-        sayf(subscriber, "SUB news %d\r\n", i);
-    for (int i = 0; i < 600; i++)
-        sayf(subscriber, "UNSUB %d\r\n", i);
-    cr_expect_str_eq(fake_leaf_heard(west), "LS+ news\r\nLS+ news 256\r\nLS+ news 512\r\n"
-                                            "LS+ news 256\r\nLS+ news\r\nLS- news\r\n");
-    for (int i = 0; i < CROWD; i++)
-        cr_expect_str_eq(fake_leaf_heard(others[i]), "LS+ news\r\nLS- news\r\n");
-}
-
-Test(leaf_interest, size_of_a_fanout_crosses_routes_and_other_leaf_connections)
-{
-    struct fake_route *b = natter_dials_in("b");
-    struct leaf *west = leaf_that_learns_fanouts("west"),
-                *north = leaf_that_learns_fanouts("north");
-
-    fake_leaf_heard(west);
-    fake_route_say(b, "RS+ $G news\r\n");
-    fake_route_say(b, "RS+ $G news 1024\r\n");
-    fake_route_say(b, "RS- $G news\r\n");
-    cr_expect_str_eq(fake_leaf_heard(west), "LS+ news\r\nLS+ news 1024\r\nLS- news\r\n");
-    fake_leaf_heard(north);
-    fake_leaf_say(west, "LS+ chat\r\n");
-    fake_leaf_say(west, "LS+ chat 512\r\n");
-    fake_leaf_say(west, "LS- chat\r\n");
-    cr_expect_str_eq(fake_leaf_heard(north), "LS+ chat\r\nLS+ chat 512\r\nLS- chat\r\n");
-    cr_expect_str_eq(fake_leaf_heard(west), "");
-    cr_expect_eq(count_of(fake_route_heard(b), " $G chat 512\r\n"), 1);
 }

@@ -168,17 +168,6 @@ Test(leaf_login, new_leaf_node_learns_the_interest_of_other_nodes)
               text);
 }
 
-Test(leaf_login, login_that_had_to_wait_can_still_be_refused)
-{
-    struct leaf *leaf = fake_leaf_connects();
-
-    work_budget_charge(&fixture.broker.global.work_budget, fixture.now_ns, 10 * CLOCK_NS_PER_MS);
-    fake_leaf_say(leaf, "CONNECT {\"name\":\"w\",\"cluster\":\"east\"}\r\n");
-    cr_expect(!leaf->peer.is_closing);
-    pass(1);
-    cr_expect_eq(leaf->peer.status, STATUS_SAME_CLUSTER);
-}
-
 Test(leaf_login, dead_connection_does_not_keep_out_its_leaf_node)
 {
     fixture.options.max_connections = 1;

@@ -1,7 +1,6 @@
 /* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
 #include "node/config/tokens.h"
 #include "tests/unit/broker/fake_leaf.h"
-#include "tests/unit/broker/fake_route.h"
 #include "tests/unit/broker/login/token_users.h"
 
 TestSuite(end_users, .init = begin, .fini = fixture_close);
@@ -53,7 +52,7 @@ Test(end_users, equal_names_of_two_issuers_have_different_inboxes)
     cr_expect_not(may_subscribe(end_user("ann", ""), "_INBOX._user-413ee65d.ann.*"));
 }
 
-Test(end_users, ten_thousand_requests_get_their_replies_without_a_throttle)
+Test(end_users, ten_thousand_requests_get_their_replies_within_the_default_limits)
 {
     struct client *users[20], *backend;
 
@@ -66,210 +65,12 @@ Test(end_users, ten_thousand_requests_get_their_replies_without_a_throttle)
         cr_assert_eq(count_of(heard(backend), "MSG ask"), 1);
         sayf(backend, "PUB _INBOX._user.u%d.x.%d 0\r\n\r\n", i % 20, i);
         cr_assert_eq(count_of(heard(users[i % 20]), "MSG _INBOX"), 1);
+        if (i % 1000 == 999)
+            pass(0.5); /* 100 messages per second and user */
     }
 }
 
-/* --- CPU time -------------------------------------------------------------------------------- */
-
-Test(end_users, heavy_work_throttles_only_its_user_even_in_the_only_account)
-{
-    struct client *eve, *backend;
-
-    trust(OWN);
-    backend = join_as(0, "backend");
-    eve = end_user("eve", "");
-    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
-    for (int i = 0; i < 100 && !peer_is_waiting(&eve->peer); i++)
-        say(eve, "PUB chat 0\r\n\r\n");
-    fixture.work_ns_a_reading = 0;
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0);
-    say(backend, "SUB chat 1\r\n");
-    say(end_user("ann", ""), "PUB chat 1\r\na\r\n");
-    cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\na\r\n");
-}
-
-/* Returns the last of <count> new subscribers. */
-static struct client *fill_room(unsigned count)
-{
-    struct client *c = NULL;
-
-    while (count-- > 0)
-        say(c = join_as(0, "backend"), "SUB chat 1\r\n");
-    return c;
-}
-
-Test(end_users, hundred_messages_per_second_to_2000_subscribers_keep_up_but_share_their_writes)
-{
-    size_t received = 0, writes = 0;
-    struct client *ann, *room;
-
-    trust(OWN);
-    ann = end_user("ann", "");
-    room = fill_room(2000);
-    for (int i = 0; i < 200; i++) {
-        size_t count;
-
-        say(ann, "PUB chat 0\r\n\r\n");
-        pass(0.01);
-        count = count_of(heard(room), "MSG chat ");
-        received += count;
-        writes += count > 0;
-        cr_assert_geq(received + 30, (size_t)i, "after %d messages, %zu have arrived", i, received);
-    }
-    cr_expect_leq(writes, 15);
-}
-
-Test(end_users, messages_that_form_no_batch_also_share_their_writes)
-{
-    struct client *ann, *room;
-
-    trust(OWN ", sender_header: true");
-    ann = end_user("ann", "");
-    room = fill_room(2000);
-    say(join_as(0, "backend"), "PUB chat 0\r\n\r\n"); /* builds the plan */
-    heard(room);
-    fixture.work_ns_a_reading = STEP_NS;
-    say(ann, "PUB chat 0\r\n\r\nPUB chat 0\r\n\r\nPUB chat 0\r\n\r\nPUB chat 0\r\n\r\n");
-    fixture.work_ns_a_reading = 0;
-    cr_expect_eq(count_of(heard(room), "MSG chat"), 4);
-}
-
-Test(end_users, large_messages_to_many_subscribers_are_throttled)
-{
-    struct client *ann;
-
-    trust(OWN);
-    ann = end_user("ann", "");
-    fill_room(1200);
-    say_large(ann, "chat", 'x', 2000);
-    cr_expect_eq(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
-    say_large(ann, "chat", 'x', 60000);
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), CLOCK_NS_PER_SEC);
-}
-
-Test(end_users, fanout_behind_a_leaf_connection_is_throttled_up_to_a_limit)
-{
-    struct client *ann;
-
-    trust(OWN);
-    ann = end_user("ann", "");
-    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
-    fake_leaf_say(fake_hub_accepts(""), "LS+ chat 1048576\r\n");
-    say_large(ann, "chat", 'x', 200);
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 0);
-    cr_expect_lt(step_end_user_wait_ns(client_end_user(ann), fixture.now_ns), 5 * CLOCK_NS_PER_SEC);
-}
-
-static struct fake_route *join_node_with_large_room(void)
-{
-    struct fake_route *b;
-
-    cluster_options(&fixture.options);
-    cr_assert(cluster_begin());
-    fixture.broker.wall_ns = NULL; /* so that pass() advances it */
-    b = natter_dials_in("b");
-    fake_route_say(b, "RS+ WEB chat 8192\r\n");
-    return b;
-}
-
-Test(end_users, fanout_is_charged_at_other_nodes_even_before_the_user_connects_there)
-{
-    struct fake_route *b, *stock;
-    struct client *eve;
-    const char *line;
-
-    trust(OWN);
-    b = join_node_with_large_room();
-    stock = fake_route_dials_in("c");
-    say(eve = end_user("e ve", ""), "PUB chat 0\r\n\r\n");
-    cr_assert_not_null(line = strstr(fake_route_heard(b), "MOD tokens CHARGE "));
-    line = text_of("%.*s\n", (int)strcspn(line, "\n"), line);
-    cr_expect_null(strstr(fake_route_heard(stock), "MOD"));
-    leave(eve);
-    trust(OWN); /* forgets the end users */
-
-    fake_route_say(
-        b, "MOD tokens CHARGE 9000000000000000000 900000000 1 616e6e\r\nMOD tokens LATER\r\n");
-    fake_route_say(b, line);
-    cr_expect_null(strstr(fake_route_heard(b), "MOD"));
-    cr_expect_eq(step_end_user_wait_ns(client_end_user(end_user("ann", "")), fixture.now_ns), 0);
-    eve = end_user("e ve", "");
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0);
-    pass(0.5);
-    cr_expect_eq(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0,
-                 "only half counts");
-    pass(2);
-    fake_route_say(b, line);
-    cr_expect_eq(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns), 0, "it is too old");
-    fake_route_sayf(b, "MOD tokens CHARGE 1 1 1 %03000d\r\n", 1);
-    cr_expect_eq(fake_route_status(b), STATUS_BAD_ARGUMENTS);
-}
-
-Test(end_users, backends_and_visitors_with_a_shared_name_are_not_charged_at_other_nodes)
-{
-    struct fake_route *b;
-    const char *sent;
-
-    trust(OWN ", limits { max_connections: -1 }");
-    b = join_node_with_large_room();
-    say(end_user("guest", ""), "PUB chat 0\r\n\r\n");
-    say(join_as(0, "backend"), "PUB chat 0\r\n\r\n");
-    sent = fake_route_heard(b);
-    cr_expect_eq(count_of(sent, "RMSG WEB chat"), 2);
-    cr_expect_null(strstr(sent, "CHARGE"));
-}
-
-Test(end_users, renewals_that_another_thread_verifies_are_throttled)
-{
-    struct client *eve;
-    int count = 0;
-
-    trust(OWN);
-    eve = end_user("eve", "");
-    for (; count < 1000 && step_end_user_wait_ns(client_end_user(eve), fixture.now_ns) == 0;
-         count++) {
-        eve->login.verification = (void *)&count;
-        peer_wait(&eve->peer, WAIT_LOGIN);
-        login_answer(eve->peer.shard, eve->peer.cid, STATUS_OK, eve->login.user, NULL);
-    }
-    cr_expect(count > END_USER_CONNECTIONS && count < 1000, "%d", count);
-}
-
-Test(end_users, replay_costs_more_with_compression)
-{
-    struct client *backend;
-
-    trust("permissions { subscribe: \"*.kept\" }");
-    backend = join_as(0, "backend");
-    for (int i = 0; i < 30; i++)
-        say_large(backend, text_of("%d.kept", i), 'x', 50000);
-    fixture.port_kind = PORT_WEBSOCKET;
-    for (int compresses = 0; compresses <= 1; compresses++) {
-        struct client *c = end_user(text_of("u%d", compresses), "");
-
-        fixture.options.websocket_compression = compresses;
-        say(c, "SUB *.kept 1\r\n");
-        for (int i = 0; i < 50; i++)
-            heard(c);
-        cr_expect_eq(step_end_user_wait_ns(client_end_user(c), fixture.now_ns) > 0, compresses);
-    }
-}
-
-Test(end_users, new_connection_waits_for_the_throttle)
-{
-    struct client *backend, *c;
-
-    trust(OWN);
-    say(backend = join_as(0, "backend"), "SUB chat 1\r\n");
-    step_charge_end_user(client_end_user(end_user("eve", "")), fixture.now_ns,
-                         100 * CLOCK_NS_PER_MS);
-    fixture.port_kind = PORT_REDIS;
-    sayf(c = join_saying(0, NULL), "AUTH %s\r\nPUBLISH chat x\r\n", token_of("eve", ""));
-    cr_expect_str_eq(heard(backend), "");
-    pass(1);
-    say(c, "");
-    cr_expect_str_eq(heard(backend), "MSG chat 1 1\r\nx\r\n");
-}
+/* --- subscriptions --------------------------------------------------------------------------- */
 
 Test(end_users, long_sids_are_refused)
 {
@@ -292,17 +93,6 @@ Test(end_users, long_wildcards_are_refused)
     cr_expect(may_subscribe(eve, FIFTEEN_TOKENS ".*") && may_subscribe(eve, FIFTEEN_TOKENS ".a.a"));
     cr_expect_not(may_subscribe(eve, FIFTEEN_TOKENS ".*.a"));
     cr_expect(may_subscribe(join_as(0, "backend"), FIFTEEN_TOKENS ".*.a"));
-}
-
-Test(end_users, share_grows_with_open_connections_but_not_with_pending_wills)
-{
-    struct end_user_usage shared = {.connections = 1000};
-    struct end_user_usage with_wills = {.connections = 1000, .held = 990};
-
-    step_charge_end_user(&shared, fixture.now_ns, 50 * CLOCK_NS_PER_MS);
-    step_charge_end_user(&with_wills, fixture.now_ns, 50 * CLOCK_NS_PER_MS);
-    cr_expect_eq(step_end_user_wait_ns(&shared, fixture.now_ns), 0);
-    cr_expect_gt(step_end_user_wait_ns(&with_wills, fixture.now_ns), 0);
 }
 
 /* --- duplicate subscriptions ----------------------------------------------------------------- */
@@ -399,7 +189,7 @@ Test(end_users, user_at_its_limits_renews_a_thousand_times)
 {
     struct client *ann;
 
-    trust(OWN ", limits { max_subscriptions: 1, max_connections: 1 }");
+    trust(OWN ", limits { max_subscriptions: 1, max_connections: 1, max_messages_per_second: -1 }");
     say(ann = end_user("ann", ""), "SUB chat 1\r\n");
     for (unsigned i = 0; i < 1000; i++) {
         say(ann, connect_with(token_until(4000000000 + i)));

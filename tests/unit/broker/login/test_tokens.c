@@ -1,4 +1,5 @@
 /* End users who log in with a token: what they may do, and what they cannot learn of each other. */
+#include "node/broker/login/end_user_limits.h"
 #include "node/config/auth.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -399,7 +400,6 @@ static struct client *begin_with_route(void)
     cr_assert(cluster_begin());
     trust(OWN);
     fake_route_dials_in("b");
-    fixture_keep_log();
     return join_as(0, "backend");
 }
 
@@ -425,16 +425,18 @@ Test(tokens, end_user_who_changes_subscriptions_waits_alone)
     cr_expect_eq(client_subscription_count(eve), 1000, "a page does not wait when it opens");
     pass(1); /* the worst case: all credit, and many subscriptions to remove */
     begun_ns = fixture.now_ns;
+    fixture.work_ns_a_reading = 200 * CLOCK_NS_PER_US; /* some microseconds per change */
     for (int i = 0; i < 12; i++) {
         change_all(eve, i % 2 == 1);
-        while (peer_is_waiting(&eve->peer))
+        for (int n = 0; n < 200 && peer_is_waiting(&eve->peer); n++)
             pass(0.02);
+        cr_assert_eq(client_subscription_count(eve), i % 2 == 1 ? 1000 : 0);
     }
+    fixture.work_ns_a_reading = 0;
     cr_expect_gt(fixture.now_ns - begun_ns, 900 * CLOCK_NS_PER_MS);
     leave(eve);
     say(backend, "PING\r\n");
     cr_expect_not_null(strstr(heard(backend), "PONG\r\n"));
-    cr_expect_null(strstr(fixture_log(), "account.throttled"), "%s", fixture_log());
 }
 
 Test(tokens, end_user_whose_searches_find_nothing_waits_alone)
@@ -450,7 +452,7 @@ Test(tokens, end_user_whose_searches_find_nothing_waits_alone)
         sayf(backend, "PUB %d.a 1\r\nx\r\n", i);
     eve = end_user("eve", "");
     ann = end_user("ann", "");
-    for (int i = 0; i < 200; i++)
+    for (int i = 0; i < 800; i++)
         sayf(eve, "SUB $SYS.READ.ALL.*.none %d\r\n", i);
     heard(eve);
     say(ann, "SUB $SYS.READ.ALL.*.none 1\r\n");
@@ -458,20 +460,7 @@ Test(tokens, end_user_whose_searches_find_nothing_waits_alone)
     pass(0.01);
     cr_expect_eq(count_of(heard(ann), "\nlive\r\n"), 1);
     cr_expect_eq(count_of(heard(eve), "\nlive\r\n"), 0);
-    cr_expect_gt(step_end_user_wait_ns(client_end_user(eve), fixture.now_ns - WORK_TOLERANCE_NS),
-                 0);
-}
-
-Test(tokens, client_swarm_that_changes_subscriptions_throttles_its_account)
-{
-    begin_with_route();
-    for (int i = 0; i < 3; i++) {
-        struct client *c = end_user(text_of("eve%d", i), "");
-
-        change_all(c, true);
-        change_all(c, false);
-    }
-    cr_expect_not_null(strstr(fixture_log(), "account.throttled account=\"WEB\""));
+    cr_expect_gt(end_user_wait_ns(&eve->peer, fixture.now_ns - END_USER_WAIT_MIN_NS), 0);
 }
 
 Test(tokens, reload_applies_new_templates)
@@ -660,7 +649,9 @@ static void trust_with_rule(const char *members)
     configure(text_of("accounts { WEB { users: [ {user: backend, password: x} ]\n"
                       "last_value: { subject: \"c.*\", %s } } }\n"
                       "authorization { tokens: [ %s ] }",
-                      members, issuer_with("account: WEB, permissions { publish: \"c.*\" }")));
+                      members,
+                      issuer_with("account: WEB, permissions { publish: \"c.*\" }, "
+                                  "limits { max_messages_per_second: -1 }")));
 }
 
 Test(tokens, end_user_above_the_default_share_replaces_only_its_own_messages)

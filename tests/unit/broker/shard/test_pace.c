@@ -344,6 +344,17 @@ Test(pace, link_drops_messages_from_half_of_the_memory)
     expect_drops(leaf, 2);
 }
 
+Test(pace, link_takes_half_of_what_the_base_memory_leaves)
+{
+    struct leaf *leaf = leaf_consumer("far");
+
+    set_memory((struct shard_memory){.limit_bytes = 100 * MB, .base_bytes = 89 * MB});
+    fill("far", 5);
+    expect_drops(leaf, 0);
+    fill("far", 2);
+    expect_drops(leaf, 2);
+}
+
 Test(pace, link_that_is_behind_stops_growing_when_the_node_is_short_of_memory)
 {
     static const struct shard_memory states[] = {

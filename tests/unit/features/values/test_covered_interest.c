@@ -59,20 +59,6 @@ Test(covered_interest, groups_wider_patterns_and_special_subjects_stay_exact)
     expect_interest(exact, text_of("%s+p.a;", exact));
 }
 
-Test(covered_interest, high_fan_out_makes_it_exact)
-{
-    struct client *c = join(0);
-
-    for (int i = 1; i < INTEREST_FANOUT_MIN; i++)
-        sayf(c, "SUB p.a %d\r\n", i);
-    expect_interest("", "+p.a;");
-    say(c, "SUB p.a 0\r\n");
-    expect_interest("+p.a 256;", "");
-    for (int i = 0; i < INTEREST_FANOUT_MIN; i++)
-        sayf(c, "UNSUB %d\r\n", i);
-    expect_interest("+p.a;-p.a;", "-p.a;");
-}
-
 Test(covered_interest, leaf_node_learns_of_it_and_makes_it_exact)
 {
     struct leaf *leaf = fake_leaf_joins("west");

@@ -131,7 +131,7 @@ Test(last_values, keeps_the_newest_message_of_named_subjects_in_the_order_of_age
     cr_expect_str_eq(values(">"), "p.a=2 p.c.x=3 p.b=longer ");
     cr_expect_str_eq(values("*.*"), "p.a=2 p.b=longer ");
     cr_expect_str_eq(values("p.b"), "p.b=longer ");
-    cr_expect_eq(account->module_bytes, stats().bytes);
+    cr_expect_eq(probe_node_bytes(account), stats().bytes);
 }
 
 Test(last_values, headers_alone_delete_a_value)

@@ -412,18 +412,6 @@ Test(replay, stored_headers_are_copied_without_reading_their_lines)
                      "HMSG p.a 1 47 48\r\nNATS/1.0\r\n" AGE "0\r\nno header\r\n\r\n1\r\n");
 }
 
-Test(replay, slow_replay_is_charged_to_the_account_of_the_reader)
-{
-    begin(IMPORTING(IMPORT("p.*", "x")));
-    say(feed, "PUB p.a 1\r\n1\r\n");
-    fixture_share();
-    fixture.work_ns_a_reading = CLOCK_NS_PER_MS;
-    say(reader, "SUB > 1\r\n");
-    cr_expect_eq(count_of(heard(reader), AGE), 1);
-    cr_expect_geq(reader->account->work_budget.heavy_ns, CLOCK_NS_PER_MS);
-    cr_expect_eq(feed->account->work_budget.heavy_ns, 0);
-}
-
 /* Returns the last payload, which has one byte. */
 static char last_heard(struct client *c)
 {

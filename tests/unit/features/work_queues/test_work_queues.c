@@ -20,7 +20,7 @@ Test(work_queue, jobs_wait_in_order_until_a_worker_has_room)
         reply_count = 0;
         say(publisher, JOB("a", "1") JOB("b", "2") JOB("a", "3"));
         cr_expect_eq(stats().depth, 3);
-        cr_expect_geq(account_memory_bytes(&fixture.broker.global), stats().bytes);
+        cr_expect_geq(fixture.shards[SHARD_HOME]->waiting_bytes, stats().bytes);
         c = worker_on(shard, "jobs.>");
         cr_expect_str_eq(jobs_of(c), "12");
         respond(c, 1);
@@ -79,7 +79,7 @@ Test(work_queue, jobs_in_flight_keep_no_payload_and_return_whole)
         }
     }
     cr_expect_eq(stats().in_flight, 4);
-    cr_expect_lt(atomic_load(&fixture.broker.global.module_bytes), 10000);
+    cr_expect_lt(fixture.shards[SHARD_HOME]->waiting_bytes, 10000);
 }
 
 /* Four of its numbers would tell a worker the reply subjects that other accounts will get. */
@@ -135,24 +135,6 @@ Test(work_queue, job_without_a_fitting_worker_holds_up_no_other)
     respond(narrow, 0);
     cr_expect_str_eq(jobs_of(narrow), "4");
     cr_expect_eq(stats().depth, 1);
-}
-
-Test(work_queue, search_among_jobs_that_a_worker_cannot_take_rests_with_its_account)
-{
-    struct client *c = worker_on(0, "jobs.b");
-
-    begin_with(RULE(""));
-    say(publisher, JOB("a", "1") JOB("b", "2") JOB("b", "3"));
-    cr_expect_str_eq(jobs_of(c), "2");
-    fixture.is_still = true;
-    respond(join(1), 0);
-    step_charge(fixture.shards[0], &fixture.broker.global, 10 * CLOCK_NS_PER_MS);
-    fixture.is_still = false;
-    fixture_carry();
-    cr_expect_eq(stats().finished, 1);
-    cr_expect_str_empty(jobs_of(c));
-    pass(1);
-    cr_expect_str_eq(jobs_of(c), "3");
 }
 
 Test(work_queue, permissions_hold_for_jobs_and_responses)
@@ -329,6 +311,20 @@ Test(work_queue, requester_and_dead_letters_learn_of_full_and_expired)
     fixture_carry();
     expect_part(heard(publisher), "503\r\nNats-Job-Lost: job_expired\r\n");
     expect_part(heard(dead), "job_expired\r\n\r\n1\r\n");
+}
+
+Test(work_queue, queue_stops_growing_while_the_memory_is_full)
+{
+    begin_with(RULE(""));
+    for (int i = 0; i < 20; i++)
+        say_large(publisher, "jobs.a", 'x', 60000);
+    fixture.shards[SHARD_HOME]->memory.is_full = true;
+    say(publisher, REQUEST("1"));
+    expect_part(heard(publisher), "503\r\nNats-Job-Lost: work_queue_full\r\n");
+    cr_expect_eq(lost(LOSS_WORK_QUEUE_FULL), 1, "the earlier jobs stay");
+    fixture.shards[SHARD_HOME]->memory.is_full = false;
+    say(publisher, REQUEST("2"));
+    cr_expect_str_eq(heard(publisher), "");
 }
 
 Test(work_queue, log_says_when_no_worker_has_subscribed_to_an_expired_job)

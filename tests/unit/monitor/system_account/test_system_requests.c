@@ -266,16 +266,6 @@ Test(system_requests, answer_goes_to_no_subject_that_the_client_may_not_publish_
     cr_expect_eq(count_of(heard(eve), "-ERR 'Permissions Violation for Publish with Reply of"), 2);
 }
 
-Test(system_requests, account_with_many_requests_has_to_wait)
-{
-    struct client *ali = join_as(0, "ali");
-
-    for (int i = 0; i < 100; i++)
-        say(ali, "PUB $SYS.REQ.ACCOUNT.PING.CONNZ in.ali 0\r\n\r\n");
-    cr_expect(peer_is_waiting(&ali->peer));
-    cr_expect_lt(test_system.requests.queues[ACCOUNT_QUEUE].count, 10);
-}
-
 /* --- in a cluster ------------------------------------------------------------------------------ */
 
 Test(system_requests_in_cluster, all_nodes_receive_a_request_to_all_servers)

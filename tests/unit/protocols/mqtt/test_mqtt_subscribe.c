@@ -1,5 +1,6 @@
 /* Packets that take several steps, and devices that move. tests/integration/mqtt/delivery.test.js has the rest. */
 #include "lib/base/clock.h"
+#include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/protocols/mqtt/device.h"
 
@@ -31,21 +32,23 @@ static void begin(const char *configuration)
     cr_assert(bytes_equal(heard_bytes(device), BYTES("\x20\2\0\0\x90\3\0\1\0")));
 }
 
-static void begin_long_subscribe(void)
+/* Returns the input that the first step has not consumed. */
+static struct bytes begin_long_subscribe(void)
 {
     static char text[5 + 7 * MANY] = "\x82\xda\x36\0\2"; /* 7002 bytes follow the length */
+    struct bytes in = bytes_of(text, sizeof text);
 
     begin("");
     for (size_t i = 0; i < MANY; i++) {
         text[5 + 7 * i + 1] = 4;
         snprintf(text + 5 + 7 * i + 2, 5, "n%03zu", i);
     }
-    fixture_share(); /* so the account is throttled, and the packet waits */
     fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
-    say_bytes(device, bytes_of(text, sizeof text));
+    in = bytes_after(in, turn_input(&device->peer, in, NULL, fixture.now_ns));
     fixture.work_ns_a_reading = 0;
     cr_assert(peer_is_waiting(&device->peer));
     cr_assert_lt(client_subscription_count(device), MANY);
+    return in;
 }
 
 Test(mqtt_subscribe, messages_follow_a_device_to_another_shard)
@@ -72,11 +75,11 @@ Test(mqtt_subscribe, messages_of_one_read_keep_their_own_topics)
 
 Test(mqtt_subscribe, long_packet_continues_on_another_shard)
 {
-    begin_long_subscribe();
+    struct bytes rest = begin_long_subscribe();
+
     cr_assert(peer_move(&device->peer, fixture.shards[0]));
-    for (int i = 0; i < 10 * MANY && peer_is_waiting(&device->peer); i++)
-        pass(0.1);
-    say(device, "");
+    pass(0.1);
+    say_bytes(device, rest);
     cr_expect_eq(heard_bytes(device).len, 5 + MANY);
     cr_expect_eq(client_subscription_count(device), 1 + MANY);
 }

@@ -191,7 +191,7 @@ Test(mqtt_will_of_end_user, is_not_delayed_beyond_the_connection_limit, .init = 
     cr_assert_eq(wills_within(1.1), 50);
 }
 
-Test(mqtt_will_of_end_user, waits_for_the_throttle_and_cannot_pile_up, .init = begin,
+Test(mqtt_will_of_end_user, waits_for_cpu_time_and_cannot_pile_up, .init = begin,
      .fini = fixture_close)
 {
     struct peer *p;
@@ -203,7 +203,7 @@ Test(mqtt_will_of_end_user, waits_for_the_throttle_and_cannot_pile_up, .init = b
                                            .will_topic = "will",
                                            .user = "eve",
                                            .password = token_of("eve", "")});
-        client_end_user(client_of(p))->throttled_until_ns = fixture.now_ns + 3 * CLOCK_NS_PER_SEC;
+        client_end_user(client_of(p))->cpu.full_at_ns = fixture.now_ns + 3750 * CLOCK_NS_PER_MS;
         cut(p);
     }
     fixture.port_kind = PORT_MQTT;

@@ -45,7 +45,6 @@ static void begin_long_subscribe(void)
     begin("");
     for (int i = 0; i < MANY; i++)
         len += (size_t)snprintf(text + len, sizeof text - len, "$4\r\nn%03d\r\n", i);
-    fixture_share(); /* so the account is throttled, and the command waits */
     fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
     say(reader, text);
     fixture.work_ns_a_reading = 0;
@@ -133,7 +132,6 @@ Test(redis_subscribe, unfinished_pubsub_counts_as_memory_of_the_account)
     finish_command();
     before = atomic_load(&reader->account->subscription_bytes);
     reader = join_saying(1, NULL);
-    fixture_share();
     fixture.work_ns_a_reading = 500 * CLOCK_NS_PER_MS;
     say(reader, "PUBSUB CHANNELS\r\n");
     fixture.work_ns_a_reading = 0;

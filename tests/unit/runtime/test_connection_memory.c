@@ -1,5 +1,5 @@
-/* Accounts are charged for the memory that their clients cause. Each test causes much of one kind, and compares what
- * the accounts are charged with what the process has allocated. */
+/* The node chooses what to close by the memory of connections and subscriptions (pressure.h). Each test causes much of
+ * one kind, and compares what the node has counted with what the process has allocated. */
 #include "tests/unit/runtime/running_node.h"
 
 #include "lib/base/clock.h"
@@ -13,7 +13,7 @@
 
 static struct stream clients[CLIENTS];
 
-static void start_node_with_tls(void)
+static void start_node_with_tls(const char *more)
 {
     char config[2048];
 
@@ -22,29 +22,41 @@ static void start_node_with_tls(void)
              "allow_non_tls: true\n"
              "accounts {\n"
              "  SHOP { users = [ { user: shop, password: shop } ], exports = [ { stream: "
-             "\"orders.>\" }, { service: \"stock\" } ] }\n"
+             "\"orders.>\" } ] }\n"
              "  WEB { users = [ { user: web, password: web } ], imports = [\n"
-             "      { stream: { account: SHOP, subject: \"orders.>\" } }\n"
-             "      { service: { account: SHOP, subject: \"stock\" } } ] }\n"
+             "      { stream: { account: SHOP, subject: \"orders.>\" } } ] }\n"
              "}\n"
              "no_auth_user: web\n"
-             "leafnodes { host: 127.0.0.1, port: -1 }\n",
-             key_file("server.pem"), key_file("server.key"));
+             "%s",
+             key_file("server.pem"), key_file("server.key"), more);
     start_node_with(config);
 }
 
-TestSuite(account_memory, .init = start_node_with_tls, .fini = stop_node, .timeout = 300);
+static void start_plain_node(void)
+{
+    start_node_with_tls("");
+}
+
+/* A hub also keeps a list of the interest for its leaf nodes, which counts for no connection. */
+static void start_hub(void)
+{
+    start_node_with_tls("leafnodes { host: 127.0.0.1, port: -1 }\n");
+}
+
+TestSuite(connection_memory, .init = start_plain_node, .fini = stop_node, .timeout = 300);
+TestSuite(connection_memory_of_hub, .init = start_hub, .fini = stop_node, .timeout = 300);
 
 /* --- measuring -------------------------------------------------------------------------------- */
 
 struct memory {
-    size_t charged;   /* to all accounts */
+    size_t charged;   /* to all connections and their subscriptions */
     size_t allocated; /* by the process */
 };
 
-static void count_accounts(struct worker *worker, void *is_wanted)
+static void add_charged(struct worker *worker, void *sum)
 {
-    cr_assert(pressure_count_accounts(&worker->pressure, worker, *(bool *)is_wanted));
+    for (const struct connection *conn = worker->connections; conn != NULL; conn = conn->next)
+        *(size_t *)sum += connection_message_bytes(conn) + connection_state_bytes(conn);
 }
 
 static struct memory measure(void)
@@ -55,9 +67,9 @@ static struct memory measure(void)
     if (memory.allocated == 0)
         cr_skip("a sanitizer has replaced the allocator, which then counts nothing");
     for (unsigned i = 0; i < WORKERS; i++)
-        run_on_worker(i, count_accounts, &(bool){true});
+        run_on_worker(i, add_charged, &memory.charged);
     for (struct account *a = node.broker.accounts.first; a != NULL; a = accounts_next(a))
-        memory.charged += account_memory_bytes(a);
+        memory.charged += atomic_load(&a->subscription_bytes);
     return memory;
 }
 
@@ -81,7 +93,7 @@ static void expect_charged_since(struct memory before, int64_t bytes_min)
 
 /* --- what clients can do ---------------------------------------------------------------------- */
 
-Test(account_memory, includes_connections_and_their_names)
+Test(connection_memory, includes_connections_and_their_names)
 {
     static char connect[4000];
     struct memory before;
@@ -99,7 +111,7 @@ Test(account_memory, includes_connections_and_their_names)
 }
 
 /* Each client sends a TLS record without its end. */
-Test(account_memory, includes_unfinished_tls_records)
+Test(connection_memory, includes_unfinished_tls_records)
 {
     static const char record[16000] = {23, 3, 3, 0x40, 0};
     struct memory before;
@@ -115,7 +127,7 @@ Test(account_memory, includes_unfinished_tls_records)
     expect_charged_since(before, (CLIENTS - 1) * sizeof record);
 }
 
-Test(account_memory, includes_subscriptions_and_imported_ones)
+Test(connection_memory, includes_subscriptions_and_imported_ones)
 {
     struct memory before;
     char line[128];
@@ -130,7 +142,7 @@ Test(account_memory, includes_subscriptions_and_imported_ones)
     expect_charged_since(before, 2 * MIB);
 }
 
-Test(account_memory, includes_unfinished_messages)
+Test(connection_memory, includes_unfinished_messages)
 {
     char *message = calloc(1, MIB);
     struct memory before;
@@ -146,7 +158,7 @@ Test(account_memory, includes_unfinished_messages)
     free(message);
 }
 
-Test(account_memory, includes_unfinished_messages_of_leaf_nodes)
+Test(connection_memory_of_hub, includes_unfinished_messages_of_leaf_nodes)
 {
     char *message = calloc(1, MIB);
     struct memory before;
@@ -161,7 +173,7 @@ Test(account_memory, includes_unfinished_messages_of_leaf_nodes)
     free(message);
 }
 
-Test(account_memory, includes_output_that_nobody_reads)
+Test(connection_memory, includes_output_that_nobody_reads)
 {
     char *message = calloc(1, MIB);
     struct memory before;
@@ -176,22 +188,4 @@ Test(account_memory, includes_output_that_nobody_reads)
     }
     expect_charged_since(before, 10 * MIB);
     free(message);
-}
-
-Test(account_memory, includes_requests_to_other_accounts)
-{
-    struct memory before;
-    char line[256];
-
-    dial(&clients[1]);
-    say_and_wait(&clients[1], "CONNECT {\"verbose\":false,\"user\":\"shop\",\"pass\":\"shop\"}\r\n"
-                              "SUB stock 1\r\n");
-    join(&clients[0], "PUB stock first 0\r\n\r\n");
-    before = measure();
-    for (unsigned i = 0; i < 20000; i++) {
-        snprintf(line, sizeof line, "PUB stock reply.%0100u 0\r\n\r\n", i);
-        say(&clients[0], line);
-    }
-    say_and_wait(&clients[0], "");
-    expect_charged_since(before, 2 * MIB);
 }
