@@ -35,20 +35,14 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/fanout --quick --only natter,one-shard --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/shards LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/end-users LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/end-users --quick --build ${CMAKE_BINARY_DIR})
 
-    # One client attacks, and a client of another account measures its latency. Sanitizers make the node too slow for
-    # that.
+    # Some clients flood the node, and another one measures its latency. Sanitizers make the node too slow for that.
     if(NOT NATTER_SANITIZE)
-        set(small_node --natter-config ${CMAKE_CURRENT_SOURCE_DIR}/small-node.conf)
         natter_add_test(bench/neighbour/timed LABELS bench timed COMMAND ${quick} --only "neighbour*")
-        natter_add_test(bench/neighbour_of_small_node/timed LABELS bench timed
-            COMMAND ${quick} --only neighbour-1 ${small_node})
-        natter_add_test(bench/neighbour_across/timed LABELS bench timed
-            COMMAND ${quick} --only "across-neighbour*")
-        # Between nodes that have so little memory, attacks can delay messages by seconds
-        # (docs/internals/performance.md).
-        natter_add_test(bench/neighbour_across_small_nodes LABELS bench slow
-            COMMAND ${quick} --only-crashes --only across-neighbour-1 ${small_node})
+        natter_add_test(bench/end-users/timed LABELS bench timed
+            COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/end-users --build ${CMAKE_BINARY_DIR})
         natter_add_test(bench/failures LABELS bench slow
             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run_test ${CMAKE_BINARY_DIR}/bin)
     endif()

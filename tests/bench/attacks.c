@@ -83,13 +83,13 @@ static void on_disconnected(const char *reason)
     report_ready();
 }
 
-/* Opens a subscriber at the far node and a publisher at the near one. */
+/* Opens a subscriber and a publisher. */
 static struct text *begin(const struct load_options *options, struct peer *subscriber,
                           struct peer *publisher)
 {
     struct text *text = must_alloc(1, sizeof *text);
 
-    peer_open(subscriber, "attacker", &options->far);
+    peer_open(subscriber, "attacker", &options->broker);
     peer_open(publisher, "attacker", &options->broker);
     fail_reporter = on_disconnected;
     text->peer = subscriber;
@@ -107,120 +107,7 @@ static void publish_from_now_on(struct text *text, struct peer *publisher)
     report_ready();
 }
 
-/* --- the attacks ------------------------------------------------------------------------------ */
-
-/* Patterns that differ in where they have a wildcard: a match has to follow them all, and finds none. */
-static void match_many_ways(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < 65536; i++) {
-        char pattern[33] = {0};
-
-        for (unsigned bit = 0; bit < 16; bit++)
-            memcpy(pattern + strlen(pattern), i >> bit & 1 ? "*." : "a.", 2);
-        text_add(text, "SUB %sa.z %u\r\n", pattern, i);
-    }
-    publish_from_now_on(text, &publisher);
-    for (unsigned i = 0;; i++)
-        text_add(text, "PUB a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.%u 0\r\n\r\n", i);
-}
-
-/* A queue group with very many members, and each message to a new subject, which begins with <padding>. */
-static void publish_to_members(const struct load_options *options, unsigned members,
-                               const char *padding)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < members; i++)
-        text_add(text, "SUB > q %u\r\n", i);
-    publish_from_now_on(text, &publisher);
-    for (unsigned i = 0;; i++)
-        text_add(text, "PUB %s.%u 0\r\n\r\n", padding, i);
-}
-
-static void find_many_members(const struct load_options *options)
-{
-    publish_to_members(options, 100000, "new");
-}
-
-/* The subjects are nearly as long as a line may be. */
-static void plan_long_subjects(const struct load_options *options)
-{
-    char padding[4061];
-
-    memset(padding, 's', sizeof padding - 1);
-    padding[sizeof padding - 1] = '\0';
-    publish_to_members(options, 16600, padding);
-}
-
-/* Each message arrives very many times at one client. */
-static void receive_many_copies(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < 30000; i++)
-        text_add(text, "SUB copies %u\r\n", i);
-    publish_from_now_on(text, &publisher);
-    for (;;)
-        text_add(text, "PUB copies 0\r\n\r\n");
-}
-
-/* Deep patterns that have little in common, and a client that leaves with all of them. */
-static void leave_deep_patterns(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    read_forever(&publisher);
-    for (;;) {
-        for (unsigned i = 0; i < 80000; i++) {
-            char rest[2 * 120 + 1] = {0};
-
-            for (size_t at = 0; at < sizeof rest - 1; at += 2)
-                memcpy(rest + at, ".d", 2);
-            text_add(text, "SUB %u.*%s %u\r\n", i, rest, i);
-        }
-        text_send(text);
-        peer_sync(text->peer);
-        peer_abort(text->peer);
-        report_ready();
-        peer_open(text->peer, "attacker", &options->far);
-    }
-}
-
-/* Changes the interest that all its messages depend on, all the time. */
-static void change_interest(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < 10000; i++)
-        text_add(text, "SUB *.%u %u\r\n", i, i);
-    publish_from_now_on(text, &publisher);
-    for (;;)
-        text_add(text, "SUB > x\r\nPUB some.thing 0\r\n\r\nUNSUB x\r\n");
-}
-
-/* As many large messages as possible. */
-static void send_large_messages(const struct load_options *options)
-{
-    static char payload[60000];
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    memset(payload, 'x', sizeof payload);
-    text_add(text, "SUB large 1\r\n");
-    publish_from_now_on(text, &publisher);
-    for (;;) {
-        peer_sendf(&publisher, "PUB large %zu\r\n", sizeof payload);
-        peer_send(&publisher, payload, sizeof payload);
-        peer_send(&publisher, "\r\n", 2);
-    }
-}
+/* --- a busy account --------------------------------------------------------------------------- */
 
 /* Very many clients that publish as many small messages as the node reads. Each message goes to one of 64 subjects. */
 #define CROWD_COUNT 3000
@@ -266,115 +153,36 @@ static void exchange_small_messages(const struct load_options *options)
     publish_from_crowd(options, true);
 }
 
-/* Asks about its own clients, which have very many subscriptions. */
-static void ask_again_and_again(const struct load_options *options, unsigned subscriptions,
-                                const char *question)
+#define FANOUT_BURST 20
+
+/* One publisher sends bursts to very many clients, and waits until all have them. Without that wait, its messages would
+ * fill the rings between the shards, which all accounts share. */
+static void publish_to_many_clients(const struct load_options *options)
 {
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < subscriptions; i++)
-        text_add(text, "SUB some.thing.%u %u\r\n", i, i);
-    text_add(text, "SUB answers x\r\n");
-    publish_from_now_on(text, &publisher);
-    for (;;)
-        text_add(text, "PUB $SYS.REQ.ACCOUNT.PING.CONNZ answers %zu\r\n%s\r\n", strlen(question),
-                 question);
-}
-
-static void ask_who_subscribes(const struct load_options *options)
-{
-    ask_again_and_again(options, 500000, "{\"filter_subject\":\"x.y\"}");
-}
-
-/* The answer is as large as possible. */
-static void ask_for_subscriptions(const struct load_options *options)
-{
-    ask_again_and_again(options, 150000, "{\"subscriptions\":true}");
-}
-
-/* Subscribes all the time to subjects that other nodes do not know yet. */
-static void announce_interest(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    publish_from_now_on(text, &publisher);
-    for (unsigned i = 0;; i++)
-        text_add(text, "SUB flood.%u %u\r\nUNSUB %u\r\n", i, i, i - 10000);
-}
-
-static void put_headers(struct buffer *connect, struct bytes info, const void *login)
-{
-    (void)info;
-    (void)login;
-    buffer_put_str(connect, ",\"headers\":true,\"no_responders\":true");
-}
-
-/* Opens a client at the near node that uses headers, and wants to know if a request has no responders. */
-static void open_with_headers(const struct load_options *options, struct peer *client)
-{
-    struct load_broker broker = options->broker;
-
-    broker.put_login = put_headers;
-    peer_open(client, "attacker", &broker);
-}
-
-/* Sends a message of a megabyte, which consists of headers: <first>, and then lines of one letter. */
-static void send_long_headers(struct peer *peer, const char *operation, const char *first)
-{
-    static char lines[3 * 340000];
-    size_t len = strlen("NATS/1.0\r\n\r\n") + strlen(first) + sizeof lines;
-
-    for (size_t at = 0; at < sizeof lines; at += 3)
-        memcpy(lines + at, "a\r\n", 3);
-    peer_sendf(peer, "%s %zu %zu\r\nNATS/1.0\r\n%s", operation, len, len, first);
-    peer_send(peer, lines, sizeof lines);
-    peer_sendf(peer, "\r\n\r\n");
-}
-
-#define TRACED_REQUEST "$SYS.REQ.ACCOUNT.PING.STATZ answers"
-#define TRACE_HEADER "Nats-Trace-Dest: traces\r\n"
-
-/* All nodes receive these requests, in the system account. */
-static void trace_long_headers(const struct load_options *options)
-{
+    struct peer *subscribers = must_alloc(CROWD_COUNT, sizeof *subscribers);
+    char burst[FANOUT_BURST * (sizeof "MSG fanout 1 2\r\nhi\r\n" - 1)];
     struct peer publisher;
+    struct text *text = must_alloc(1, sizeof *text);
 
-    open_with_headers(options, &publisher);
-    read_forever(&publisher);
+    for (unsigned i = 0; i < CROWD_COUNT; i++) {
+        peer_open(&subscribers[i], "attacker", &options->broker);
+        peer_sendf(&subscribers[i], "SUB fanout 1\r\n");
+    }
+    for (unsigned i = 0; i < CROWD_COUNT; i++)
+        peer_sync(&subscribers[i]);
+    peer_open(&publisher, "attacker", &options->broker);
+    text->peer = &publisher;
     report_ready();
-    for (;;)
-        send_long_headers(&publisher, "HPUB " TRACED_REQUEST, TRACE_HEADER);
+    for (;;) {
+        for (unsigned i = 0; i < FANOUT_BURST; i++)
+            text_add(text, "PUB fanout 2\r\nhi\r\n");
+        text_send(text);
+        for (unsigned i = 0; i < CROWD_COUNT; i++)
+            (void)recv(subscribers[i].fd, burst, sizeof burst, MSG_WAITALL);
+    }
 }
 
-/* Sends requests that have no responders. The node looks for their inbox among all subscriptions to "in". */
-static void ask_with_crowded_inbox(const struct load_options *options, struct text *text)
-{
-    struct peer requester;
-
-    open_with_headers(options, &requester);
-    read_forever(&requester);
-    text->peer = &requester;
-    report_ready();
-    for (;;)
-        text_add(text, "PUB nobody in 0\r\n\r\n");
-}
-
-static void ask_nobody(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    text->peer = &publisher; /* at the requester's node */
-    for (unsigned i = 0; i < 100000; i++)
-        text_add(text, "SUB in %u\r\n", i);
-    text_send(text);
-    peer_sync(&publisher);
-    ask_with_crowded_inbox(options, text);
-}
-
-/* --- connections that come and go --- */
+/* --- unauthenticated clients ------------------------------------------------------------------ */
 
 /* Replaces a connection by a new one to <broker>, which may refuse it. */
 static void replace_connection(int *fd, const struct load_broker *broker)
@@ -422,154 +230,6 @@ static void guess_passwords(const struct load_options *options)
 static void leave_messages_unfinished(const struct load_options *options)
 {
     come_and_go(options, 100, "PUB x 1000010\r\n", 1000000);
-}
-
-/* --- attacks on a hub --- */
-
-/* Subscribes again and again to last values that consist of headers. */
-static void replay_long_headers(const struct load_options *options)
-{
-    struct peer client;
-    char operation[32];
-
-    open_with_headers(options, &client);
-    for (unsigned i = 0; i < 50; i++) {
-        snprintf(operation, sizeof operation, "HPUB stored.%u", i);
-        send_long_headers(&client, operation, "");
-    }
-    peer_sync(&client);
-    read_forever(&client);
-    report_ready();
-    for (;;) {
-        peer_sendf(&client, "UNSUB 1\r\nSUB stored.> 1\r\n");
-        nanosleep(&(struct timespec){.tv_nsec = 100 * (long)CLOCK_NS_PER_MS}, NULL);
-    }
-}
-
-/* Logs in as a leaf node, instead of the connection that <leaf> may have. Each <number> is a cluster of its own. */
-static void open_leaf(const struct load_options *options, struct peer *leaf, unsigned number)
-{
-    struct load_broker hub = options->broker;
-
-    hub.at.v4.sin_port = htons((uint16_t)options->numbers[LOAD_LEAF_PORT]);
-    leaf->name = "leaf node";
-    replace_connection(&leaf->fd, &hub);
-    peer_sendf(leaf,
-               "CONNECT {\"name\":\"leaf%u\",\"cluster\":\"site%u\",\"headers\":true,"
-               "\"protocol\":3,\"user\":\"nobody\",\"pass\":\"bench\"}\r\n",
-               number, number);
-}
-
-/* Reads and discards until a PING is answered. */
-static void sync_leaf(struct peer *leaf)
-{
-    static char text[1 << 16];
-    const size_t kept = strlen("PONG");
-    ssize_t len;
-
-    memset(text, 0, kept);
-    peer_sendf(leaf, "PING\r\n");
-    while ((len = recv(leaf->fd, text + kept, sizeof text - kept, 0)) > 0) {
-        if (memmem(text, kept + (size_t)len, "PONG\r", kept + 1) != NULL)
-            return;
-        memmove(text, text + len, kept);
-    }
-    fail("the hub has closed a leaf connection");
-}
-
-/* Opens <count> leaf nodes that read nothing. */
-static void open_leafs(const struct load_options *options, unsigned count)
-{
-    for (unsigned i = 1; i <= count; i++) {
-        struct peer leaf = {0};
-
-        open_leaf(options, &leaf, i);
-        sync_leaf(&leaf);
-    }
-}
-
-static void log_in_to_large_account(const struct load_options *options)
-{
-    struct peer subscriber, publisher, leaf = {0};
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < 300000; i++)
-        text_add(text, "SUB some.thing.%u %u\r\n", i, i);
-    publish_from_now_on(text, &publisher);
-    for (;;) {
-        open_leaf(options, &leaf, 0);
-        sync_leaf(&leaf);
-        nanosleep(&(struct timespec){.tv_nsec = 20 * (long)CLOCK_NS_PER_MS}, NULL);
-    }
-}
-
-/* Each leaf node has to learn of each subscription. */
-static void tell_many_leafs(const struct load_options *options)
-{
-    struct peer subscriber, publisher;
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    open_leafs(options, 300);
-    publish_from_now_on(text, &publisher);
-    for (unsigned i = 0;; i++)
-        text_add(text, "SUB told.%u %u\r\nUNSUB %u\r\n", i, i, i - 5000);
-}
-
-static void leave_beside_many_leafs(const struct load_options *options)
-{
-    struct peer subscriber, publisher, leaf = {0};
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    open_leafs(options, 100);
-    text->peer = &leaf;
-    for (unsigned round = 0;; round++) {
-        open_leaf(options, &leaf, 0);
-        if (round == 1)
-            report_ready();
-        for (unsigned i = 0; i < 20000; i++)
-            text_add(text, "LS+ left.%u\r\n", i);
-        text_send(text);
-        sync_leaf(&leaf);
-    }
-}
-
-static void trace_from_leaf(const struct load_options *options)
-{
-    struct peer leaf = {0};
-
-    open_leaf(options, &leaf, 0);
-    sync_leaf(&leaf);
-    read_forever(&leaf);
-    report_ready();
-    for (;;)
-        send_long_headers(&leaf, "HMSG " TRACED_REQUEST, TRACE_HEADER);
-}
-
-static void ask_nobody_beside_leaf(const struct load_options *options)
-{
-    struct peer subscriber, publisher, leaf = {0};
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    open_leaf(options, &leaf, 0);
-    text->peer = &leaf;
-    for (unsigned i = 0; i < 100000; i++)
-        text_add(text, "LS+ in group%u 1\r\n", i);
-    text_send(text);
-    sync_leaf(&leaf);
-    ask_with_crowded_inbox(options, text);
-}
-
-static void find_members_from_leaf(const struct load_options *options)
-{
-    struct peer subscriber, publisher, leaf = {0};
-    struct text *text = begin(options, &subscriber, &publisher);
-
-    for (unsigned i = 0; i < 100000; i++)
-        text_add(text, "SUB > q %u\r\n", i);
-    open_leaf(options, &leaf, 0);
-    publish_from_now_on(text, &leaf);
-    for (unsigned i = 0;; i++)
-        text_add(text, "LMSG new.%u | q 0\r\n\r\n", i);
 }
 
 /* --- attacks on a lookup daemon --- */
@@ -699,40 +359,22 @@ static void use_colliding_subjects(const struct load_options *options)
     for (unsigned i = 0; i < COLLIDING_SUBJECTS; i++)
         text_add(text, "SUB %s %u\r\n", colliding_subject(slowest, i), i);
     publish_from_now_on(text, &publisher);
-    text->peer = &subscriber; /* other nodes have other seeds */
+    text->peer = &subscriber;
     for (;;)
         text_add(text, "SUB %s x\r\nUNSUB x\r\n",
                  colliding_subject(slowest, COLLIDING_SUBJECTS - 1));
 }
 
 const struct attack attacks[] = {
-    {"matching", match_many_ways, ATTACK_ANY},
-    {"members", find_many_members, ATTACK_ANY},
-    {"subjects", plan_long_subjects, ATTACK_ANY},
-    {"copies", receive_many_copies, ATTACK_ANY},
-    {"deep", leave_deep_patterns, ATTACK_ANY},
-    {"changes", change_interest, ATTACK_ANY},
-    {"large", send_large_messages, ATTACK_ANY},
-    {"crowd", publish_small_messages, ATTACK_ANY},
-    {"chat", exchange_small_messages, ATTACK_ANY},
-    {"interest", announce_interest, ATTACK_ANY},
-    {"collisions", use_colliding_subjects, ATTACK_ANY},
-    {"strangers", connect_without_login, ATTACK_ANY},
-    {"passwords", guess_passwords, ATTACK_ANY},
-    {"unfinished", leave_messages_unfinished, ATTACK_ANY},
-    {"filter", ask_who_subscribes, ATTACK_ANY},
-    {"list", ask_for_subscriptions, ATTACK_ANY},
+    {"crowd", publish_small_messages, ATTACK_NODE},
+    {"chat", exchange_small_messages, ATTACK_NODE},
+    {"fanout", publish_to_many_clients, ATTACK_NODE},
+    {"collisions", use_colliding_subjects, ATTACK_NODE},
+    {"strangers", connect_without_login, ATTACK_NODE},
+    {"passwords", guess_passwords, ATTACK_NODE},
+    {"unfinished", leave_messages_unfinished, ATTACK_NODE},
     {"balance", move_between_nodes, ATTACK_LOOKUPD},
     {"guesses", guess_passwords_of_api, ATTACK_LOOKUPD},
-    {"traces", trace_long_headers, ATTACK_ANY},
-    {"inboxes", ask_nobody, ATTACK_ANY},
-    {"values", replay_long_headers, ATTACK_HUB},
-    {"leaf_login", log_in_to_large_account, ATTACK_HUB},
-    {"leaf_copies", tell_many_leafs, ATTACK_HUB},
-    {"leaf_leaving", leave_beside_many_leafs, ATTACK_HUB},
-    {"leaf_traces", trace_from_leaf, ATTACK_HUB},
-    {"leaf_inboxes", ask_nobody_beside_leaf, ATTACK_HUB},
-    {"leaf_members", find_members_from_leaf, ATTACK_HUB},
 };
 const unsigned attack_count = sizeof attacks / sizeof attacks[0];
 

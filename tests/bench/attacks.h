@@ -1,6 +1,7 @@
-/* attacks: clients that try to slow down a node, or a lookup daemon.
+/* attacks: load that must not delay a quiet account: a busy account, unauthenticated clients, and attacks on a
+ * lookup daemon. tests/bench/end-users has the floods of end users.
  *
- * Each attack uses what an ordinary client or leaf node may do with default limits. It runs in its own process, and
+ * Each attack uses what an ordinary client may do with default limits. It runs in its own process, and
  * begins again if the node disconnects it.
  *
  * Threads  The main thread. */
@@ -12,9 +13,8 @@
 #include "tests/bench/options.h"
 
 enum attack_setup {
-    ATTACK_ANY,     /* one node or two, with default options */
-    ATTACK_LOOKUPD, /* two nodes with a lookup daemon */
-    ATTACK_HUB      /* a node with a port for leaf nodes, and last values for "stored.>" */
+    ATTACK_NODE,   /* one node */
+    ATTACK_LOOKUPD /* two nodes with a lookup daemon */
 };
 
 struct attack {

@@ -32,7 +32,7 @@ static const struct {
     {"jobs", mode_jobs, false, "empty jobs through a work queue: --subs, --beanstalkd"},
     {"paced", mode_paced, true, "latency at --rate messages per second"},
     {"neighbour", mode_neighbour, false,
-     "latency at --rate, while a client of another account attacks the node"},
+     "latency at --rate, beside a busy account or unauthenticated clients"},
     {"handshake", mode_handshake, false, "logins one after another: --tls, --resumed"},
     {"logins", mode_logins, false,
      "--connections users of operator mode log in: -- FILE OF USERS, COMMAND"},

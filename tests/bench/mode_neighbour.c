@@ -245,13 +245,12 @@ static void raise_priority(void)
     (void)setpriority(PRIO_PROCESS, 0, -10);
 }
 
-/* With a lookup daemon or a port for leaf nodes, only the attacks that need one. */
+/* With a lookup daemon, only the attacks that need one. */
 static bool is_chosen(const struct load_options *options, unsigned i)
 {
     uint64_t only = options->numbers[LOAD_ATTACK];
-    enum attack_setup setup = options->numbers[LOAD_LOOKUP_PORT] != 0 ? ATTACK_LOOKUPD
-                              : options->numbers[LOAD_LEAF_PORT] != 0 ? ATTACK_HUB
-                                                                      : ATTACK_ANY;
+    enum attack_setup setup =
+        options->numbers[LOAD_LOOKUP_PORT] != 0 ? ATTACK_LOOKUPD : ATTACK_NODE;
 
     return only == 0 ? attacks[i].setup == setup : only == i + 1;
 }

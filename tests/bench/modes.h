@@ -48,7 +48,7 @@ void mode_readers(const struct load_options *options);
  * messages to new subjects: rate, and the brokers' CPU time for each delivery. */
 void mode_fanout(const struct load_options *options);
 
-/* Latency of one account while a client of another does its worst (attacks.h). The broker knows the users of "run". */
+/* Latency of one account beside each load of attacks.h. The broker knows the users of "run". */
 void mode_neighbour(const struct load_options *options);
 
 /* TLS connections one after another: rate, and the broker's CPU time for each. */

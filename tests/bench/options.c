@@ -25,8 +25,6 @@ static const struct row {
     [LOAD_FAR_PID] = {"far-pid", 0, INT32_MAX, "the pid of the node at --far-port"},
     [LOAD_LOOKUP_PORT] = {"lookup-port", 0, 65535,
                           "neighbour: HTTP port of a lookup daemon, which is attacked; 0: none"},
-    [LOAD_LEAF_PORT] = {"leaf-port", 0, 65535,
-                        "neighbour: port for leaf nodes, which is attacked; 0: none"},
     [LOAD_WEB_PORT] = {"web-port", 0, 65535, "readers: the port for HTTP and WebSocket"},
     [LOAD_READER] = {"reader", 0, READER_NATS,
                      "readers: 0: server-sent events, 1: WebSocket, 2: events of Nchan, 3: NATS"},

@@ -18,7 +18,6 @@ enum load_number {
     LOAD_FAR_PORT,      /* a second node, for subscribers and responders; 0: none */
     LOAD_FAR_PID,       /* the second node's pid, whose CPU time is added */
     LOAD_LOOKUP_PORT,   /* HTTP port of the nodes' lookup daemon; 0: none */
-    LOAD_LEAF_PORT,     /* the broker's port for leaf nodes; 0: none */
     LOAD_WEB_PORT,      /* the broker's port for HTTP and WebSocket */
     LOAD_READER,        /* enum load_reader */
     LOAD_PROTOCOL,      /* enum protocol_number, for the modes flow and idle */
