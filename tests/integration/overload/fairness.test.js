@@ -3,6 +3,7 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
+const { once } = require('node:events');
 const net = require('node:net');
 const { assertInTime, listen, pause, startMember, until } = require('../../support/harness');
 const { BACKEND, GUIDE, fill, join, person, pub, say, times } = require('../../support/js/memory.js');
@@ -121,4 +122,25 @@ it("keeps a flooding end user from displacing another's request to an imported s
     assert.ok(flooded <= 100 * ((Date.now() - begin) / 1000 + 2), `${flooded} requests`);
     await until(() => ann.tail.includes('answer'), 'the reply arrives');
     assert.match(await node.metrics(), /^natter_end_user_limited_total\{limit="max_messages_per_second"\} [1-9]/m);
+});
+
+it('a backend that is closed for being slow gets its pending messages, although it is sending', async (t) => {
+    const node = await startMember(t, 'max_pending: 4mb');
+    const [reader, publisher] = [await join(node, {}, 'SUB feed 1\r\n'), await join(node, {})];
+    reader.ref();
+    let timer;
+    const readSlowly = (data) => {
+        reader.pause();
+        timer = setTimeout(() => reader.resume(), data.length / 2000);
+    };
+    reader.on('data', readSlowly);
+    while ((await node.page('varz')).slow_consumers === 0) await say(publisher, pub('feed', 10_000).repeat(50));
+
+    // Like a client with one thread, it reads again only when its write has finished.
+    clearTimeout(timer);
+    reader.off('data', readSlowly).pause();
+    const bytesBefore = reader.bytesRead;
+    await new Promise((resolve) => reader.write(pub('results', 100_000).repeat(41), resolve));
+    if (!reader.destroyed) await once(reader.resume(), 'close');
+    assert.ok(reader.bytesRead - bytesBefore > 4e6, `only ${reader.bytesRead - bytesBefore} bytes`);
 });
