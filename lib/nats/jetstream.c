@@ -43,6 +43,12 @@ bool jetstream_is_ack(struct bytes reply)
     return bytes_start_with(reply, bytes_of_str(ACK_PREFIX));
 }
 
+bool jetstream_is_reply(struct bytes reply)
+{
+    return bytes_skip(&reply, ACK_PREFIX) || bytes_skip(&reply, "$JS.FC.") ||
+           bytes_skip(&reply, "$JS.SNAPSHOT.ACK.") || bytes_skip(&reply, "$JSC.R.");
+}
+
 struct bytes jetstream_find_stored_subject(struct bytes reply)
 {
     unsigned dots = 0;

@@ -36,6 +36,9 @@ struct bytes jetstream_find_domain(struct bytes subject);
 /* Whether this is the reply subject of a stored message. */
 bool jetstream_is_ack(struct bytes reply);
 
+/* Whether JetStream names such reply subjects: for acknowledgements, flow control, snapshots, mirrors and sources. */
+bool jetstream_is_reply(struct bytes reply);
+
 /* A consumer that pushes messages publishes them to the subject where the client has subscribed. Between servers, the
  * end of the reply names the subject that the message was stored under:
  *

@@ -85,15 +85,20 @@ struct bytes subject_literal_prefix(struct bytes pattern);
  * subscribes to exactly this subject, the node sends it one message that contains its inbox prefix. */
 #define USER_INBOX "_INBOX._user"
 
-/* Whether a client library has made this reply subject, perhaps with a prefix such as "_INBOX_ann". */
-static inline bool subject_is_generated_reply(struct bytes subject)
+/* Requests to the services of other accounts get reply subjects with this prefix, as in nats-server. */
+#define SERVICE_REPLY_PREFIX "_R_."
+
+/* Whether <subject> is an *inbox*, which exists only to receive responses. "_INBOX_ann.1" is one, too. */
+static inline bool subject_is_inbox(struct bytes subject)
 {
     return bytes_start_with(subject, bytes_of_str("_INBOX")) ||
-           bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX));
+           bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX)) ||
+           bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
 }
 
 /* nats-servers with gateways put "_GR_.<cluster>.<server>." before a new reply subject, so that the response finds its
- * way before the interest is known. */
+ * way before the interest is known. Permissions ignore this prefix. So a subject that has it is not mapped, and matches
+ * no subscription or import that begins with a wildcard. */
 #define GATEWAY_REPLY_PREFIX "_GR_."
 static inline bool subject_has_gateway(struct bytes subject)
 {

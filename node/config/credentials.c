@@ -129,8 +129,10 @@ static enum credentials_verdict check_users(const struct auth *auth, const struc
     }
     if (auth_maps_certificates(auth, c->type)) { /* a user with a password must also send it */
         out->user = find_user_by_certificate(auth, c);
-        return out->user == NULL ? CREDENTIALS_WRONG
-                                 : check_secret(out->user->password, c->password, out);
+        if (out->user == NULL)
+            return CREDENTIALS_WRONG;
+        return out->user->password[0] == '\0' ? CREDENTIALS_RIGHT
+                                              : check_secret(out->user->password, c->password, out);
     }
     return check_user(auth, is_empty(c->user) ? NULL : auth_find_user(auth, c->user), c, out);
 }

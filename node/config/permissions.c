@@ -5,7 +5,8 @@
 
 #include <stdlib.h>
 
-static bool is_inbox(struct bytes subject)
+/* Whether <subject> is below the default prefix, which all users share. */
+static bool has_default_prefix(struct bytes subject)
 {
     return bytes_start_with(subject, bytes_of_str("_INBOX."));
 }
@@ -158,7 +159,7 @@ static bool is_allowed_for_end_user(const struct permissions *p, struct bytes pa
 {
     if (permissions_reserve_inbox(p, pattern))
         return true;
-    if (!is_inbox(pattern))
+    if (!has_default_prefix(pattern))
         return is_allowed(p, pattern, queue);
     return permissions_name_inbox(pattern) && !is_inbox_of_lookupd(pattern) &&
            is_allowed(p, pattern, queue);
@@ -218,7 +219,7 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
     if (permissions_reserve_inbox(p, subject) && !bytes_equal(pattern, subject))
         return false;
     return permissions_may_receive(p, subject, queue) &&
-           (!p->is_strict || !is_inbox(subject) || is_inbox(pattern));
+           (!p->is_strict || !has_default_prefix(subject) || has_default_prefix(pattern));
 }
 
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue)

@@ -69,6 +69,13 @@ enum subscribe_verdict {
 
 bool permissions_may_publish(const struct permissions *p, struct bytes subject);
 
+/* Whether the lists restrict no publish. */
+static inline bool permissions_may_publish_all(const struct permissions *p)
+{
+    return p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only &&
+           !p->is_strict;
+}
+
 /* For routes and leaf connections: whether any subject that <pattern> matches may be published or received. Ignores
  * entries that name a queue group. */
 bool permissions_may_publish_some(const struct permissions *p, struct bytes pattern);

@@ -181,11 +181,6 @@ bool leaf_view_learns(const struct leaf_view *view, const struct interest_source
         return learns_loop(view, source, pattern);
     if (has_origin && view->is_isolated)
         return false;
-    /* Responses to "_R_.x1Yz0a.>" are accepted whatever the permissions. So a leaf node that may not publish there
-     * must not even learn this prefix of another leaf node. */
-    if (has_origin && !view->may_answer_others && (!view->is_hub || view->is_restricted) &&
-        interest_is_for_answers(pattern))
-        return false;
     if (view->is_hub)
         return !source->is_hub && !source->is_node && !leaf_view_blocks_js(view, pattern) &&
                !is_fatal_at_hub(view, pattern);

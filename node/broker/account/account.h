@@ -98,10 +98,7 @@ static inline bool interest_is_for_rings(struct bytes pattern)
     return bytes_start_with(pattern, bytes_of_str(INTEREST_RING_PREFIX));
 }
 
-/* Requests from other accounts get reply subjects with this prefix: see delivery/service_reply.h. */
-#define SERVICE_REPLY_PREFIX "_R_."
-
-/* Whether <pattern> is like "_R_.x1Yz0a.>", where one server receives the answers to such requests. */
+/* Whether <pattern> is like "_R_.x1Yz0a.>", where one server receives the answers of imported services. */
 bool interest_is_for_answers(struct bytes pattern);
 
 /* Returns the number that stands for a cluster of leaf nodes: never 0, unless the name is empty. */
@@ -124,8 +121,6 @@ struct leaf_view {
     /* The other side is a nats-server before 2.11, and this node has a cluster. That server would pass our loop
      * subjects to the other nodes of our cluster, which would look like a ring. */
     bool returns_loops;
-    /* Its permissions allow answers to the service imports of other leaf nodes. */
-    bool may_answer_others;
     bool is_in_system_account;
     bool shares_jetstream; /* default_js_domain is "" for the account */
     uint64_t domain;       /* interest_origin() of the other side's JetStream domain */

@@ -205,7 +205,7 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
 bool account_is_loading(struct shard *home, const char *name, bool begins);
 
 /* Whether messages to this subject are never stored. Safe. */
-bool storable_is_inbox(struct bytes subject);
+bool storable_excludes(struct bytes subject);
 
 /* Only within put(). Safe. */
 struct event delivery_message(const struct shard *shard, uint32_t index);

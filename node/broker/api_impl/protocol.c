@@ -509,7 +509,7 @@ bool client_subject_is_stored(struct client *c, struct bytes subject)
         if (mapped.outcome == MAPPING_CHANGED)
             subject = mapped.subject;
     }
-    return !storable_is_inbox(subject) && store_callbacks->overlaps(c->account, subject);
+    return !storable_excludes(subject) && store_callbacks->overlaps(c->account, subject);
 }
 
 void client_backdate(struct client *c, uint64_t time_ns)

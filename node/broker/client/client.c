@@ -1,6 +1,5 @@
 #include "node/broker/client/client.h"
 
-#include "lib/jwt/jwt.h"
 #include "lib/nats/route_url.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/stream_import.h"
@@ -495,11 +494,11 @@ void client_regroup(struct peer *p)
 void client_set_checked(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    c->is_checked = c->pedantic || c->peer.is_worker || c->login.has_dropping_limit ||
-                    atomic_load(&c->account->mappings) != NULL ||
-                    (c->permission_cache != NULL &&
-                     (!permission_cache_is_steady(c->permission_cache) ||
-                      c->login.permissions->is_strict || stored_checks_replies(c->account)));
+    c->is_checked =
+        c->pedantic || c->peer.is_worker || c->login.has_dropping_limit ||
+        atomic_load(&c->account->mappings) != NULL ||
+        (c->permission_cache != NULL &&
+         (!permission_cache_is_steady(c->permission_cache) || c->login.permissions->is_strict));
 }
 
 void client_keep_on_home_shard(struct client *c)
@@ -515,11 +514,9 @@ void client_options_changed(struct peer *p)
     const struct options *options = p->shard->options;
     uint32_t payload_max = login_payload_max(p, c->account);
     bool has_changed = p->limits.payload_max != 0 && p->limits.payload_max != payload_max;
-    bool takes_jwts = options->auth != NULL &&
-                      (options->auth->issuers != NULL || options->auth->authority != NULL);
 
     p->limits.control_line_max = (uint32_t)options->max_control_line;
-    p->limits.connect_line_max = takes_jwts ? JWT_BYTES_MAX : 0;
+    p->limits.connect_line_max = login_connect_line_max(options);
     p->limits.payload_max = payload_max;
     p->headers = c->connect.headers && !options->no_header_support;
     p->limits.headers_allowed = p->headers;

@@ -418,11 +418,3 @@ void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes patte
     stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));
     buffer_fini(&text);
 }
-
-bool stored_checks_replies(const struct account *account)
-{
-    const struct imports *imports = atomic_load(&account->imports);
-
-    return account->has_last_values ||
-           (store_callbacks != NULL && imports != NULL && imports->of[IMPORT_SERVICE].count > 0);
-}

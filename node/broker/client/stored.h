@@ -74,7 +74,4 @@ void stored_follow_client(struct client *c);
 void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes pattern,
                           enum status why);
 
-/* Whether a response in the account could change a last value: its own, or one behind a service import. */
-bool stored_checks_replies(const struct account *account);
-
 #endif

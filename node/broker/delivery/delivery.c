@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/cluster.h"
@@ -709,8 +710,8 @@ __attribute__((noinline)) static bool begin_routed(struct peer *peer, struct acc
     note_reroutes(&from);
     if (peer->type == PEER_LEAF) {
         from.origin = link_of(peer)->source.cluster;
-        /* The first server has mapped a rerouted message. A mapping must not rename an unchecked answer. */
-        if (from.reroutes == 0 && !leaf_rules_is_unchecked(m->subject, from.flags))
+        /* The first server has mapped a rerouted message. */
+        if (from.reroutes == 0 && !subject_has_gateway(m->subject))
             mappings = atomic_load(&account->mappings);
     }
     if (m->kind == EVENT_TRACED) {

@@ -9,6 +9,7 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
@@ -336,6 +337,19 @@ static void send_interest_to_leafs(struct shard *shard, const struct route_targe
     }
 }
 
+/* Whether the targets get the batch through a stream import. */
+static bool has_importers(struct shard *shard, const struct route_targets *targets)
+{
+    for (uint32_t i = 0; i < targets->count; i++) {
+        struct peer *to = shard_find(shard, targets->cids[i]);
+
+        if (to != NULL && to->type == PEER_LEAF &&
+            link_of(to)->account != shard->delivery->source.account)
+            return true;
+    }
+    return false;
+}
+
 /* Sends to the leaf nodes and hubs among the targets: "LMSG subject ". */
 static void append_to_leafs(struct shard *shard, const struct route_targets *targets,
                             const struct selection *chain)
@@ -346,6 +360,8 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct form form = {
         .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
+    if (delivery_has_ordinary_reply(d) && has_importers(shard, targets))
+        form.reply_cut = BATCH_WHOLE_REPLY;
     if (leafnodes_have_changes(shard->broker->leafnodes))
         send_interest_to_leafs(shard, targets, chain);
     if (!array_grow(&d->scratch.prefix, &d->scratch.prefix_cap, batch_prefix_len(subject, no_sid),

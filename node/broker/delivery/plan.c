@@ -49,7 +49,7 @@ struct builder {
     enum queue_affinity affinity;
     bool has_intakes;            /* among the matches */
     bool has_overlaps;           /* a client that takes one copy has several matches */
-    bool is_unchecked;           /* see leaf_rules_is_unchecked() */
+    bool has_gateway;            /* see subject_has_gateway() */
     bool goes_to_routes;         /* messages may go to other nodes */
     bool depends_on_subject;     /* other subjects may need another plan */
     const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
@@ -141,7 +141,7 @@ static bool find_imported_name(struct builder *builder, const struct stream_impo
     const struct import *import = stream_import->via == NULL ? stream_import->import : NULL;
     struct bytes text;
 
-    builder->plan->depends_on_left_accounts = true;
+    builder->plan->has_stream_imports = true;
     *name = (struct plan_name){0};
     if (service_import_has_left(plan_left_accounts(builder->plan), importer) ||
         authority_uses(plan_subject(builder->plan)))
@@ -221,7 +221,6 @@ static bool collect_imported(struct builder *builder, const struct stream_import
     if (match == NULL)
         return false;
     match->name = name;
-    match->importer = stored_checks_replies(importer) ? importer->index + 1 : 0;
     note_waiting(builder, match);
     return true;
 }
@@ -314,7 +313,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     struct route *route = route_of(sub->peer);
     struct plan_match *match;
 
-    if (builder->is_unchecked &&
+    if (builder->has_gateway &&
         subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
         return true; /* the pattern begins with a wildcard */
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
@@ -390,8 +389,7 @@ static inline int compare_groups(const struct plan_match *a, const struct plan_m
     if (order == 0 && (a->protocol == 0 || a->sub->peer->kind->format->write == NULL))
         order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
-        order = compare_numbers((uint64_t)a->importer << 32 | a->name.end,
-                                (uint64_t)b->importer << 32 | b->name.end);
+        order = compare_numbers(a->name.end, b->name.end);
     if (order == 0 && a->rule != b->rule)
         order = compare_numbers(rule_id(a), rule_id(b));
     return order;
@@ -714,7 +712,7 @@ static void plan_clear(struct plan *p)
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
-    p->depends_on_left_accounts = false;
+    p->has_stream_imports = false;
     p->has_too_many_wildcards = false;
 }
 
@@ -793,12 +791,12 @@ static void leave_out_members(struct plan_cache *cache)
 static bool plan_build(struct plan *p, struct shard *shard, struct account *account)
 {
     struct plan_cache *cache = &shard->delivery->plans;
-    bool is_unchecked = leaf_rules_is_unchecked(plan_subject(p), p->marks);
+    bool has_gateway = subject_has_gateway(plan_subject(p));
     struct builder builder = {.shard = shard,
                               .cache = cache,
                               .plan = p,
-                              .is_unchecked = is_unchecked,
-                              .depends_on_subject = p->marks != 0 || is_unchecked,
+                              .has_gateway = has_gateway,
+                              .depends_on_subject = p->marks != 0 || has_gateway,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
@@ -920,8 +918,7 @@ static inline bool plan_is_for(const struct plan *p, const struct source *from,
 {
     return p->hash == hash && p->account == from->account &&
            bytes_equal(plan_subject(p), subject) && p->marks == (from->flags & MESSAGE_MARKS) &&
-           (!p->depends_on_left_accounts ||
-            bytes_equal(plan_left_accounts(p), from->left_accounts));
+           (!p->has_stream_imports || bytes_equal(plan_left_accounts(p), from->left_accounts));
 }
 
 /* Returns the slot for <subject>. Each subject has a pair of slots. If neither has its plan, the one used less recently

@@ -190,9 +190,8 @@ struct plan {
     bool is_only_retained; /* it is stored only because the messages have the retain flag */
     bool may_wait;         /* messages may have to wait at a subscription: see waiting.h */
     bool is_special;       /* <is_stored> or <may_wait> */
-    bool checks_replies;   /* an importer on this shard has last values: see storable.h */
-    bool depends_on_left_accounts; /* there are stream imports */
-    uint8_t marks;                 /* the MESSAGE_MARKS of its messages */
+    bool has_stream_imports; /* so it depends on the left accounts */
+    uint8_t marks;           /* the MESSAGE_MARKS of its messages */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
 
     struct plan_group *groups;
@@ -227,8 +226,6 @@ struct plan_match {
     uint64_t variant;             /* of that format */
     const struct slow_rule *rule; /* of such a client */
     struct plan_name name;
-    /* 1 + the index of its account, if that imports the subject and checks replies; or 0 */
-    uint32_t importer;
 };
 
 struct plan_cache {

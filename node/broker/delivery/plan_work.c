@@ -40,18 +40,8 @@ void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t p
     p->delivers_singly = true;
 }
 
-static bool has_importer_with_values(const struct plan_cache *cache)
-{
-    for (uint32_t i = 0; i < cache->match_count; i++) {
-        if (cache->matches[i].importer != 0 && cache->matches[i].shard == cache->own_shard)
-            return true;
-    }
-    return false;
-}
-
 /* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
- * messages, but a client with allow_responses notes each reply subject. With <checks_replies>, each message may
- * be delivered alone. */
+ * messages, but a client with allow_responses notes each reply subject. */
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
 {
     uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
@@ -59,7 +49,6 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
                          (p->has_ending ? p->queue_member_count : 0);
     uint64_t unbatched = 0;
 
-    p->checks_replies = p->depends_on_left_accounts && has_importer_with_values(cache);
     /* A link with only queue groups gets some of the messages, but one LVER line (api/store.h) can only give versions
      * to consecutive messages. */
     p->delivers_singly |= p->is_stored && p->link_count > p->plain_link_count;
@@ -78,7 +67,7 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
     if (p->delivers_singly)
         return;
     for (uint32_t i = 0; i < p->member_count; i++)
-        one_by_one += p->checks_replies || p->members[i]->peer->allows_responses;
+        one_by_one += p->members[i]->peer->allows_responses;
     if (one_by_one > PLAN_BATCH_WORK_MAX / PLAN_BATCH_MIN)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)

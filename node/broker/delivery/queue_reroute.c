@@ -1,5 +1,6 @@
 #include "node/broker/delivery/queue_reroute.h"
 
+#include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -331,7 +332,7 @@ static enum loss find_obstacle(struct shard *shard, struct bytes queue)
         return LOSS_OUT_OF_MEMORY;
     if ((shard->broker->cluster == NULL && shard->broker->leafnodes == NULL) ||
         2 * (queue.len + 1) > DELIVERY_QUEUES_MAX ||
-        leaf_rules_is_unchecked(shard->delivery->current.subject, shard->delivery->source.flags))
+        subject_has_gateway(shard->delivery->current.subject))
         return LOSS_NO_QUEUE_MEMBER;
     return delivery_reserve_names(shard->delivery) ? LOSS_NONE : LOSS_OUT_OF_MEMORY;
 }

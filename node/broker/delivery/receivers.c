@@ -1,6 +1,8 @@
 #include "node/broker/delivery/receivers.h"
 
 #include "lib/base/array.h"
+#include "lib/nats/jetstream.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -40,6 +42,23 @@ static size_t reply_cut(const struct delivery *d, bool hides_replies)
     return hides_replies ? BATCH_WHOLE_REPLY : 0;
 }
 
+/* Whether the reply subject is neither an inbox nor one of JetStream. */
+static bool message_has_ordinary_reply(const struct message *m)
+{
+    struct bytes reply = subject_without_gateway(bytes_of(m->tail, m->reply_len));
+
+    return reply.len > 0 && !subject_is_inbox(reply) && !jetstream_is_reply(reply);
+}
+
+bool delivery_has_ordinary_reply(const struct delivery *d)
+{
+    for (uint32_t i = 0; i < d->batch.count && (d->source.flags & MESSAGE_FOR_READERS) == 0; i++) {
+        if (message_has_ordinary_reply(&d->batch.messages[i]))
+            return true;
+    }
+    return false;
+}
+
 /* Allows a client to publish to the reply subjects of the messages that it receives. Messages of
  * its own do not count: with them it could get permission for any subject. */
 static void allow_responses(struct shard *shard, struct client *to, const struct selection *what)
@@ -48,7 +67,9 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
     size_t cut = reply_cut(shard->delivery, false);
     uint32_t at = what->next == NULL ? 0 : what->at;
 
-    if (&to->peer == shard->delivery->source.peer)
+    if (&to->peer == shard->delivery->source.peer ||
+        (to->account != shard->delivery->source.account &&
+         delivery_has_ordinary_reply(shard->delivery)))
         return;
     for (uint32_t i = 0; i < what->count; i++) {
         const struct message *m = &batch->messages[at];
@@ -111,8 +132,7 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
 /* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
  * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
  * that the client has subscribed to. Only NATS clients, whose sid shows the subscription, see that subject from another
- * account. An importer gets a request without its reply subject if a response could change one of its last values.
- * False when out of memory. */
+ * account. An importer gets a request without an ordinary reply subject. False when out of memory. */
 static inline bool set_form(struct delivery *d, const struct subscription *sub,
                             struct plan_name name, struct form *form)
 {
@@ -123,8 +143,7 @@ static inline bool set_form(struct delivery *d, const struct subscription *sub,
     if (d->source.stored_subject.len > 0 &&
         (format == NULL || (format->write != NULL && name.len == 0)))
         subject = d->source.stored_subject;
-    if (name.len > 0 && form->reply_cut == 0 && (d->source.flags & MESSAGE_FOR_READERS) == 0 &&
-        storable_replies_reach(d->shard, client_of(sub->peer)->account))
+    if (name.len > 0 && delivery_has_ordinary_reply(d))
         form->reply_cut = BATCH_WHOLE_REPLY;
     message->subject = subject;
     if (format != NULL) {
@@ -883,7 +902,20 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
     return tally.reached + tally.asked;
 }
 
-/* Delivers each run of storable_count_alike() as a batch of its own. If nobody receives any, the batch has all its
+/* Returns how many of the first <count> messages can share a batch: at least 1. Requests are not stored, and importers
+ * do not get ordinary reply subjects, so the three kinds do not mix. */
+static uint32_t count_alike(const struct message *messages, uint32_t count)
+{
+    bool is_ordinary = message_has_ordinary_reply(messages);
+    uint32_t alike = 1;
+
+    while (alike < count && (messages[alike].reply_len > 0) == (messages[0].reply_len > 0) &&
+           message_has_ordinary_reply(&messages[alike]) == is_ordinary)
+        alike++;
+    return alike;
+}
+
+/* Delivers each run of count_alike() as a batch of its own. If nobody receives any, the batch has all its
  * messages again, because each request may need "no responders". */
 __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
 {
@@ -893,7 +925,7 @@ __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
     uint32_t reached = 0;
 
     for (uint32_t at = 0; at < whole.count;) {
-        uint32_t end = at + storable_count_alike(d, whole.messages + at, whole.count - at);
+        uint32_t end = at + count_alike(whole.messages + at, whole.count - at);
 
         batch_clear(&d->batch);
         d->batch.messages = whole.messages + at;
@@ -926,8 +958,8 @@ uint32_t deliver_batch(struct shard *shard)
         apply_backpressure(shard);
         return tally.reached;
     }
-    if ((p->is_stored || p->checks_replies) &&
-        storable_count_alike(d, d->batch.messages, d->batch.count) < d->batch.count)
+    if ((p->is_stored || p->has_stream_imports) &&
+        count_alike(d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);
     if (d->source.peer != NULL && d->source.peer->is_end_user)
         count_deliveries(d);

@@ -22,14 +22,21 @@
 #ifndef NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
 #define NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
+struct delivery;
 struct plan;
 struct shard;
 
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
  * shard or server counts as one. */
 uint32_t deliver_batch(struct shard *shard);
+
+/* Whether a message in the batch has an *ordinary* reply subject: one that is neither an inbox nor JetStream's.
+ * Accounts that import the batch as a stream then get it without reply subjects, since its senders have no permissions
+ * there. */
+bool delivery_has_ordinary_reply(const struct delivery *d);
 
 /* Removes the subscriptions in <plan> that have received their maximum number of messages (UNSUB sid max). */
 void deliver_drop_exhausted(struct plan *plan);

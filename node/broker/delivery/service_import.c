@@ -345,33 +345,9 @@ static bool is_denied_to_client(const struct source *from, const struct service_
 
     if (leaf != NULL)
         return leaf->link.account == target->account &&
-               leaf_rules_deny(&leaf->rules, target->subject);
+               permissions_find_publish_denial(&leaf->rules.permissions, target->subject) != NULL;
     return c != NULL && c->account == target->account && c->login.permissions != NULL &&
            permissions_deny_by_name(c->login.permissions, target->subject);
-}
-
-bool service_import_may_respond(const struct client *c, struct bytes reply)
-{
-    return reply.len == 0 || c->login.permissions == NULL || subject_is_generated_reply(reply) ||
-           !permissions_deny_by_name(c->login.permissions, reply);
-}
-
-/* Returns true if the requester is denied publishing to <reply>, so that it cannot make the service publish there
- * for it. A client also gets an error; a leaf node does not. */
-static bool reject_reply(const struct source *from, struct bytes reply)
-{
-    struct client *c = from->hops > 0 || from->peer == NULL ? NULL : client_of(from->peer);
-    const struct leaf *leaf = from->hops > 0 || from->peer == NULL ? NULL : leaf_of(from->peer);
-
-    reply = subject_without_gateway(reply);
-    if (leaf != NULL)
-        return reply.len > 0 && !subject_is_generated_reply(reply) &&
-               leaf_rules_deny(&leaf->rules, reply);
-    if (c == NULL || service_import_may_respond(c, reply))
-        return false;
-    tracing_note_denial(c, "Publish with Reply of", reply);
-    client_deny(c, &(struct denial){.what = "Publish with Reply of", .name = reply});
-    return true;
 }
 
 /* Forwards a request such as $SYS.REQ.ACCOUNT.PING.CONNZ to the system account, restricted to the requester's
@@ -433,7 +409,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
 
         if (!is_for_service(import, e->subject))
             continue;
-        if (leaf_rules_is_unchecked(e->subject, from->flags) &&
+        if (subject_has_gateway(e->subject) &&
             subject_transform_source(import->outward).data[0] != e->subject.data[0])
             continue; /* the import begins with a wildcard */
         loss = find_service(shard, import, e->subject, text, &target);
@@ -473,8 +449,6 @@ static uint32_t forward_request(struct shard *shard, const struct source *from,
     if (from->peer != NULL && from->peer->type == PEER_LEAF &&
         subject_matches(bytes_of_str(SERVER_INFO_LOOKUPD_INBOXES), e->reply))
         return 0;
-    if (reject_reply(from, e->reply))
-        return lose(shard, LOSS_PUBLISH_DENIED, from, e);
     reached = from->peer != NULL && from->peer->type == PEER_LEAF
                   ? 0 /* the node's own services are only for its clients */
                   : request_system_service(shard, from, e);

@@ -44,7 +44,6 @@ static inline bool service_import_reserves_queue(struct bytes queue)
 }
 
 struct account;
-struct client;
 struct event;
 struct source;
 struct shard;
@@ -57,11 +56,6 @@ bool service_import_reserves_subject(const struct shard *shard, const struct acc
 
 /* Whether <subject> matches a service that <account> imports. */
 bool service_import_matches(const struct account *account, struct bytes subject);
-
-/* Whether responses from another account may be published to <reply> on behalf of this client. Permissions
- * are not checked when a response arrives, so the client must not be denied this subject by name. Inboxes are
- * always allowed: a client without permission to respond can still send requests. */
-bool service_import_may_respond(const struct client *c, struct bytes reply);
 
 /* Removes the left accounts from the front of the names in a message from another node, and returns them: at most
  * LEFT_ACCOUNTS_MAX bytes. */

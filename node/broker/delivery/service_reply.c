@@ -1,6 +1,7 @@
 #include "node/broker/delivery/service_reply.h"
 
 #include "lib/base/list.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/delivery/delivery.h"

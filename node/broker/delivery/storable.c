@@ -2,18 +2,15 @@
 
 #include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
-#include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
-#include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/authority.h"
-#include "node/config/permissions.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -23,17 +20,14 @@
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-bool storable_is_inbox(struct bytes subject)
+bool storable_excludes(struct bytes subject)
 {
-    return bytes_start_with(subject, bytes_of_str("_INBOX.")) || authority_uses(subject) ||
-           bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX)) ||
-           bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) ||
-           subject_has_gateway(subject);
+    return subject_is_inbox(subject) || authority_uses(subject) || subject_has_gateway(subject);
 }
 
 uint8_t storable_answer_flags(struct bytes subject)
 {
-    return storable_is_inbox(subject) ? 0 : MESSAGE_ANSWER;
+    return storable_excludes(subject) ? 0 : MESSAGE_ANSWER;
 }
 
 struct bytes storable_mark_of(unsigned flags)
@@ -56,75 +50,6 @@ uint8_t storable_take_mark(struct bytes *queues)
     return bytes_equal_str(word, ANSWER_MARK) ? MESSAGE_ANSWER : MESSAGE_RETAINED;
 }
 
-/* Whether a response can change no value, in any account. */
-static bool is_harmless_reply(struct bytes reply)
-{
-    reply = subject_without_gateway(reply);
-    return reply.len == 0 || storable_is_inbox(reply) || jetstream_is_ack(reply);
-}
-
-bool storable_allows_reply(struct shard *shard, const struct account *account,
-                           const struct permissions *p, struct bytes reply)
-{
-    const struct mappings *mappings = atomic_load(&account->mappings);
-    char out[TRANSFORM_RESULT_MAX];
-
-    reply = subject_without_gateway(reply); /* as a responder behind a leaf connection gets it */
-    if (p->is_strict && storable_is_inbox(reply))
-        return permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED ||
-               (p->has_responses && permissions_may_publish(p, reply)); /* it passes a request on */
-    if (is_harmless_reply(reply) ||
-        (p->publish_allow.count == 0 && p->publish_deny.count == 0 && !p->answers_only))
-        return true;
-    /* A response to such a subject would set or end a value with the permissions of the responder. */
-    if (bytes_start_with(reply, bytes_of_str(HOLD_PREFIX)))
-        return false;
-    if (mappings != NULL) {
-        struct mapped mapped = subject_mapping_apply_once(shard, mappings, reply, out);
-
-        if (mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady)
-            return false;
-    }
-    return permissions_may_publish(p, reply) ||
-           (!p->is_strict && !store_callbacks->overlaps(account, reply) &&
-            !service_import_matches(account, reply));
-}
-
-static bool needs_check(const struct message *m)
-{
-    return !is_harmless_reply(bytes_of(m->tail, m->reply_len));
-}
-
-uint32_t storable_count_alike(const struct delivery *d, const struct message *messages,
-                              uint32_t count)
-{
-    bool checks = d->current.plan->checks_replies && (d->source.flags & MESSAGE_FOR_READERS) == 0;
-    uint32_t alike = 1;
-
-    if (checks && needs_check(messages))
-        return 1;
-    while (alike < count && (messages[alike].reply_len > 0) == (messages[0].reply_len > 0) &&
-           !(checks && needs_check(&messages[alike])))
-        alike++;
-    return alike;
-}
-
-/* The publisher belongs to another account, so it is checked like a user who may publish nothing. */
-bool storable_replies_reach(struct shard *shard, const struct account *importer)
-{
-    static const struct permissions none = {.answers_only = true};
-    const struct batch *batch = &shard->delivery->batch;
-
-    for (uint32_t i = 0; i < batch->count && stored_checks_replies(importer); i++) {
-        const struct message *m = &batch->messages[i];
-
-        if (m->reply_len > 0 &&
-            !storable_allows_reply(shard, importer, &none, bytes_of(m->tail, m->reply_len)))
-            return true;
-    }
-    return false;
-}
-
 /* --- headers ---------------------------------------------------------------------------------- */
 
 static struct bytes payload_of(const struct message *m)
@@ -145,7 +70,7 @@ static bool is_deletion(const struct delivery *d, const struct message *m)
     return m->size == m->header_len &&
            (m->reply_len == 0 || (d->source.flags & MESSAGE_RETAINED) != 0) &&
            (d->source.flags & MESSAGE_ANSWER) == 0 &&
-           !storable_is_inbox(plan_subject(d->current.plan));
+           !storable_excludes(plan_subject(d->current.plan));
 }
 
 /* Returns the room for the new tail of <m>; 0: it stays as it is. */
@@ -253,7 +178,7 @@ void storable_store_batch(struct shard *shard)
     if (!d->current.plan->is_only_retained)
         clean_batch(shard);
     if ((d->batch.messages[0].reply_len == 0 || arrival.is_retained) &&
-        (from->flags & MESSAGE_ANSWER) == 0 && !storable_is_inbox(arrival.subject) &&
+        (from->flags & MESSAGE_ANSWER) == 0 && !storable_excludes(arrival.subject) &&
         !tracing_is_only(shard))
         store_callbacks->put(shard, &arrival);
     if (shard->trace != NULL)

@@ -7,7 +7,7 @@
  * Only somebody who may publish to a subject changes its value. So these messages are delivered, but never stored:
  *
  *   - requests, which are all messages with a reply subject,
- *   - messages to inboxes: subjects that begin with "_INBOX.", "_REPLY." or SERVICE_REPLY_PREFIX,
+ *   - messages to inboxes: see subject_is_inbox(),
  *   - answers. An answer is a message that a node publishes to a subject that a client has chosen, without checking
  *     the client's permission: a response of the node or of an imported service, a trace event, an unrouted copy.
  *
@@ -16,9 +16,8 @@
  *
  *     RMSG SHOP prices.tea | _sys_. 2             LMSG prices.tea | _sys_.* 2
  *
- * The response of a client is a plain publish, and is stored. A requester could abuse that: with the reply subject
- * "prices.tea", it would make a service overwrite that value. So the requester itself needs the permission to publish
- * there: see storable_allows_reply().
+ * The response of a client is a plain publish, and is stored. Its requester needs the permission to publish there too:
+ * see session/reply_rule.h.
  *
  * A retained message has a plan of its own, which also lists the servers with interest in INTEREST_RETAINED. So it
  * travels once, under its own subject and with the permissions for that. It loses the flag when it goes to a service of
@@ -35,27 +34,6 @@
 #include <stdbool.h>
 
 #define STORABLE_MARK_ROOM 8 /* bytes, with a blank */
-
-struct delivery;
-struct message;
-struct permissions;
-
-/* Whether a requester with <permissions> may use the reply subject <reply>. It may not if a response could change a
- * last value that the requester may not publish itself. A subject that the account maps, or imports as a service, could
- * lead to any value. An end user (a client with a token) may only name its own inbox, or a subject that it may publish
- * to. Call the function only if stored_checks_replies(), or for an end user. */
-bool storable_allows_reply(struct shard *shard, const struct account *account,
-                           const struct permissions *permissions, struct bytes reply);
-
-/* Returns how many of the first <count> messages can share a batch with the current plan: at least 1. Requests are not
- * stored, so they do not mix with other messages. If the plan has <checks_replies>, a request that might lose its reply
- * subject to storable_replies_reach() is alone, so that the others keep theirs. */
-uint32_t storable_count_alike(const struct delivery *d, const struct message *messages,
-                              uint32_t count);
-
-/* Whether a response to a message of the shard's batch could change a value of <importer>, which gets the batch as a
- * stream. The publishers have no permissions there. */
-bool storable_replies_reach(struct shard *shard, const struct account *importer);
 
 /* Returns the flags of an answer to <subject>: MESSAGE_ANSWER, or none if the subject is an inbox. */
 uint8_t storable_answer_flags(struct bytes subject);

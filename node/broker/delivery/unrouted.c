@@ -78,10 +78,8 @@ bool unrouted_publish(struct client *c, const struct event *e)
 
     if (unrouted == NULL || subject_has_gateway(e->subject))
         return true;
-    /* No copy if a service import has stopped the message, for a denied reply subject or because it is only a trace.
-     * The service may well have subscribers. */
-    if ((tracing_is_only(shard) || !service_import_may_respond(c, e->reply)) &&
-        service_import_matches(c->account, e->subject))
+    /* A service import stops a message that is only a trace, although the service may well have subscribers. */
+    if (tracing_is_only(shard) && service_import_matches(c->account, e->subject))
         return true;
     mapped = subject_mapping_apply_once(shard, unrouted, e->subject, out);
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)

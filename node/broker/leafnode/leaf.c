@@ -417,8 +417,6 @@ static void init_view(struct leaf *leaf, struct bytes cluster)
     /* Only nats-servers before 2.11 return loop subjects. We recognize them by their lack of message tracing. */
     view->returns_loops =
         leaf->account->has_cluster && !leaf->is_natter && leaf->proto < TRACE_PROTOCOL;
-    view->may_answer_others = permissions_may_publish_some(&leaf->rules.permissions,
-                                                           bytes_of_str(SERVICE_REPLY_PREFIX ">"));
     view->is_in_system_account = leaf->account == &shard->broker->system;
     view->shares_jetstream = shares_jetstream(leaf);
     view->has_changes = &leaf->leafnodes->has_changes;

@@ -6,7 +6,6 @@
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/shard/source.h"
 
 #include <stdlib.h>
 
@@ -141,17 +140,6 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 /* --- decisions -------------------------------------------------------------------------------- */
 
-bool leaf_rules_is_answer(struct bytes subject)
-{
-    return bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX));
-}
-
-bool leaf_rules_is_unchecked(struct bytes subject, unsigned flags)
-{
-    return subject_has_gateway(subject) ||
-           ((flags & MESSAGE_ANSWER) != 0 && leaf_rules_is_answer(subject));
-}
-
 static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction direction,
                          struct bytes subject)
 {
@@ -169,8 +157,7 @@ enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction
         return LEAF_JS_BLOCKED;
     if (leaf->rules.listed_bytes[direction] == 0 || is_permitted(&leaf->rules, direction, subject))
         return LEAF_CROSSES;
-    return direction == LEAF_INWARD && leaf_rules_is_answer(subject) ? LEAF_ANSWER_ONLY
-                                                                     : LEAF_DENIED;
+    return LEAF_DENIED;
 }
 
 bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes reply)
@@ -206,8 +193,8 @@ bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes
 }
 
 /* Whether <sub> is the subscription, such as "_R_.x1Yz0a.>", with which a hub awaits the responses of the services that
- * it imports. It accepts these without an entry in "allow". A server that has logged in here gets no such exception,
- * since it could name the prefix of another server. */
+ * it imports. A nats-server accepts these without an entry in "allow". A server that has logged in here gets no such
+ * exception, since it could name the prefix of another server. */
 static bool hub_awaits_answers(const struct subscription *sub)
 {
     return leaf_of(sub->peer)->dial != NULL && interest_is_for_answers(subscription_pattern(sub)) &&
@@ -224,12 +211,6 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
                permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
     return rules->denied_groups.count == 0 || subscription_is_plain(sub) ||
            group_may_receive(rules, subject, subscription_queue(sub));
-}
-
-bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject)
-{
-    return !leaf_rules_is_answer(subject) &&
-           permissions_find_publish_denial(&rules->permissions, subject) != NULL;
 }
 
 bool leaf_rules_concern(const struct leaf_rules *rules, struct bytes pattern)

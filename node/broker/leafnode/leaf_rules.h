@@ -45,24 +45,13 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 enum leaf_crossing {
     LEAF_CROSSES,
-    LEAF_DENIED,      /* by the permissions */
-    LEAF_ANSWER_ONLY, /* inward: denied, but see leaf_rules_is_answer() */
-    LEAF_JS_BLOCKED   /* it is one of JetStream's subjects, and names no domain */
+    LEAF_DENIED,    /* by the permissions */
+    LEAF_JS_BLOCKED /* it is one of JetStream's subjects, and names no domain */
 };
 
 /* Whether a message to <subject> may cross the connection. <subject> is the one on the wire. */
 enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
                                     struct bytes subject);
-
-/* Whether <subject> is for the response of an imported service. Servers generate these subjects at random, so they are
- * accepted without a permission. Such a message is marked with MESSAGE_ANSWER. Unlike in nats-server, "$JS.ACK.>" is no
- * such subject, because anybody can guess it, and pull or delete messages with it. */
-bool leaf_rules_is_answer(struct bytes subject);
-
-/* Whether the sender of a message with these <flags> may lack a permission for its whole <subject>: it is such an
- * answer, or has the prefix of a gateway, which permissions ignore. The message is then not mapped, and must match no
- * subscription or import that begins with a wildcard. */
-bool leaf_rules_is_unchecked(struct bytes subject, unsigned flags);
 
 /* Whether the other side may send a message with this <reply>, which can name the subject that subscribers see
  * (jetstream_stored_subject()). A connection that this node has accepted needs permission to publish to that subject.
@@ -86,10 +75,6 @@ static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)
  * The account must be locked. */
 bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
                       enum leaf_crossing crossing);
-
-/* Whether an entry of "deny" forbids the other side to publish to <subject>. Nothing else limits the subjects where it
- * can ask for responses. */
-bool leaf_rules_deny(const struct leaf_rules *rules, struct bytes subject);
 
 /* Whether the permissions let the other side send any message that <pattern> matches, so that the interest concerns
  * it. Also true for the few patterns that servers need among themselves. */

@@ -5,6 +5,7 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/version.h"
 #include "node/broker/account/accounts.h"
+#include "node/broker/login/login.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -112,6 +113,8 @@ void link_set_limits(struct link *link, uint32_t payload_max)
         .control_line_max = is_trusted ? LINK_LINE_MAX : LINK_UNAUTHENTICATED_BYTES_MAX,
         .payload_max = link->is_registered ? payload_max : LINK_UNAUTHENTICATED_BYTES_MAX,
         .headers_allowed = true};
+    if (link->peer.type == PEER_LEAF)
+        link->peer.limits.connect_line_max = login_connect_line_max(link->peer.shard->options);
 }
 
 /* Returns the memory for pending messages from which links without a fixed limit drop messages. */

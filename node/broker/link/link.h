@@ -25,7 +25,8 @@
  * one. */
 #define LINK_SENT_LINE_MAX 65536
 
-/* Maximum length of lines and payloads until the other side is authenticated, and of the output for it. */
+/* Maximum length of lines and payloads until the other side is authenticated, and of the output for it. A leaf
+ * node's CONNECT may be as long as a client's. */
 #define LINK_UNAUTHENTICATED_BYTES_MAX 4096
 #define LINK_UNAUTHENTICATED_PENDING_MAX ((size_t)64 << 10)
 

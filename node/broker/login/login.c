@@ -548,6 +548,14 @@ static const struct user *limited_user(const struct peer *p)
     return user != NULL && user->has_limits ? user : NULL;
 }
 
+uint16_t login_connect_line_max(const struct options *options)
+{
+    const struct auth *auth = options->auth;
+    bool takes_jwts = auth != NULL && (auth->issuers != NULL || auth->authority != NULL);
+
+    return (uint16_t)max_of((uint64_t)options->max_control_line, takes_jwts ? JWT_BYTES_MAX : 0);
+}
+
 uint32_t login_payload_max(const struct peer *p, const struct account *account)
 {
     const struct user *user = limited_user(p);

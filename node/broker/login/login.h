@@ -193,6 +193,9 @@ bool login_is_at_subscription_limit(const struct peer *p, uint32_t count);
  * STATUS_NO_SUBSCRIPTIONS_LEFT. */
 enum status login_check_subscription_limit(const struct peer *p);
 
+/* Returns how many bytes the arguments of CONNECT may have: max_control_line, or more if the node accepts JWTs. */
+uint16_t login_connect_line_max(const struct options *options);
+
 /* Returns the smallest max_payload of the node, the account and the user. */
 uint32_t login_payload_max(const struct peer *p, const struct account *account);
 

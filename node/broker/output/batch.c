@@ -248,7 +248,7 @@ static char *put_routed_prefix(char *at, const struct form *form, const struct m
     if (!has_queue_names(form))
         return form->has_origin && m->reply_len > 0 ? put_bytes(at, m->tail, m->reply_len + 1u)
                                                     : at;
-    if (m->reply_len > 0) {
+    if (m->reply_len > 0 && form->reply_cut == 0) {
         at = put_bytes(at, "+ ", 2);
         at = put_bytes(at, m->tail, m->reply_len + 1u);
     } else {

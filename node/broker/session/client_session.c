@@ -24,6 +24,7 @@
 #include "node/broker/session/end_user.h"
 #include "node/broker/session/history_order.h"
 #include "node/broker/session/publish_acks.h"
+#include "node/broker/session/reply_rule.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -184,24 +185,13 @@ static enum status on_unsubscribe(struct client *c, const struct event *e)
 
 /* --- PUB -------------------------------------------------------------------------------------- */
 
-static bool is_reserved_subject(struct bytes subject)
-{
-    return subject_has_gateway(subject) || bytes_start_with(subject, bytes_of("$GR.", 4));
-}
-
 /* Whether the client must not publish to <subject>. */
 static bool is_reserved_for(const struct client *c, struct bytes subject)
 {
     if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
         subject = subject_without_gateway(subject);
-    return is_reserved_subject(subject) ||
+    return subject_has_gateway(subject) || bytes_start_with(subject, bytes_of("$GR.", 4)) ||
            service_import_reserves_subject(c->peer.shard, c->account, subject);
-}
-
-static bool is_reserved_reply(struct bytes reply)
-{
-    return bytes_start_with(reply, bytes_of("_R_", 3)) || is_reserved_subject(reply) ||
-           jetstream_is_ack(reply) || catch_up_is_subject(reply);
 }
 
 static bool may_be_reserved(struct bytes subject)
@@ -271,32 +261,27 @@ static bool is_permitted(struct client *c, struct bytes subject)
                : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
 }
 
-/* Whether the client's permissions allow the reply subject of <e>. With allow_responses, naming a subject is
- * as good as publishing to it, because a second connection of the same user can receive the request. */
-static bool check_reply_permission(struct client *c, struct event *e)
+/* Applies reply_rule.h to a message with a reply subject. False if the message must not be delivered. */
+static bool check_reply(struct client *c, struct event *e)
 {
     const struct permissions *p = c->login.permissions;
-    struct bytes reply = e->reply;
-    const char *advice = NULL;
+    const char *fault = NULL;
 
+    if (!end_user_may_request(c, e->subject)) {
+        deny_publish(c, "Publish to", e->subject,
+                     " with a reply; the subject has ends_with_client");
+        return false;
+    }
     /* The Ruby client repeats the subject of a response as its reply. That must not permit further responses. */
-    if (p->has_responses && bytes_equal(reply, e->subject) && !permissions_may_publish(p, reply)) {
+    if (p != NULL && p->has_responses && bytes_equal(e->reply, e->subject) &&
+        !permissions_may_publish(p, e->reply)) {
         e->reply = e->tail = bytes_of("", 0);
         return true;
     }
-    if (p->has_responses &&
-        permission_cache_pass_on(c->permission_cache, reply, c->peer.shard->now_ns))
+    if (!(may_be_reserved(e->reply) && reply_rule_is_reserved(e->reply)) &&
+        (p == NULL || (fault = reply_rule_check(&c->peer, e->reply)) == NULL))
         return true;
-    if (p->has_responses && !permissions_may_publish(p, reply) &&
-        (reply.data[0] != '_' ||
-         permissions_may_subscribe(p, reply, bytes_of("", 0)) == SUBSCRIBE_DENIED)) {
-        advice = "; with allow_responses, it needs a publish permission, or a leading _ and a "
-                 "subscribe permission";
-    } else if ((!p->is_strict && !stored_checks_replies(c->account)) ||
-               storable_allows_reply(c->peer.shard, c->account, p, reply)) {
-        return true;
-    }
-    deny_publish(c, "Publish with Reply of", reply, advice);
+    deny_publish(c, "Publish with Reply of", e->reply, fault);
     return false;
 }
 
@@ -341,7 +326,6 @@ static bool is_taken_by_module(struct client *c, const struct event *e)
 __attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
-    bool is_response;
 
     if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
         return false;
@@ -359,7 +343,6 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
     }
     if (mappings != NULL && !subject_has_gateway(e->subject) && !map_subject(c, mappings, e))
         return false;
-    is_response = bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX));
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
@@ -367,17 +350,7 @@ __attribute__((noinline)) static bool check_publish(struct client *c, struct eve
         deny_publish(c, "Publish to", e->subject, NULL);
         return false;
     }
-    if (e->reply.len > 0 && !end_user_may_request(c, e->subject)) {
-        deny_publish(c, "Publish to", e->subject,
-                     " with a reply; the subject has ends_with_client");
-        return false;
-    }
-    if ((may_be_reserved(e->reply) && is_reserved_reply(e->reply)) ||
-        (is_response && !service_import_may_respond(c, e->reply))) {
-        deny_publish(c, "Publish with Reply of", e->reply, NULL);
-        return false;
-    }
-    return e->reply.len == 0 || c->login.permissions == NULL || check_reply_permission(c, e);
+    return e->reply.len == 0 || check_reply(c, e);
 }
 
 /* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With
@@ -464,7 +437,8 @@ static inline __attribute__((always_inline)) bool
 admit_message(struct client *c, const struct delivery *d, struct event *e,
               struct block *input_block, bool *is_new_subject)
 {
-    if ((c->is_checked || may_be_reserved(e->subject) || may_be_reserved(e->reply)) &&
+    if ((c->is_checked || may_be_reserved(e->subject) ||
+         (e->reply.len > 0 && (may_be_reserved(e->reply) || c->permission_cache != NULL))) &&
         ((e->subject.data[0] == '$' && take_hold_request(c, *e)) || !check_publish(c, e)))
         return false;
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
@@ -499,7 +473,7 @@ static bool may_trace(struct client *c, const struct event *e)
     if (subject_check_publish(dest) != STATUS_OK ||
         (!is_reserved_for(c, dest) &&
          (p == NULL || (!p->is_strict && permissions_may_publish(p, dest) &&
-                        storable_allows_reply(c->peer.shard, c->account, p, dest)))))
+                        reply_rule_check(&c->peer, dest) == NULL))))
         return true;
     deny_publish(c, "Publish to", dest, NULL);
     return false;

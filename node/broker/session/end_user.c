@@ -8,7 +8,6 @@
 #include "lib/nats/subject.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
@@ -105,11 +104,6 @@ const char *end_user_check_message(const struct client *c, const struct event *e
         return ", which has a wildcard or an empty token";
     if (user->is_end_user && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
-    /* The response would be stored as the responder's message, outside the end user's quota. */
-    if (user->is_end_user && e->reply.len > 0 && c->account->has_last_values &&
-        !storable_is_inbox(subject_without_gateway(e->reply)) &&
-        store_callbacks->overlaps(c->account, subject_without_gateway(e->reply)))
-        return " with a reply subject that a last_value rule stores; use an inbox";
     if (e->header_len > 0)
         return check_headers(bytes_of(e->payload.data, e->header_len), user);
     return NULL;

@@ -21,6 +21,7 @@
 #include "node/broker/session/leaf_login.h"
 #include "node/broker/session/leaf_move.h"
 #include "node/broker/session/link_session.h"
+#include "node/broker/session/reply_rule.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -580,14 +581,22 @@ static bool has_interest_in(struct leaf *leaf, struct bytes subject)
     return !has_none;
 }
 
-/* Whether a restricted sender may use this reply subject. It must not get around its permissions by showing subscribers
- * another subject, or by letting a responder publish to a subject with last values. */
+/* Whether the other side may use this reply subject. It must not get around its permissions by showing subscribers
+ * another subject, or by letting a responder publish for it. A hub that this node has dialled has no user here. */
 static bool may_use_reply(struct leaf *leaf, struct bytes reply)
 {
     return leaf_rules_accept_stored_subject(leaf, reply) &&
-           (!stored_checks_replies(leaf->account) ||
-            storable_allows_reply(leaf->peer.shard, leaf->account, &leaf->rules.permissions,
-                                  reply));
+           (!leaf->view.is_restricted || reply_rule_check(&leaf->peer, reply) == NULL);
+}
+
+/* nats-server needs no permission for these responses, so a configuration that was written for it may lack one. */
+static void explain_denial(const struct leaf *leaf, struct bytes subject)
+{
+    if (bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) && leaf->dial == NULL)
+        log_ratelimited(LOG_WARN, "leafnode.response_denied",
+                        "peer=\"%s\" user=\"%s\" reason=\"%s\"", leaf->name,
+                        login_user_name(&leaf->login),
+                        "to serve an import, the user needs a publish permission for _R_.>");
 }
 
 static enum status on_message(struct link *link, const struct route_event *e,
@@ -613,13 +622,10 @@ static enum status on_message(struct link *link, const struct route_event *e,
     leaf->peer.shard->stats.leaf_in_bytes += e->message.payload.len;
     if (leaf->move != NULL && !leaf_move_admits(leaf, e, &kind))
         return STATUS_OK;
-    if (crossing == LEAF_ANSWER_ONLY) {
-        plain = *e;
-        plain.queues = storable_mark_of(MESSAGE_ANSWER);
-        e = &plain;
-    }
-    if (leaf->rules.listed_bytes[LEAF_INWARD] > 0 && crossing != LEAF_JS_BLOCKED &&
-        !may_use_reply(leaf, e->message.reply))
+    if (crossing == LEAF_DENIED)
+        explain_denial(leaf, e->message.subject);
+    else if (crossing == LEAF_CROSSES && e->message.reply.len > 0 &&
+             leaf->rules.listed_bytes[LEAF_INWARD] > 0 && !may_use_reply(leaf, e->message.reply))
         crossing = LEAF_DENIED;
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,

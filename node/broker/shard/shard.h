@@ -194,7 +194,7 @@ static inline bool step_is_over(struct shard *shard, uint64_t visits)
     return shard->step.is_over;
 }
 
-/* Starts the step's time, unless it runs already. Otherwise it starts only after the first visits, which may be slow. */
+/* Starts the step's time, unless it runs already. Otherwise it starts after the first visits, which may be slow. */
 static inline void step_start(struct shard *shard)
 {
     if (!shard->step.is_timed)

@@ -392,7 +392,7 @@ void transfer_send(struct partner *partner)
 
 static bool may_take(const struct exchange *x, struct bytes subject)
 {
-    return subject_is_matchable(subject) && !storable_is_inbox(subject) &&
+    return subject_is_matchable(subject) && !storable_excludes(subject) &&
            link_may_take(x->partner->link, x->store->account, subject);
 }
 

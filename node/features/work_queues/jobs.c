@@ -423,8 +423,7 @@ static enum loss review_job(const struct work_queue *q, struct job *job, uint64_
 
     if (job_age_ns(job, now_ns) >= job->ttl_ns)
         return LOSS_JOB_EXPIRED;
-    if (!subject_is_generated_reply(reply) ||
-        account_has_interest(q->intake.home, q->intake.account, reply))
+    if (!subject_is_inbox(reply) || account_has_interest(q->intake.home, q->intake.account, reply))
         job->unwanted_ns = 0;
     else if (job->unwanted_ns == 0)
         job->unwanted_ns = now_ns;

@@ -162,7 +162,7 @@ static void look_at_node(struct subscriber_search *search, uint64_t cid, struct 
     struct bytes channel;
 
     (void)cid;
-    if (subject.data[0] == '$' || storable_is_inbox(subject))
+    if (subject.data[0] == '$' || storable_excludes(subject))
         return;
     if (subject_has_wildcard(subject))
         s->has_other_patterns = true;

@@ -34,8 +34,8 @@
 #define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
 #define UNREPORTED_SHARE 1024
 
-/* Eviction spares connections with less memory than this for messages and for other state. It does nothing if all others
- * together hold less than 1/16 of the budget, since the base memory has then filled the node. */
+/* Eviction spares connections with less memory than this for messages and for other state. It does nothing if all
+ * others together hold less than 1/16 of the budget, since the base memory has then filled the node. */
 #define IDLE_MESSAGE_BYTES 1024
 #define IDLE_STATE_BYTES (16u << 10)
 #define RELEASABLE_PART_MIN 16

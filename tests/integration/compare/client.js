@@ -145,4 +145,4 @@ class Client {
     }
 }
 
-module.exports = { INBOX_SID, Client, greeting, textOfStep };
+module.exports = { INBOX_SID, Client, greeting, inboxOf, textOfStep };

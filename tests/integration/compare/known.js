@@ -10,7 +10,7 @@
 
 const fs = require('node:fs');
 const path = require('node:path');
-const { INBOX_SID } = require('./client');
+const { INBOX_SID, inboxOf } = require('./client');
 const {
     isBelow,
     isPushed,
@@ -26,6 +26,7 @@ const {
 const { covers, overlap } = require('./subjects');
 
 const PAGE = path.join(__dirname, '../../../docs/reference/differences.md');
+const SERVICE_REPLY = '_R_.server.request';
 
 // --- questions about a setup
 
@@ -71,17 +72,30 @@ function deniedTo(setup, remote, action) {
         );
 }
 
-// Tells whether the permissions of a remote or a cluster forbid an action for one of the subjects of a message.
-function mayForbid(setup, owner, action, step) {
+// Tells whether the permissions of a client, a remote or a cluster forbid an action for a subject.
+function forbids(setup, owner, action, subject) {
     const allowed = rulesOf(setup, 'permission', owner.name).filter(
         (rule) => rule.action === action && rule.effect === 'allow',
     );
-    return subjectsOf(setup, step).some(
-        (subject) =>
-            deniedTo(setup, owner, action).some((denied) => covers(denied, subject)) ||
-            (allowed.length > 0 && !allowed.some((rule) => covers(rule.subject, subject))),
+    return (
+        deniedTo(setup, owner, action).some((denied) => covers(denied, subject)) ||
+        (allowed.length > 0 && !allowed.some((rule) => covers(rule.subject, subject)))
     );
 }
+
+// The same for any of the subjects of a message.
+const mayForbid = (setup, owner, action, step) =>
+    subjectsOf(setup, step).some((subject) => forbids(setup, owner, action, subject));
+
+// Tells whether a client or a remote may neither publish nor subscribe to an inbox, before or after the reload.
+const forbidsReply = (setup, owner, inbox) =>
+    ['before', 'after'].some((time) => {
+        const rules = setup.rules.filter(({ when }) => !when || when === time);
+        return ['publish', 'subscribe'].every((action) => forbids({ ...setup, rules }, owner, action, inbox));
+    });
+
+const callsImport = (setup, step) =>
+    rulesOf(setup, 'import').some((rule) => rule.type === 'service' && mayMatch(setup, step, renamingOf(rule)[0]));
 
 // Tells whether a server or an account at either end of a remote has a limit of payload.
 const limitsPayload = (setup, remote) =>
@@ -328,16 +342,42 @@ const KNOWN = [
             ),
     },
     {
-        line: "The replies to a hub's service imports (`_R_.>`) cross a leaf connection even if `allow` does not list them.",
+        line: 'A natter leaf node leaves the check of `_R_.>` to its hub.',
         explains: (difference, setup) =>
             difference.kind === 'answer' &&
             natterDeliversMore(difference) &&
             rulesOf(setup, 'permission').some(
                 ({ owner, effect }) => effect === 'allow' && named(setup.remotes, owner),
             ) &&
-            rulesOf(setup, 'import').some(
-                (rule) => rule.type === 'service' && mayMatch(setup, stepOf(setup, difference), renamingOf(rule)[0]),
-            ),
+            callsImport(setup, stepOf(setup, difference)),
+    },
+    {
+        line: 'A leaf node that serves an import needs permission to publish to `_R_.>`',
+        explains: (difference, setup) =>
+            difference.kind === 'answer' &&
+            natterDeliversLess(difference) &&
+            callsImport(setup, stepOf(setup, difference)) &&
+            setup.remotes.some((remote) => forbids(setup, remote, 'publish', SERVICE_REPLY)),
+    },
+    {
+        line: '| has publish permissions, and sets a reply subject that it may neither publish nor reply to | may |',
+        omits: (step, setup) => step.isRequest && forbidsReply(setup, { name: step.client }, inboxOf(step)),
+    },
+    {
+        line: 'The reply subjects of a leaf node follow',
+        explains: (difference, setup) => {
+            const step = stepOf(setup, difference);
+            return (
+                step?.isRequest &&
+                natterDeliversLess(difference) &&
+                setup.remotes.some(
+                    (remote) =>
+                        isBelow(setup, siteOf(setup, step.client), remote.site) &&
+                        (forbidsReply(setup, remote, inboxOf(step)) ||
+                            (callsImport(setup, step) && forbidsReply(setup, remote, SERVICE_REPLY))),
+                )
+            );
+        },
     },
     {
         line: 'If two stream imports map a message to two subjects, it crosses a leaf connection under both.',

@@ -73,7 +73,7 @@ it('consumers and imports work across a leaf connection with permissions', async
 accounts {
   SHOP { exports: [ { service: ask } ], users: [ { user: shop, password: x },
     { user: site, password: x, permissions { publish: ["_INBOX.>", "orders.>"], subscribe { deny: secret } } },
-    { user: service, password: x, permissions { publish: status, subscribe: ask } } ] }
+    { user: service, password: x, permissions { publish: "_R_.>", subscribe: ask } } ] }
   WEB { imports: [ { service: { account: SHOP, subject: ask } } ], users: [ { user: web, password: x } ] } }` });
     const remote = (user) => `leafnodes { remotes: [ { url: "nats-leaf://${user}:x@127.0.0.1:${hub.leafPort}" } ] }`;
     const client = async (server, user) => {
@@ -100,13 +100,48 @@ accounts {
     assert.equal(subjects.size, COUNT);
     await until(async () => (await consumer.info()).num_ack_pending === 0);
 
-    // The leaf node has no permission for the reply subjects of the import.
+    // The leaf node may publish only to the reply subjects of imports.
     const service = await client(await startServer({ stopAfter: t, config: remote('service') }));
     service.subscribe('ask', { callback: (_, message) => message.respond(message.data) });
-    const all = shop.subscribe('*.*.*');
-    await shop.flush();
     await until(() => web.request('ask'), 'the hub knows the service', TIMEOUT_MS);
     await times(async (i) => assert.equal((await web.request('ask', `${i}`, { timeout: TIMEOUT_MS })).string(), `${i}`));
-    await shop.flush();
-    assert.equal(all.getReceived(), 0);
+});
+
+// The reply subjects of these messages are JetStream's, and the user of the leaf node has no permission for them.
+it('flow control and mirrors work across a leaf connection with permissions', async (t) => {
+    const COUNT = 200; // of 64 KiB: several windows of flow control
+    const store = (domain) => `jetstream { domain: ${domain}, store_dir: "${newFolder()}" }`;
+    const hub = await startServer({ stopAfter: t, config: ({ leafPort }) => `leafnodes { listen: "127.0.0.1:${leafPort}" }
+accounts { SHOP { users: [ { user: shop, password: x },
+  { user: site, password: x, permissions { publish: ["_INBOX.>", "orders.>", "$JS.M.>", "$JSC.R.>"] } },
+  { user: backup, password: x, permissions { publish: ["_INBOX.>", "$JS.site.API.>", "$JS.FC.>"] } } ] } }` });
+    const client = async (server, user) => {
+        const nc = await connect({ servers: server.address, user, pass: user && 'x', reconnect: false });
+        t.after(() => nc.close());
+        return nc;
+    };
+    const clientOfLeaf = async (name) => client(await startServer({ stopAfter: t, program: process.env.NATTER_NATS_SERVER,
+        config: `leafnodes { remotes: [ { url: "nats-leaf://${name}:x@127.0.0.1:${hub.leafPort}" } ] }\n${store(name)}` }));
+    const [site, backup, shop] = [await clientOfLeaf('site'), await clientOfLeaf('backup'), await client(hub, 'shop')];
+    const managerOf = (nc, domain) => until(() => jetstreamManager(nc, { domain, timeout: 1000 }), `${domain} answers`, TIMEOUT_MS);
+
+    await (await managerOf(site, 'site')).streams.add({ name: 'orders', subjects: ['orders.>'], storage: 'memory' });
+    for (let i = 0; i < COUNT; i++) await jetstream(site, { timeout: TIMEOUT_MS }).publish('orders.new', Buffer.alloc(65536));
+
+    let [messages, pauses] = [0, 0];
+    shop.subscribe('_INBOX.push', { callback: (_, message) => {
+        if (message.data.length > 0) messages++;
+        else if (message.reply?.startsWith('$JS.FC.') && message.respond()) pauses++;
+    } });
+    await managerOf(shop, 'site');
+    await (await managerOf(site, 'site')).consumers.add('orders', { durable_name: 'push', deliver_subject: '_INBOX.push',
+        ack_policy: AckPolicy.None, flow_control: true, idle_heartbeat: 60e9 });
+    await until(() => messages === COUNT, 'the consumer has all messages', TIMEOUT_MS);
+    assert.ok(pauses > 0);
+
+    await managerOf(backup, 'site');
+    const { streams } = await managerOf(backup, 'backup');
+    await streams.add({ name: 'copy', storage: 'memory', mirror: { name: 'orders', domain: 'site' } });
+    await until(async () => (await streams.info('copy')).state.messages === COUNT, 'the mirror has all messages', TIMEOUT_MS);
+    assert.doesNotMatch(hub.log, /reply\.denied/);
 });

@@ -63,7 +63,7 @@ it("does not delay an end user who writes to a large room within the browser gui
         sentAt.push(performance.now());
         ann.write(pub('room.7.ann', BYTES));
     });
-    // A busy machine delays the backend as well, so its message overtakes many only if the node holds the end user back.
+    // A busy machine delays the backend too, so its message overtakes many only if the node holds the end user back.
     backend.write(pub('end', 0));
     await until(() => latencies.length === MESSAGES && countBeforeEnd !== undefined);
     t.diagnostic(`median latency ${percentile(latencies, 50).toFixed()} ms; the backend overtook ${MESSAGES - countBeforeEnd} messages`);

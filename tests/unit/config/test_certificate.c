@@ -155,11 +155,18 @@ Test(certificate, verify_and_map_ignores_the_user_name_in_connect)
     given = (struct credentials){.user = "bob", .password = "x", .type = CONNECTION_STANDARD};
     cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_WRONG);
     given.certificate = certificate;
-    cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_WRONG,
-                 "this user has no password");
-    given.password = NULL;
     cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_RIGHT);
     cr_expect_str_eq(result.user->name, "ali@shop.example");
+}
+
+Test(certificate, password_is_ignored_if_the_user_has_none)
+{
+    struct credentials_result result;
+    struct credentials given = {.password = "any", .type = CONNECTION_STANDARD};
+
+    user_of_certificate("mail.pem", "{user: \"ali@shop.example\"}");
+    given.certificate = certificate;
+    cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_RIGHT);
 }
 
 Test(certificate, password_is_checked_too_if_the_user_has_one)
@@ -169,6 +176,8 @@ Test(certificate, password_is_checked_too_if_the_user_has_one)
 
     user_of_certificate("mail.pem", "{user: \"ali@shop.example\", password: x}");
     given.certificate = certificate;
+    cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_WRONG);
+    given.password = "wrong";
     cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_WRONG);
     given.password = "x";
     cr_expect_eq(credentials_check(auth, &given, &result), CREDENTIALS_RIGHT);

@@ -38,3 +38,17 @@ Test(jetstream, only_some_requests_are_answered_in_the_account)
     cr_expect_not(jetstream_answers_in_account(bytes_of_str("$JS.API.CONSUMER.CREATE.ORDERS")));
     cr_expect_not(jetstream_answers_in_account(bytes_of_str("$JS.API.INFO")));
 }
+
+Test(jetstream, reply_subjects_do_not_include_the_api)
+{
+    static const char *const replies[] = {"$JS.ACK.ORDERS.C.1.57.1.17.0@a", "$JS.FC.ORDERS.C.x",
+                                          "$JS.SNAPSHOT.ACK.ORDERS.x.1.1", "$JSC.R.x"};
+    static const char *const others[] = {"",          "_INBOX.1",   "$JS.API.STREAM.DELETE.ORDERS",
+                                         "$JS.ACK",   "$JS.ACKS.x", "$JS.SNAPSHOT.RESTORE.ORDERS.x",
+                                         "$JSC.CI.x", "a.$JS.FC.x"};
+
+    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++)
+        cr_expect(jetstream_is_reply(bytes_of_str(replies[i])), "%s", replies[i]);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+        cr_expect_not(jetstream_is_reply(bytes_of_str(others[i])), "%s", others[i]);
+}

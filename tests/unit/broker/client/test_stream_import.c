@@ -89,9 +89,9 @@ Test(stream_import, messages_flow_only_to_the_importer)
     say(ali, "SUB inb 1\r\nPUB st.foo inb 1\r\nx\r\n");
     cr_expect_str_eq(heard(ali), "HMSG inb 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n");
     say(eve, "SUB shop.> 7\r\n");
-    say(ali, "SUB > 2\r\nPUB st.foo inb 1\r\nx\r\n");
-    cr_expect_str_eq(heard(ali), "MSG st.foo 2 inb 1\r\nx\r\n");
-    cr_expect_str_eq(heard(eve), "MSG shop.st.foo 7 inb 1\r\nx\r\n");
+    say(ali, "SUB > 2\r\nPUB st.foo _INBOX.1 1\r\nx\r\n");
+    cr_expect_str_eq(heard(ali), "MSG st.foo 2 _INBOX.1 1\r\nx\r\n");
+    cr_expect_str_eq(heard(eve), "MSG shop.st.foo 7 _INBOX.1 1\r\nx\r\n");
     publish(eve, "shop.st.foo");
     cr_expect_str_eq(heard(eve), "MSG shop.st.foo 7 1\r\nx\r\n");
     cr_expect_str_eq(heard(ali), "");

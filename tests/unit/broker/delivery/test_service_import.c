@@ -318,7 +318,8 @@ Test(service_import, denied_reply_subjects_are_rejected)
     split_request(ali);
     sayf(ali, "PUB %s admin.stop 0\r\n\r\n", reply);
     cr_expect_str_eq(heard(ali),
-                     "-ERR 'Permissions Violation for Publish with Reply of \"admin.stop\"'\r\n");
+                     "-ERR 'Permissions Violation for Publish with Reply of \"admin.stop\"; the "
+                     "user needs a publish permission for this subject, which is no inbox'\r\n");
     respond(ali, "yes");
     cr_expect_str_eq(heard(eve), "MSG in 1 3\r\nyes\r\n");
     fixture_close();

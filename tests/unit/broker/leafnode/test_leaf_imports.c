@@ -41,8 +41,8 @@ Test(leaf_imports, a_leaf_node_gets_one_copy_from_each_shard_until_it_unsubscrib
     struct leaf *leaf = leaf_with("west", "bob", "LS+ shop.ev.*\r\nLS+ shop.>\r\n");
 
     for (unsigned shard = 0; shard < 2; shard++) {
-        say(join_as(shard, "ali"), "PUB ev.1 in 1\r\nx\r\nPUB other 1\r\nx\r\n");
-        cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG shop.ev.1 in 1\r\nx\r\n");
+        say(join_as(shard, "ali"), "PUB ev.1 _INBOX.1 1\r\nx\r\nPUB other 1\r\nx\r\n");
+        cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG shop.ev.1 _INBOX.1 1\r\nx\r\n");
     }
     fake_leaf_say(leaf, "LS- shop.ev.*\r\nLS- shop.>\r\n");
     say(join_as(0, "ali"), "PUB ev.1 1\r\nx\r\n");

@@ -1,11 +1,14 @@
 /* Permissions of leaf nodes, logins that fail, and the other lines that a hub or a leaf node can send. */
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
+#include "lib/jwt/jwt.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 static void begin(void)
 {
@@ -43,6 +46,50 @@ static const char *subjects(int count, const char *prefix)
 }
 
 /* --- the node as a hub ------------------------------------------------------------------------ */
+
+/* Whether a leaf node can log in with a CONNECT whose arguments have <len> bytes. */
+static bool accepts_connect_of(size_t len)
+{
+    static const char start[] = "{\"name\":\"w\",\"user\":\"ali\",\"pass\":\"x\",\"filler\":\"";
+    struct leaf *leaf = fake_leaf_connects();
+
+    fake_leaf_say(leaf, text_of("CONNECT %s%s\"}\r\n", start, large('x', len - strlen(start) - 2)));
+    cr_expect(leaf->link.is_registered || leaf->peer.status == STATUS_LINE_TOO_LONG);
+    return leaf->link.is_registered;
+}
+
+Test(leaf_login, connect_may_be_as_long_as_max_control_line)
+{
+    configure("authorization { users: [ {user: ali, password: x} ] }");
+    cr_expect(accepts_connect_of(4096));
+    cr_expect_not(accepts_connect_of(4097));
+    fixture.options.max_control_line = 30000;
+    cr_expect(accepts_connect_of(30000));
+    cr_expect_not(accepts_connect_of(30001));
+}
+
+Test(leaf_login, connect_may_be_as_long_as_a_jwt_if_the_node_accepts_them)
+{
+    int secret = memfd_create("secret", 0);
+
+    cr_assert_eq(write(secret, large('s', 32), 32), 32);
+    configure(text_of("accounts { A { users: [ {user: ali, password: x} ] } }\n"
+                      "authorization { tokens: [ { issuer: app, audience: natter, account: A\n"
+                      "secret_file: \"/proc/self/fd/%d\", permissions { publish: a } } ] }",
+                      secret));
+    cr_expect(accepts_connect_of(JWT_BYTES_MAX));
+    cr_expect_not(accepts_connect_of(JWT_BYTES_MAX + 1));
+}
+
+Test(leaf_login, other_lines_stay_short_before_the_login)
+{
+    struct leaf *leaf;
+
+    fixture.options.max_control_line = 30000;
+    leaf = fake_leaf_connects();
+    fake_leaf_say(leaf, text_of("INFO %s", large('x', 5000)));
+    cr_expect_eq(leaf->peer.status, STATUS_LINE_TOO_LONG);
+}
 
 Test(leaf_login, leaf_node_below_min_version_is_refused)
 {

@@ -215,7 +215,7 @@ Test(leaf_rules, subjects_of_servers_need_permission_to_reach_a_hub)
                  "$LDS.x $GR.x _R_.x.y $JS.ACK.S _GR_.abcdef.ghijkl.x _GR_.abcdef.ghijkl.down.x"),
         "_GR_.abcdef.ghijkl.down.x");
     say(server, "SUB _R_.x.> 1\r\nSUB $JS.ACK.* 2\r\n");
-    cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "_R_.x.y");
+    cr_expect_str_eq(accepted(hub, server, "_R_.x.y $JS.ACK.S"), "");
     fake_leaf_say(hub, "LS+ _R_.hub.>\r\n");
     cr_expect_str_eq(sent(join(0), hub, "_R_.hub.1"), "_R_.hub.1");
 }
@@ -280,9 +280,12 @@ Test(leaf_rules, leaf_node_answers_other_accounts_but_cannot_read_the_answers_of
     struct leaf *leaf;
     const char *reply;
 
-    configure(
-        SHOP("subscribe: ask, publish: up", "exports: [ { service: ask } ]") "WEB { users: [ " USER(
-            "web", "") " ], imports: [ { service: { account: SHOP, subject: ask } } ] } }");
+    configure(SHOP(
+        "subscribe: ask, publish: \"_R_.>\"",
+        "exports: [ { service: ask } ]") "WEB { users: [ " USER("web",
+                                                                "") " ], imports: [ { service: { "
+                                                                    "account: SHOP, subject: ask } "
+                                                                    "} ] } }");
     leaf = leaf_joins_as("site", "west", "");
     ali = join_as(0, "ali");
     web = join_as(0, "web");
@@ -358,31 +361,6 @@ Test(leaf_rules, hub_sends_no_stored_subject_that_is_denied)
     cr_expect_str_eq(heard(c), "MSG orders 1 " ACK " 0\r\n\r\n");
 }
 
-Test(leaf_rules, answer_without_permission_reaches_no_wildcard_subscriber_on_any_node)
-{
-    struct fake_route *b;
-    struct leaf *leaf;
-    struct client *ali;
-
-    configure(SHOP("publish: { deny: \">\" }", "mappings: { \"*.old\": new }") "}");
-    b = node_joins();
-    leaf = leaf_joins_as("site", "west", "");
-    ali = join_as(0, "ali");
-    say(ali, "SUB > 1\r\nSUB *.*.* q 2\r\nPUB _R_.a.b 0\r\n\r\n");
-    cr_expect_eq(count_of(heard(ali), "MSG _R_.a.b"), 2);
-    fake_route_say(b, "RS+ SHOP >\r\nRS+ SHOP _R_.a.>\r\n");
-    fake_route_heard(b);
-    fake_leaf_say(leaf,
-                  "LMSG _R_.a.b | q 0\r\n\r\nLMSG _R_.c.d 0\r\n\r\nLMSG _R_.old 0\r\n\r\nLMSG " ACK
-                  " 0\r\n\r\n");
-    greeting = fake_route_heard(b);
-    cr_expect(count_of(greeting, "MSG ") == 1 && count_of(greeting, "_R_.a.b | _sys_. 0") == 1,
-              "%s", greeting);
-    cr_expect_str_eq(heard(ali), "");
-    fake_route_say(b, "RMSG SHOP x | _sys_. 0\r\n\r\nRMSG SHOP _R_.x | _sys_. 0\r\n\r\n");
-    cr_expect_str_eq(heard(ali), "MSG x 1 0\r\n\r\n");
-}
-
 Test(leaf_rules, gateway_prefix_does_not_get_around_publish_permissions)
 {
     struct client *ali, *site;
@@ -441,7 +419,7 @@ Test(leaf_rules, poll_of_a_lookup_daemon_calls_no_imported_service)
     cr_expect_eq(count_of(heard(api), "MSG $SRV.STATS"), 1);
 }
 
-Test(leaf_rules, unchecked_subject_is_not_rerouted_to_a_wildcard_member)
+Test(leaf_rules, subject_with_gateway_prefix_is_not_rerouted_to_a_wildcard_member)
 {
     struct leaf *member;
 
@@ -474,7 +452,7 @@ Test(leaf_rules, reply_subject_of_an_import_depends_on_a_secret)
     cr_expect_null(strstr(heard(api), first));
 }
 
-Test(leaf_rules, unchecked_subject_calls_no_service_whose_import_begins_with_a_wildcard)
+Test(leaf_rules, gateway_prefix_calls_no_service_whose_import_begins_with_a_wildcard)
 {
     struct client *api;
 
@@ -500,10 +478,21 @@ Test(leaf_rules, leaf_node_learns_only_interest_that_it_may_publish_to)
         learned(join_as(0, "ali"), leaf,
                 "_INBOX.a.* site.8.> site.7.x.* $JS.ACK.S.> _R_.x > site.*.t site.7.a"),
         "> site.*.t site.7.a");
-    fake_leaf_say(leaf_joins_as("ali", "north", ""), "LS+ _R_.north.>\r\nLS+ a.*\r\n");
+    fake_leaf_say(leaf_joins_as("ali", "north", ""), "LS+ a.*\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "");
     leaf_joins_as("site", "south", "");
     cr_expect_eq(count_of(greeting, "LS+ ") - count_of(greeting, "LS+ $LDS."), 3, "%s", greeting);
+}
+
+Test(leaf_rules, leaf_node_needs_permission_for_the_answer_subjects_of_another)
+{
+    struct leaf *north;
+
+    configure(SHOP("publish: \"site.>\"", "") "}");
+    fake_leaf_say(north = leaf_joins_as("ali", "north", ""), "LS+ _R_.north.>\r\n");
+    fake_leaf_say(leaf_joins_as("site", "west", ""), "LMSG _R_.north.1 0\r\n\r\n");
+    fake_leaf_say(leaf_joins_as("site", "south", ",\"is_hub\":true"), "LMSG _R_.north.1 0\r\n\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(north), "LMSG"), 0);
 }
 
 Test(leaf_rules, denied_queue_group_does_not_keep_messages_from_others)
@@ -551,16 +540,6 @@ Test(leaf_rules, leaf_node_with_permissions_learns_no_loop_subjects_by_posing_as
     cr_expect_eq(count_of(greeting, "$LDS.above") + count_of(greeting, "$LDS.before"), 0);
     fake_leaf_say(north, "LS+ $LDS.after\r\nLS+ $LDS.natter.0123456789abcdef\r\n");
     cr_expect_str_eq(fake_leaf_heard(west), "");
-}
-
-Test(leaf_rules, leaf_node_learns_no_answer_subjects_of_others_by_posing_as_a_hub)
-{
-    struct leaf *west;
-
-    configure(SHOP("publish: \"site.>\"", "") "}");
-    west = leaf_joins_as("site", "west", ",\"is_hub\":true");
-    fake_leaf_say(leaf_joins_as("ali", "north", ""), "LS+ _R_.north.>\r\nLS+ site.a\r\n");
-    cr_expect_str_eq(fake_leaf_heard(west), "LS+ site.a\r\n");
 }
 
 Test(leaf_rules, leaf_node_cannot_return_the_hub_subject_of_another_by_posing_as_a_hub)

@@ -101,7 +101,8 @@ Test(pods, second_connection_of_a_responder_grants_it_nothing)
     cr_expect_not(may_publish(first, "admin.delete"));
     cr_expect_not(may_publish(second, "orders.x _private"));
     cr_expect(may_publish(second, "orders.x orders.done"));
-    cr_expect(may_publish(second, "orders.x _custom.1") && may_publish(first, "_custom.1"));
+    cr_expect_not(may_publish(second, "orders.x _custom.1"));
+    cr_expect(may_publish(second, "orders.x _INBOX.1") && may_publish(first, "_INBOX.1"));
 }
 
 Test(pods, replies_to_pods_are_never_stored)

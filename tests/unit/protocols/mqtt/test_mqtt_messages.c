@@ -129,6 +129,20 @@ Test(mqtt_messages, device_may_answer_once_with_allow_responses)
     EXPECT_PACKETS(p, "\x40\2\0\1\x40\4\0\2\x87\0");
 }
 
+Test(mqtt_messages, imported_message_has_a_response_topic_only_if_it_is_an_inbox)
+{
+    struct peer *p;
+
+    configure("accounts { B { users: [ {user: bob, password: x} ], exports: [ {stream: t} ] }\n"
+              "A { users: [ {user: u, password: x} ],\n"
+              "  imports: [ {stream: {account: B, subject: t}} ] } }");
+    p = open_device(true, "t");
+    for (unsigned shard = 0; shard < 2; shard++) {
+        say(join_as(shard, "bob"), "PUB t r 1\r\nm\r\nPUB t _INBOX.1 1\r\nm\r\n");
+        EXPECT_PACKETS(p, "\x30\5\0\1t\0m\x30\x10\0\1t\x0b\x08\0\x08_INBOX/1m");
+    }
+}
+
 Test(mqtt_messages, retained_message_ages_expires_and_leaves_its_room)
 {
     struct peer *p;

@@ -1,0 +1,74 @@
+#include "node/broker/session/reply_rule.h"
+
+#include "lib/base/log.h"
+#include "lib/nats/jetstream.h"
+#include "lib/nats/subject.h"
+#include "node/broker/client/client.h"
+#include "node/broker/client/permission_cache.h"
+#include "node/broker/client/stored.h"
+#include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/login.h"
+#include "node/broker/shard/shard.h"
+#include "node/config/permissions.h"
+
+static bool is_mapped(struct shard *shard, const struct account *account, struct bytes subject)
+{
+    const struct mappings *mappings = atomic_load(&account->mappings);
+    char out[TRANSFORM_RESULT_MAX];
+    struct mapped mapped;
+
+    if (mappings == NULL)
+        return false;
+    mapped = subject_mapping_apply_once(shard, mappings, subject, out);
+    return mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady;
+}
+
+static const char *find_fault(struct peer *sender, struct bytes whole)
+{
+    const struct permissions *p = login_of(sender)->permissions;
+    const struct account *account = leaf_or_client_account(sender);
+    struct client *c = client_of(sender);
+    struct bytes reply = subject_without_gateway(whole);
+    bool is_inbox = subject_is_inbox(reply);
+
+    /* The response would be stored as the responder's message, outside the end user's quota. */
+    if (sender->is_end_user && account->has_last_values && !storable_excludes(reply) &&
+        store_callbacks->overlaps(account, reply))
+        return "; a last_value rule stores this subject, so use an inbox";
+    if (permissions_may_publish_all(p) || (c == NULL && jetstream_is_reply(reply)))
+        return NULL;
+    if (c != NULL && p->has_responses &&
+        permission_cache_pass_on(c->permission_cache, reply, sender->shard->now_ns))
+        return NULL;
+    /* In these cases, the response would reach another subject than the one that is checked below. */
+    if (!is_inbox &&
+        (subject_has_gateway(whole) || bytes_start_with(reply, bytes_of_str(HOLD_PREFIX))))
+        return "; use an inbox";
+    if (is_mapped(sender->shard, account, reply))
+        return "; a mapping changes this subject";
+    if ((is_inbox && permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED) ||
+        permissions_may_publish(p, reply))
+        return NULL;
+    return is_inbox ? "; the user needs a subscribe permission for this inbox"
+                    : "; the user needs a publish permission for this subject, which is no inbox";
+}
+
+const char *reply_rule_check(struct peer *sender, struct bytes reply)
+{
+    const char *fault = find_fault(sender, reply);
+
+    if (fault != NULL)
+        log_ratelimited(LOG_WARN, "reply.denied",
+                        "kind=%s cid=%llu user=\"%s\" reply=\"%.*s\" reason=\"%s\"",
+                        sender->kind->name, (unsigned long long)sender->cid,
+                        login_user_name(login_of(sender)), BYTES_ARG(reply), fault + strlen("; "));
+    return fault;
+}
+
+bool reply_rule_is_reserved(struct bytes reply)
+{
+    return bytes_start_with(reply, bytes_of_str("_R_")) || subject_has_gateway(reply) ||
+           bytes_start_with(reply, bytes_of_str("$GR.")) || jetstream_is_ack(reply) ||
+           catch_up_is_subject(reply);
+}
