@@ -17,6 +17,7 @@ struct verdict {
 struct verdicts {
     uint32_t hashes[PERMISSION_CACHE_VERDICTS]; /* hashes of the subjects in <verdicts> */
     struct verdict verdicts[PERMISSION_CACHE_VERDICTS];
+    struct verdict inboxes; /* for a prefix such as "_INBOX.x7Kq.", with any last token */
 };
 
 /* A reply subject that the client may publish to. */
@@ -301,6 +302,38 @@ bool permission_cache_would_allow(struct permission_cache *cache, struct bytes s
                                   uint64_t now_ns)
 {
     return check_publish(cache, subject) || find_valid_reply(cache, subject, now_ns) != NULL;
+}
+
+static enum subscribe_verdict may_subscribe(const struct permission_cache *cache,
+                                            struct bytes pattern)
+{
+    return permissions_may_subscribe(cache->permissions, pattern, bytes_of("", 0));
+}
+
+/* Whether the client may subscribe to <prefix> with any last token. False if that is not known. */
+static bool may_read_all_of(struct permission_cache *cache, struct bytes prefix)
+{
+    struct verdict *v = cache->known == NULL ? NULL : &cache->known->inboxes;
+
+    if (v == NULL || prefix.len >= sizeof v->subject)
+        return false;
+    if (!is_verdict_on(v, prefix)) {
+        memcpy(v->subject, prefix.data, prefix.len);
+        v->subject[prefix.len] = '*';
+        v->len = (uint16_t)prefix.len;
+        v->is_allowed =
+            may_subscribe(cache, bytes_of(v->subject, prefix.len + 1)) == SUBSCRIBE_ALLOWED;
+    }
+    return v->is_allowed;
+}
+
+bool permission_cache_may_read_inbox(struct permission_cache *cache, struct bytes inbox)
+{
+    const char *dot = memrchr(inbox.data, '.', inbox.len);
+
+    return (dot != NULL &&
+            may_read_all_of(cache, bytes_of(inbox.data, (size_t)(dot + 1 - inbox.data)))) ||
+           may_subscribe(cache, inbox) != SUBSCRIBE_DENIED;
 }
 
 bool permission_cache_is_steady(const struct permission_cache *cache)

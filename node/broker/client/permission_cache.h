@@ -53,6 +53,10 @@ bool permission_cache_may_publish(struct permission_cache *cache, struct bytes s
 bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns);
 
+/* Whether the client may subscribe to <inbox>, without a queue group. The inboxes of a client usually differ only in
+ * their last token, so the cache keeps the result for the other tokens. */
+bool permission_cache_may_read_inbox(struct permission_cache *cache, struct bytes inbox);
+
 /* Whether the result for a subject never changes. False with allow_responses. */
 bool permission_cache_is_steady(const struct permission_cache *cache);
 

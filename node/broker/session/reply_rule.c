@@ -3,31 +3,44 @@
 #include "lib/base/log.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
+#include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/client/stored.h"
+#include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/permissions.h"
 
-static bool is_mapped(struct shard *shard, const struct account *account, struct bytes subject)
+/* Not inlined, because its large buffer makes a call expensive. */
+__attribute__((noinline)) static bool
+is_mapped(struct shard *shard, const struct mappings *mappings, struct bytes subject)
 {
-    const struct mappings *mappings = atomic_load(&account->mappings);
     char out[TRANSFORM_RESULT_MAX];
-    struct mapped mapped;
+    struct mapped mapped = subject_mapping_apply_once(shard, mappings, subject, out);
 
-    if (mappings == NULL)
-        return false;
-    mapped = subject_mapping_apply_once(shard, mappings, subject, out);
     return mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady;
+}
+
+/* Only the node subscribes to the inbox of an HTTP request, on behalf of that client. */
+static bool may_read(struct client *c, const struct permissions *p, struct bytes inbox)
+{
+    const struct subscription *own;
+
+    if (!permissions_reserve_inbox(p, inbox))
+        return c != NULL ? permission_cache_may_read_inbox(c->permission_cache, inbox)
+                         : permissions_may_subscribe(p, inbox, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+    own = c == NULL ? NULL : no_responders_find_inbox(c, inbox);
+    return own != NULL && bytes_equal(subscription_pattern(own), inbox);
 }
 
 static const char *find_fault(struct peer *sender, struct bytes whole)
 {
     const struct permissions *p = login_of(sender)->permissions;
     const struct account *account = leaf_or_client_account(sender);
+    const struct mappings *mappings = atomic_load(&account->mappings);
     struct client *c = client_of(sender);
     struct bytes reply = subject_without_gateway(whole);
     bool is_inbox = subject_is_inbox(reply);
@@ -45,10 +58,9 @@ static const char *find_fault(struct peer *sender, struct bytes whole)
     if (!is_inbox &&
         (subject_has_gateway(whole) || bytes_start_with(reply, bytes_of_str(HOLD_PREFIX))))
         return "; use an inbox";
-    if (is_mapped(sender->shard, account, reply))
+    if (mappings != NULL && is_mapped(sender->shard, mappings, reply))
         return "; a mapping changes this subject";
-    if ((is_inbox && permissions_may_subscribe(p, reply, bytes_of("", 0)) != SUBSCRIBE_DENIED) ||
-        permissions_may_publish(p, reply))
+    if ((is_inbox && may_read(c, p, reply)) || permissions_may_publish(p, reply))
         return NULL;
     return is_inbox ? "; the user needs a subscribe permission for this inbox"
                     : "; the user needs a publish permission for this subject, which is no inbox";

@@ -88,6 +88,18 @@ Test(pods, no_token_reads_the_inbox_of_an_http_request)
     cr_expect_str_eq(heard(bob), "");
 }
 
+Test(pods, no_token_names_the_inbox_of_an_http_request)
+{
+    struct client *bob;
+
+    trust("backends: true, permissions { publish: ask, subscribe: \"_INBOX.>\" }");
+    bob = end_user("bob", "");
+    say(bob, "SUB _INBOX.a.* 1\r\n");
+    cr_expect(may_publish(bob, "ask _INBOX.a.1") && may_publish(bob, "ask _INBOX.a.2"));
+    cr_expect_not(may_publish(bob, "ask _INBOX.a._http"));
+    cr_expect_not(may_publish(bob, "ask _INBOX.a.lookupd.1"));
+}
+
 Test(pods, second_connection_of_a_responder_grants_it_nothing)
 {
     struct client *first, *second;

@@ -85,6 +85,15 @@ static void expect_verdicts(const char *replies, bool for_client, bool for_leaf)
 
 /* --- the rule --------------------------------------------------------------------------------- */
 
+Test(reply_rule, allowed_inbox_permits_no_other_with_the_same_prefix)
+{
+    restrict_eve(
+        "publish: ask, subscribe { allow: [\"_INBOX.a.*\", \"_INBOX.b.*\"], deny: _INBOX.b.2 }",
+        "");
+    expect_verdicts("_INBOX.b.1 _INBOX.b.3 _INBOX.a.1 _INBOX.a.2", true, true);
+    expect_verdicts("_INBOX.a.1.2 _INBOX.b.2 _INBOX.c.1", false, false);
+}
+
 Test(reply_rule, sender_may_name_an_inbox_that_it_may_subscribe_to)
 {
     restrict_eve("publish: ask, subscribe: [\"_INBOX.eve.>\", \"_INBOX_eve.>\", \"_REPLY.eve.>\", "
