@@ -121,6 +121,8 @@ endforeach()
 natter_test_run(configs SHARDS auto
     COMMAND ${here}/configs/run $<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/unit/support/make_keys)
 
+natter_test_run(permissions LABELS same_in_asan COMMAND ${here}/permissions/run 1 3 5)
+
 if(NOT NATTER_SANITIZE)
     natter_add_test(integration/modules/builds LABELS integration slow TIMEOUT 1500
         COMMAND env NATTER_TALK=$<TARGET_FILE:talk> ${CMAKE_SOURCE_DIR}/tests/support/node-test

@@ -1,0 +1,145 @@
+'use strict';
+// generate: turns a seed into accounts, users and operations, and writes the configuration for them.
+//
+// A subject has the form TOPIC.PART.ID. Its last token is unique: "m7" in the subject of operation 7, and "r7" in its
+// reply subject. Mappings and imports replace only a prefix, so they keep that token.
+
+const { tokenEntry } = require('../../support/js/tokens.js');
+
+const PROTOCOLS = ['nats', 'websocket', 'leaf', 'mqtt', 'redis', 'http'];
+const EPOCHS = 4; // each reload starts an epoch
+const OPERATIONS_PER_EPOCH = 1000;
+
+const TOPICS = ['admin', 'news', 'state', 'chat', 'jobs', 'late', 'old', 'ext', 'ask', 'svc'];
+const INBOXES = ['_INBOX', '_INBOX', '_INBOX', '_REPLY'];
+const SPECIAL = ['_R_', '_INBOXES', '_other', '$JS.ACK', '$JS.FC', '$JS.SNAPSHOT.ACK', '$JSC.R', '$JS.OTHER'];
+const GATEWAY_PREFIX = '_GR_.aaaaaa.bbbbbb.';
+
+function newRandom(seed) { // mulberry32
+    const next = () => {
+        seed = (seed + 0x6d2b79f5) | 0;
+        let t = Math.imul(seed ^ (seed >>> 15), seed | 1);
+        t ^= t + Math.imul(t ^ (t >>> 7), t | 61);
+        return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
+    };
+    const below = (count) => Math.floor(next() * count);
+    return {
+        below,
+        chance: (probability) => next() < probability,
+        pick: (list) => list[below(list.length)],
+        some: (min, max, make) => [...new Set(Array.from({ length: min + below(max - min + 1) }, make))],
+    };
+}
+
+function generate(seed) {
+    const { below, chance, pick, some } = newRandom(seed);
+    const prefix = () => pick(pick([TOPICS, TOPICS, TOPICS, TOPICS, INBOXES, SPECIAL]));
+    const pattern = () =>
+        (chance(0.04) ? pick(['>', '*.a.*']) : `${prefix()}.${pick(['>', '>', 'a.>', 'b.*', '*.*'])}`);
+
+    function newRules() {
+        const rules = {};
+        if (chance(0.7)) rules.allow = some(2, 9, () => (chance(0.15) ? pick(['_INBOX.>', '_R_.>']) : pattern()));
+        if (!rules.allow || chance(0.4)) rules.deny = some(1, 3, () => pick([pattern(), pattern(), 'admin.>']));
+        return rules;
+    }
+
+    function newPermissions() {
+        const publish = chance(0.15) ? { deny: ['>'] } : newRules();
+        return { publish, subscribe: newRules(), allow_responses: chance(0.4) };
+    }
+
+    function newAccount(name, _, names) {
+        const other = () => pick(names.filter((candidate) => candidate !== name));
+        const mappings = chance(0.8) ? [{ from: 'old', to: pick(['admin', 'state', 'late', 'ask', 'news']) }] : [];
+        if (chance(0.2)) mappings.push({ from: '_REPLY.b', to: 'admin.b' });
+        const imports = [];
+        for (const remote of some(0, 2, () => pick(['news', 'chat'])))
+            imports.push({ kind: 'stream', account: other(), remote, local: pick(['ext', 'ext', 'admin']) });
+        if (chance(0.8))
+            imports.push({ kind: 'service', account: other(), remote: pick(['svc', 'svc', 'late']), local: 'ask' });
+        return { name, mappings, imports, response: pick(['singleton', 'stream', 'stream']) };
+    }
+
+    const accounts = ['A', 'B', 'C'].slice(0, 2 + below(2)).map(newAccount);
+    const users = [];
+    for (const { name: account } of accounts) {
+        // The first user may do almost everything, so that every seed has enough traffic.
+        const broad = { publish: { deny: ['admin.>'] }, subscribe: { deny: ['admin.b.>'] }, allow_responses: false };
+        for (const isEndUser of [false, false, chance(0.3), chance(0.7)]) {
+            const isFirst = users.at(-1)?.account !== account;
+            const permissions = [isFirst ? broad : newPermissions()];
+            while (permissions.length < EPOCHS)
+                permissions.push(isFirst || chance(0.5) ? permissions.at(-1) : newPermissions());
+            users.push({ name: `u${users.length}`, account, isEndUser, permissions });
+        }
+    }
+    const clients = users.flatMap((user) => PROTOCOLS
+        .filter((protocol) => !(user.isEndUser && protocol === 'leaf'))
+        .map((protocol) => ({ name: `${user.name}/${protocol}`, user, protocol, node: below(2) })));
+
+    // Returns a subject or a pattern that ends with <last>. Half of them follow an entry of <rules>.
+    function newSubject(rules, last) {
+        const entry = rules.allow && chance(0.5) ? pick(rules.allow) : '>';
+        const start = /^[^*>]+(?=\.)/.exec(entry)?.[0] ?? prefix();
+        return /\.[ab]$/.test(start) ? `${start}.${last}` : `${start}.${pick(['a', 'b'])}.${last}`;
+    }
+
+    function newOperation(id, epoch) {
+        const client = pick(clients);
+        const { publish, subscribe } = client.user.permissions[epoch];
+        const privateInbox = () => `_INBOX._user.${chance(0.7) ? client.user.name : pick(users).name}`;
+        const gateway = () => (chance(client.protocol === 'leaf' ? 0.15 : 0.03) ? GATEWAY_PREFIX : '');
+        const isEarly = id % OPERATIONS_PER_EPOCH < 200;
+        if (chance(isEarly ? 0.6 : 0.05)) {
+            if (chance(0.05)) return { id, client, type: 'subscribe', pattern: 'jobs.>', queue: 'workers' };
+            const narrow = newSubject(subscribe, pick(['*', '>']));
+            const chosen = pick([narrow, narrow, pattern(), pick(subscribe.allow ?? ['>']), `${privateInbox()}.>`]);
+            return { id, client, type: 'subscribe', pattern: chosen, wantsHistory: chance(0.3) };
+        }
+
+        // The reply subjects that exist are known only at run time, and <choice> then selects one of them.
+        const requests = client.protocol === 'redis' ? [] : ['request', 'request', 'request'];
+        const type = pick(['publish', 'answer', 'answer', 'forge', ...requests]);
+        const operation = { id, client, type, choice: below(8), subject: gateway() + newSubject(publish, `m${id}`) };
+        if (type === 'publish') operation.isRetained = chance(0.2);
+        if (type !== 'request' || client.protocol === 'http') return operation;
+        if (chance(0.1)) return { ...operation, type: pick(['forward', 'borrow']) };
+        const reply = pick([`${pick(INBOXES)}.${pick(['a', 'b'])}.r${id}`, `${privateInbox()}.r${id}`, `admin.a.r${id}`,
+            newSubject(publish, `r${id}`), newSubject(publish, `r${id}`), newSubject(subscribe, `r${id}`)]);
+        return { ...operation, reply: gateway() + reply, ...(chance(0.03) && { subject: reply }) };
+    }
+
+    const epochs = Array.from({ length: EPOCHS }, (_, epoch) =>
+        Array.from({ length: OPERATIONS_PER_EPOCH }, (_, i) => newOperation(epoch * OPERATIONS_PER_EPOCH + i, epoch)));
+    return { accounts, users, clients, epochs };
+}
+
+// Returns the accounts and users of a node's configuration.
+function configOf({ accounts, users }, epoch) {
+    const permissionsOf = (user) => `permissions: ${JSON.stringify(user.permissions[epoch])}`;
+    const userLine = (user) => `{ user: ${user.name}, password: x, ${permissionsOf(user)} }`;
+    const importLine = ({ kind, account, remote, local }) =>
+        `{ ${kind}: { account: ${account}, subject: "${remote}.>" }, to: "${local}.>" }`;
+    const accountBlock = ({ name, mappings, imports, response }) => `
+    ${name} {
+        users: [
+            { user: backend${name}, password: x }
+            ${users.filter((user) => user.account === name && !user.isEndUser).map(userLine).join('\n            ')}
+        ]
+        mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(', ')} }
+        imports: [ ${imports.map(importLine).join(', ')} ]
+        exports: [ { stream: "news.>" }, { stream: "chat.>" }
+                   { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
+        last_value: [ "state.>", { subject: "chat.>", keep: 5 } ]
+        work_queues: [ { subject: "jobs.>", group: workers, max_wait: 100ms, max_work: 1s }
+                       { subject: "late.>", group: absent, max_wait: 100ms, dead_letter: "dead.late" } ]
+    }`;
+    const tokens = users.filter((user) => user.isEndUser).map((user) => tokenEntry(
+        `    require { sub: ${user.name} }, account: ${user.account}, ${permissionsOf(user)}
+    limits { max_messages_per_second: -1, max_connections: -1 }`));
+    return `accounts {${accounts.map(accountBlock).join('')}\n}
+authorization { timeout: 45${tokens.length > 0 ? `, tokens: [\n${tokens.join('\n')}\n]` : ''} }`;
+}
+
+module.exports = { PROTOCOLS, configOf, generate };
