@@ -187,12 +187,12 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
     return moved;
 }
 
-/* Whether the slice keeps a much larger block in memory. If many subscribers share the block, their copies would need
- * more. */
+/* Whether the slice keeps a much larger block in memory. If many slices share the block, their copies would need
+ * about as much, and the block would stay until the last of them is copied. */
 static bool slice_wastes_memory(const struct slice *s)
 {
     return s->len * OUTBOX_PIN_FACTOR < s->block->capacity &&
-           s->len * s->block->refs < s->block->capacity;
+           s->len * s->block->refs < s->block->capacity / 4 * 3;
 }
 
 /* Whether the message that begins with <s> has at most <room> bytes. */

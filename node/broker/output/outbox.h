@@ -104,7 +104,7 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
  * <pending> plus OUTBOX_OWN_BYTES. Slices handled by an earlier call cost nothing. Does nothing if
  * memory runs out. False if there are too many slices for one call.
  *
- * It does not copy from a block that so many outboxes share that their copies would need more memory than the block.
+ * It does not copy from a block that so many outboxes share that their copies would need three quarters of its size.
  * Set <compacted> to NULL now and then to have such slices checked again: the other outboxes may have been written
  * meanwhile. */
 #define OUTBOX_PIN_FACTOR 8

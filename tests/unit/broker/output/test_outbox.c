@@ -371,6 +371,22 @@ Test(outbox, compact_copies_the_text_of_a_fanout_only_when_most_have_written_it)
     cr_expect_eq(blocks.bytes_in_use, OUTBOX_OWN_BYTES);
 }
 
+Test(outbox, compact_keeps_a_block_that_the_slices_of_two_outboxes_nearly_fill)
+{
+    struct outbox other = {0};
+    struct block *b = block_take(&blocks);
+
+    memset(b->data, 'x', BLOCK_BYTES);
+    for (size_t at = 0; at < 4 * 32000; at += 32000) {
+        append(b, at, 15900);
+        cr_assert(outbox_append(&other, &slices, b, b->data + at + 16000, 15900));
+    }
+    block_unref(b);
+    compact();
+    cr_expect_eq(b->refs, 8);
+    outbox_clear(&other, &slices);
+}
+
 Test(outbox, compact_keeps_the_order)
 {
     struct block *big = block_take(&blocks);
