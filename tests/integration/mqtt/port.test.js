@@ -195,10 +195,11 @@ describe('MQTT over WebSocket', { concurrency: 3 }, () => {
             const packets = Array.from({ length: 6000 }, (_, i) => mqtt.encode.publish('a', String(i).padEnd(sizeOf(i))));
             const publisher = await mqtt.connect(node.mqttPort);
             device.websocket.pause();
-            publisher.write(packets.join(''));
+            const sent = packets.join('');
+            publisher.write(sent);
             await until(async () => (await devices(node)).some((c) => c.pending_bytes > 500000), 'the socket is full');
             device.websocket.resume();
-            await until(() => frames.reduce((sum, frame) => sum + frame.length, 0) >= packets.join('').length);
+            await until(() => frames.reduce((sum, frame) => sum + frame.length, 0) >= sent.length);
             assert.equal(frames.findIndex((frame, i) => frame !== packets[i]), -1);
         }));
     }
