@@ -337,15 +337,14 @@ static void send_interest_to_leafs(struct shard *shard, const struct route_targe
     }
 }
 
-/* Whether the targets get the batch through a stream import. */
+/* Whether the targets get the batch through a stream import. The plan groups them so that all or none do. */
 static bool has_importers(struct shard *shard, const struct route_targets *targets)
 {
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
 
-        if (to != NULL && to->type == PEER_LEAF &&
-            link_of(to)->account != shard->delivery->source.account)
-            return true;
+        if (to != NULL)
+            return to->type == PEER_LEAF && link_of(to)->account != shard->delivery->source.account;
     }
     return false;
 }
@@ -360,7 +359,7 @@ static void append_to_leafs(struct shard *shard, const struct route_targets *tar
     struct form form = {
         .subject_len = subject.len, .queues = targets->queues, .server_letter = 'L'};
 
-    if (delivery_has_ordinary_reply(d) && has_importers(shard, targets))
+    if (has_importers(shard, targets) && delivery_has_ordinary_reply(d))
         form.reply_cut = BATCH_WHOLE_REPLY;
     if (leafnodes_have_changes(shard->broker->leafnodes))
         send_interest_to_leafs(shard, targets, chain);
