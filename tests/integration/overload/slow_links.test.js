@@ -7,6 +7,7 @@
 
 const assert = require('node:assert/strict');
 const { describe, it } = require('node:test');
+const { wsconnect } = require('@nats-io/nats-core');
 const { connect } = require('@nats-io/transport-node');
 const { TIMEOUT_MS, clusterBlock, dial, listen, pause, startNode, until } = require('../../support/harness');
 const { times } = require('../../support/js/memory.js');
@@ -22,10 +23,12 @@ const TO_HUB = "a leaf node's connection to its hub";
 const TO_LEAF = "a hub's connection to its leaf node";
 
 prepareLoopback();
+globalThis.WebSocket = require('ws');
 
 // --- nodes and clients
 
-const startWith = (t, options, args) => startNode(options, 'no_tls: true, http: true', { killAfter: t, args });
+const WEBSOCKET = 'no_tls: true, http: true, ping_interval: "10m"';
+const startWith = (t, options, args) => startNode(options, WEBSOCKET, { killAfter: t, args });
 
 // Returns the entry of the node's only link in /routez or /leafz.
 const linkOf = async (node, kind) =>
@@ -54,6 +57,14 @@ async function client(t, node, user) {
     return nc;
 }
 
+// A node's short ping_interval does not apply to this client, which could not answer in time on a busy machine.
+async function webSocketClient(t, node) {
+    const servers = `ws://127.0.0.1:${node.websocketPort}`;
+    const nc = await wsconnect({ servers, reconnect: false, timeout: TIMEOUT_MS });
+    t.after(() => nc.close());
+    return nc;
+}
+
 const subscribe = (nc, subject, onMessage, queue) =>
     nc.subscribe(subject, { queue, callback: (error, message) => error || onMessage(message) });
 
@@ -69,8 +80,8 @@ async function awaitInterest(publisher, subscriber) {
 }
 
 // Prepares a transfer that occupies the link for <seconds>. <received> has the numbers of the messages that arrived.
-async function prepareBulk(t, { near, far }, seconds, user) {
-    const [publisher, subscriber] = [await client(t, near, user), await client(t, far, user)];
+async function prepareBulk(t, { near, far }, seconds, user, open = client) {
+    const [publisher, subscriber] = [await open(t, near, user), await open(t, far, user)];
     const count = seconds * MESSAGES_PER_SEC;
     const received = [];
     subscribe(subscriber, 'bulk', (message) => received.push(parseInt(message.string(), 10)));
@@ -135,7 +146,7 @@ function keepaliveTest(kind) {
         const pair = await startPair(t, kind, 'ping_interval: 1s', kind === ROUTE ? 'ping_interval: 1s' : '');
         const portOfLink = async (node) => (await linkOf(node, kind))?.port;
         const linkPorts = () => Promise.all([pair.near, pair.far].map(portOfLink));
-        const bulk = await prepareBulk(t, pair, 12);
+        const bulk = await prepareBulk(t, pair, 12, undefined, webSocketClient);
         const portsBefore = await linkPorts();
         await bulk.send();
 
