@@ -8,7 +8,7 @@
 #include "node/config/tokens.h"
 
 #define CPU_SHARE 10                         /* an end user gets a tenth */
-#define BUSY_DEBT_NS (CLOCK_NS_PER_SEC / 10) /* of the bucket for CPU time */
+#define BUSY_DEBT_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */
 
 static struct end_user_usage *usage_of(struct peer *p)
 {
@@ -98,7 +98,9 @@ bool end_user_is_busy(struct peer *p)
 {
     const struct end_user_usage *usage = usage_of(p);
 
-    return usage != NULL && token_bucket_debt_ns(&usage->cpu, p->shard->now_ns) > BUSY_DEBT_NS;
+    return usage != NULL &&
+           max_of(token_bucket_debt_ns(&usage->cpu, p->shard->now_ns),
+                  token_bucket_debt_ns(&usage->deliveries, p->shard->now_ns)) > BUSY_DEBT_NS;
 }
 
 static uint64_t message_tokens(const struct end_user_usage *usage)

@@ -9,8 +9,8 @@
  * The first two are charged after the work. While one of them is overdrawn, the node neither processes the user's input
  * nor sends it stored messages. If more than END_USER_CONNECTIONS share a name, all rates grow in proportion.
  *
- * A burst of CPU time is 100 ms, which the other clients of the account must not wait for. So a user that has used a
- * tenth of it is *busy*, and its connections take their turns in a separate flow (flows.h).
+ * A burst can take 100 ms, which the other clients of the account must not wait for. So a user that has used a tenth of
+ * one of these two is *busy*, and its connections take their turns in a separate flow (flows.h).
  *
  * Threads   The peer's shard. Shards share the buckets without a lock.
  * Cost      Measuring takes two system calls. Other users pay a branch. */

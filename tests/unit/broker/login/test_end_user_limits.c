@@ -278,6 +278,19 @@ Test(end_user_limits, each_kib_of_a_message_counts_as_one_more_delivery)
     cr_expect_eq(count_free_messages(end_user("eve", ""), 4096), 10);
 }
 
+Test(end_user_limits, deliveries_make_a_user_busy)
+{
+    struct client *eve;
+
+    trust("limits { max_deliveries_per_second: 100 }, permissions { publish: chat }");
+    fill_room(8);
+    eve = end_user("eve", "");
+    say(eve, MESSAGE);
+    cr_expect_not(end_user_is_busy(&eve->peer));
+    say(eve, MESSAGE);
+    cr_expect(end_user_is_busy(&eve->peer));
+}
+
 Test(end_user_limits, minus_one_removes_the_limit_on_deliveries)
 {
     trust(OWN ", limits { max_deliveries_per_second: -1, " ANY_RATE " }");
