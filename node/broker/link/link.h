@@ -158,8 +158,8 @@ bool link_has_interest(const struct peer *p);
 struct account *link_account(const struct peer *p);
 
 /* Returns how many bytes of messages the link may have now, if it has <pending>. Unless the operator has fixed that
- * limit, the link may use half of the node's memory for messages. When memory is short, a link that is behind (pace.h)
- * stops growing, so that the node need not close clients for it. */
+ * limit, the link may use half of the node's memory for messages. Under memory pressure, a link that is behind
+ * (pace.h) stops growing, so that the node need not close clients for it. */
 size_t link_messages_max(const struct link *link, size_t pending);
 
 /* Whether the outbox has room for <bytes> of messages. If not, the caller drops them. A single message may exceed the

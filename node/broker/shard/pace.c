@@ -20,7 +20,7 @@
 /* By default one end user cannot have this many subscriptions. */
 #define HIGH_FANOUT 1000
 
-/* What the consumers of a batch on one shard mean for its publisher. */
+/* One shard's charge to the publisher of a batch. */
 struct report {
     uint64_t cid;
     uint64_t behind_ns;     /* the cost of the messages for those that are behind */

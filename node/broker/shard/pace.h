@@ -105,8 +105,8 @@ void pace_receive(struct shard *shard, struct bytes contents);
 /* Whether the pause of <p> has to go on, because it still owes too much. */
 bool pace_is_in_debt(const struct peer *p, uint64_t now_ns);
 
-/* Whether <p> was recently paused for its debt. What it sends before a charge arrives is almost free, since the debt
- * has a maximum. So such a publisher is read in small portions, and a client also awaits the other shards. */
+/* Whether <p> was recently paused for its debt. The debt has a maximum, so messages are almost free until a charge
+ * arrives. So the runtime reads such a publisher in small portions, and a client also awaits the other shards. */
 bool pace_is_slowed(const struct peer *p);
 
 #endif

@@ -23,8 +23,8 @@
 /* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
 #define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
 
-#define FULL_NODE_BYTES                                                                            \
-    (UINT64_C(1) << 20) /* a queue may hold this much even if the memory is full */
+/* A queue may hold this much even if the node's memory is full. */
+#define FULL_NODE_BYTES (UINT64_C(1) << 20)
 
 /* The time between two reviews. It grows with the queue, so that they take a small part of the thread. */
 #define REVIEW_NS (500 * CLOCK_NS_PER_MS)
