@@ -31,7 +31,7 @@ enum status_fate {
     X(STATUS_SHUTDOWN, NULL, CLOSES, "Server Shutdown")                                            \
     X(STATUS_NOT_JOINED, NULL, CLOSES_AND_LOGS, "Cluster Not Joined")                              \
     X(STATUS_KICKED, NULL, CLOSES, "Kicked") /* by a request in the system account */              \
-    X(STATUS_MOVED, NULL, CLOSES, "Moved")   /* by a drain or rebalancing */                       \
+    X(STATUS_MOVED, NULL, CLOSES, "Moved")   /* by a drain */                                      \
     X(STATUS_DUPLICATE_CLIENT_ID, NULL, CLOSES, "Duplicate Client ID") /* a newer one has it */    \
     X(STATUS_UNSUPPORTED, NULL, CLOSES, "Unsupported Feature")         /* by refuse_unsupported */ \
     X(STATUS_UNKNOWN_OPERATION, "Unknown Protocol Operation", CLOSES_AND_LOGS, "Parse Error")      \

@@ -105,6 +105,28 @@ void acceptor_serve(struct acceptor *acceptor, acceptor_fn *accept, void *arg)
     start_accepting(acceptor);
 }
 
+void acceptor_suspend(struct acceptor *acceptor)
+{
+    if (acceptor->listener == NULL || acceptor->accept == NULL || acceptor->is_suspended)
+        return;
+    acceptor->is_suspended = true;
+    stop_accepting(acceptor);
+    ev_timer_stop(acceptor->loop, &acceptor->again);
+    listener_suspend(acceptor->listener);
+}
+
+bool acceptor_resume(struct acceptor *acceptor)
+{
+    if (acceptor->listener == NULL)
+        return true;
+    if (!listener_resume(acceptor->listener))
+        return false;
+    if (acceptor->is_suspended)
+        start_accepting(acceptor);
+    acceptor->is_suspended = false;
+    return true;
+}
+
 void acceptor_reserve_files(struct acceptor *acceptor)
 {
     struct rlimit limit;

@@ -21,6 +21,7 @@ struct acceptor {
     ev_io acceptable[LISTENER_SOCKETS_MAX]; /* one for each socket of the listener */
     ev_timer again;                         /* ends a pause */
     int fd_end; /* close connections whose descriptor is not below this; 0: no limit */
+    bool is_suspended;
     acceptor_fn *accept;
     void *arg;
 };
@@ -36,6 +37,14 @@ bool acceptor_open(struct acceptor *acceptor, struct ev_loop *loop, const char *
 
 /* Starts accepting: <accept> is called for each connection. */
 void acceptor_serve(struct acceptor *acceptor, acceptor_fn *accept, void *arg);
+
+/* Makes the kernel refuse new connections, but keeps the port reserved. Does nothing before acceptor_serve(), or if the
+ * port is closed or suspended. */
+void acceptor_suspend(struct acceptor *acceptor);
+
+/* Ends acceptor_suspend() or listener_suspend(). Does nothing if the port is closed or listens. False on failure; errno
+ * says why. */
+bool acceptor_resume(struct acceptor *acceptor);
 
 /* Reserves descriptors for other ports and for files: ACCEPTOR_FILES_LEFT, or an eighth of the process's limit
  * if that is less. The acceptor closes a connection at once if it would take one of them. Use this on ports where

@@ -250,9 +250,15 @@ unsigned listener_port(const struct listener *listener)
 void listener_suspend(struct listener *listener)
 {
     for (size_t i = 0; i < listener->count; i++) {
+        struct sockaddr_storage address;
+        socklen_t len = sizeof address;
+
+        getsockname(listener->fds[i], (struct sockaddr *)&address, &len);
+        shutdown(listener->fds[i], SHUT_RD);
+        /* Linux has just released the port if it chose it. Otherwise this fails, and does no harm. */
+        (void)bind(listener->fds[i], (struct sockaddr *)&address, len);
         /* With SO_REUSEADDR, another socket could take the port while this one does not listen. */
         setsockopt(listener->fds[i], SOL_SOCKET, SO_REUSEADDR, &(int){0}, sizeof(int));
-        shutdown(listener->fds[i], SHUT_RD);
     }
 }
 

@@ -48,8 +48,7 @@ size_t listener_count(const struct listener *listener);
 int listener_fd(const struct listener *listener, size_t i);
 const struct address_ip *listener_address(const struct listener *listener, size_t i);
 
-/* Makes the kernel refuse connections, but keeps the port reserved. Do not wait on the sockets meanwhile. The port must
- * have been opened by its number, since Linux would release one that it has chosen. */
+/* Makes the kernel refuse connections, but keeps the port reserved. Do not wait on the sockets meanwhile. */
 void listener_suspend(struct listener *listener);
 
 /* Listens again. Does nothing if the listener is not suspended. False on failure; errno says why. */

@@ -47,8 +47,6 @@ struct options {
     /* clients of the nodes */
     char *client_advertise;    /* empty: none */
     char *websocket_advertise; /* empty: none */
-    bool balance;              /* ask nodes with too many clients to close some */
-    int64_t balance_after_ns;
 
     /* HTTP API */
     char *http_host;

@@ -9,7 +9,7 @@
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
-#include "lookupd/registry/choice/balance.h"
+#include "lookupd/registry/choice/choice.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -72,8 +72,6 @@ static bool set_registry_options(struct registry_options *chosen, const struct o
                                         .ping_interval_ns = options->ping_interval_ns,
                                         .ping_max = options->ping_max,
                                         .tombstone_for_ns = options->tombstone_for_ns,
-                                        .balances_clients = options->balance,
-                                        .balance_after_ns = options->balance_after_ns,
                                         .gathers_incidents = true};
     write_advertised_url(options->client_advertise, NATS_PORT, chosen->client_url);
     write_advertised_url(options->websocket_advertise, 0, chosen->websocket_url);
@@ -225,7 +223,7 @@ static void on_due(struct ev_loop *loop, ev_timer *timer, int events)
     (void)events;
     update_time(server);
     registry_tick(&server->registry);
-    balance_tick(&server->registry, &server->balance_due_ns);
+    choice_move_clients(&server->registry, &server->moves_due_ns);
 }
 
 /* Runs at the end of each turn of the loop. Updates the state of DNS, and sets the timer to the next deadline. */
@@ -234,7 +232,7 @@ static void on_loop_sleep(struct ev_loop *loop, ev_prepare *watcher, int events)
     struct server *server = watcher->data;
     const struct directory *directory = &server->instances.directory;
     const struct directory_query healthy = {.statuses = DIRECTORY_HEALTHY};
-    uint64_t due_ns = min_of(registry_next_due(&server->registry), server->balance_due_ns);
+    uint64_t due_ns = min_of(registry_next_due(&server->registry), server->moves_due_ns);
     uint64_t now_ns = server->registry.now_ns;
     double seconds = due_ns <= now_ns ? 0 : (double)(due_ns - now_ns) / 1e9;
 

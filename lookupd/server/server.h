@@ -38,9 +38,9 @@ struct server {
     struct file_watch tls_watch;
     struct tls_report certificates;
     struct api_process process;
-    uint64_t balance_due_ns;
-    ev_check turn_begin; /* updates the registry's time when the loop wakes up */
-    ev_prepare turn_end; /* sets <due> before the loop sleeps */
+    uint64_t moves_due_ns; /* see choice_move_clients() */
+    ev_check turn_begin;   /* updates the registry's time when the loop wakes up */
+    ev_prepare turn_end;   /* sets <due> before the loop sleeps */
     ev_timer due;
 };
 

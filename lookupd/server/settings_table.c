@@ -135,16 +135,6 @@ static const struct option options_table[] = {
     {"websocket.advertise", NULL, NULL, NULL, SECTION_CLIENTS, OPTION_ADDRESS,
      FIELD(websocket_advertise), .default_label = "the addresses of nodes",
      .help = "Like client_advertise, for WebSocket clients. The port is required"},
-    {"balance", NULL, "balance", NULL, SECTION_CLIENTS, OPTION_BOOL, FIELD(balance),
-     .is_reloadable = true,
-     .help = "Rebalance NATS clients among the nodes of each zone. A node with more than its share "
-             "closes at most 5% of its clients per second, and they reconnect to other nodes"},
-    {"balance_after", NULL, "balance_after", "<duration>", SECTION_CLIENTS, OPTION_DURATION,
-     FIELD(balance_after_ns), .default_number = 30 * SECONDS, .min = 0, .max = DAYS,
-     .seconds = SECONDS_ACCEPTED, .is_reloadable = true, .is_unstable = true,
-     .help =
-         "Rebalance only when no node has joined or been stopping for this long. Make it longer "
-         "than the pauses of a rolling upgrade. A number means seconds"},
 
     /* HTTP API */
     {"http.listen", NULL, "http", "<host:port>", SECTION_HTTP, OPTION_LISTEN, 0,

@@ -111,6 +111,17 @@ static bool listen_on_port(struct client_port *port)
     return true;
 }
 
+/* Stops the node, and returns false, if the port cannot listen again. */
+static bool resume_port(struct client_port *port)
+{
+    if (acceptor_resume(&port->acceptor))
+        return true;
+    log_event(LOG_ERROR, "listener.lost", "for=%s reason=\"%s\"",
+              client_protocols[port->kind].label, strerror(errno));
+    node_leave(port->node);
+    return false;
+}
+
 /* True if the node is unready only because of its modules, and one of these lets the NATS port serve clients
  * meanwhile. admission.c sets <module_reason> only once the node has finished waiting for other nodes. */
 static bool module_serves_unready(const struct cluster *cluster)
@@ -163,12 +174,8 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
         if (port->acceptor.listener == NULL || port->acceptor.accept != NULL ||
             (expects_to_join && kind != PORT_NATS))
             continue;
-        if (!listener_resume(port->acceptor.listener)) {
-            log_event(LOG_ERROR, "listener.lost", "for=%s reason=\"%s\"",
-                      client_protocols[kind].label, strerror(errno));
-            node_leave(node);
+        if (!resume_port(port))
             return;
-        }
         acceptor_serve(&port->acceptor, open_on_worker, port);
         if (kind == PORT_NATS)
             ports_file_log(node);
@@ -263,6 +270,20 @@ bool client_ports_open(struct node *node)
     node->joining.data = node;
     ev_prepare_start(node->workers[0].loop, &node->joining);
     return true;
+}
+
+void client_ports_suspend(struct node *node)
+{
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++)
+        acceptor_suspend(&node->client_ports[kind].acceptor);
+}
+
+void client_ports_resume(struct node *node)
+{
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (node->client_ports[kind].acceptor.is_suspended)
+            resume_port(&node->client_ports[kind]);
+    }
 }
 
 void client_ports_close(struct node *node)

@@ -43,6 +43,11 @@ struct client_port {
  * The node logs "Server is ready" when the NATS port begins to accept. */
 bool client_ports_open(struct node *node);
 
+/* The first makes the kernel refuse new clients, and the second accepts them again. A second call does nothing. The
+ * node stops if a port cannot listen again. */
+void client_ports_suspend(struct node *node);
+void client_ports_resume(struct node *node);
+
 /* Stops listening. A second call does nothing. */
 void client_ports_close(struct node *node);
 

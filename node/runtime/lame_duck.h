@@ -57,11 +57,6 @@ void lame_duck_begin(struct lame_duck *duck, struct node *node);
 /* The same, with the times above, as parts of drain_timeout. */
 void lame_duck_drain(struct lame_duck *duck, struct node *node);
 
-/* Closes counts[i] clients of the account with index i, so that they connect to other nodes. <counts> has <accounts>
- * items, and is decremented for each closed client. The node keeps running: the system account calls this to balance
- * or drain it. */
-void lame_duck_move_clients(struct node *node, uint32_t *counts, uint32_t accounts);
-
 /* Stops closing clients, because the node is stopping. Does nothing if lame duck mode is off. */
 void lame_duck_stop(struct lame_duck *duck);
 

@@ -10,7 +10,6 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/runtime/lame_duck.h"
 #include "node/runtime/monitoring.h"
 #include "node/runtime/reload.h"
 #include "node/runtime/system/cpus.h"
@@ -297,7 +296,8 @@ bool node_start(struct node *node)
                                                    .monitor = &node->monitor.callbacks,
                                                    .measure = node_measure,
                                                    .reload = reload_on_request,
-                                                   .move_clients = lame_duck_move_clients});
+                                                   .move_clients = client_moves_continue,
+                                                   .keep_clients = client_moves_end});
     if (!broker_open_modules(&node->workers[SHARD_HOME].shard) || !start_workers(node) ||
         !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
         !leaf_io_start(&node->leaf_io))
@@ -428,6 +428,7 @@ void node_leave(struct node *node)
     node->is_leaving = true;
     node->leaves_by_ns = max_of(node->leaves_by_ns, clock_now_ns() + LEAVE_NS_MAX);
     client_ports_close(node);
+    client_moves_end(node);
     system_account_say(&node->workers[SHARD_HOME].shard, ".SHUTDOWN");
     if (node->broker.cluster != NULL)
         membership_announce_stop(node->broker.cluster);
@@ -460,6 +461,7 @@ void node_stop(struct node *node)
     struct shard_stats sum = {0};
 
     client_ports_close(node);
+    client_moves_end(node);
     file_watch_end(&node->tls_watch);
     key_sources_stop(&node->key_sources);
     interfaces_watch_end(&node->addresses);

@@ -20,6 +20,7 @@
 #include "node/monitor/monitor.h"
 #include "node/monitor/system_account/system_account.h"
 #include "node/runtime/balance.h"
+#include "node/runtime/client_moves.h"
 #include "node/runtime/client_ports.h"
 #include "node/runtime/cluster_io.h"
 #include "node/runtime/key_sources.h"
@@ -51,6 +52,7 @@ struct node {
     unsigned worker_count;
     ev_prepare joining; /* see client_ports_open() */
     struct client_port client_ports[PORT_KINDS];
+    struct client_moves client_moves;
     struct file_watch tls_watch;
     struct interfaces_watch addresses;
     struct tls_report certificates;

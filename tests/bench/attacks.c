@@ -234,30 +234,6 @@ static void leave_messages_unfinished(const struct load_options *options)
 
 /* --- attacks on a lookup daemon --- */
 
-#define MOVING_CONNECTIONS 400
-#define MOVE_SECONDS 3 /* the daemon asks nodes once a second to close clients */
-
-/* Connections without a login that all go to one node, and then to the other. The daemon should not balance them. */
-static void move_between_nodes(const struct load_options *options)
-{
-    const struct load_broker *const nodes[] = {&options->broker, &options->far};
-    struct load_broker system_account = options->broker;
-    int fds[MOVING_CONNECTIONS] = {0};
-    struct peer operator;
-
-    load_log_in(&system_account, 3);
-    peer_open(&operator, "operator", &system_account);
-    for (unsigned move = 0;; move++) {
-        for (unsigned i = 0; i < MOVING_CONNECTIONS; i++)
-            replace_connection(&fds[i], nodes[move % 2]);
-        /* The nodes report their load to the daemon now. Otherwise they do so every five seconds. */
-        peer_sendf(&operator, "PUB $SYS.REQ.SERVER.PING 0\r\n\r\n");
-        if (move == 0)
-            report_ready();
-        nanosleep(&(struct timespec){.tv_sec = MOVE_SECONDS}, NULL);
-    }
-}
-
 static void guess_passwords_of_api(const struct load_options *options)
 {
     report_ready();
@@ -373,7 +349,6 @@ const struct attack attacks[] = {
     {"strangers", connect_without_login, ATTACK_NODE},
     {"passwords", guess_passwords, ATTACK_NODE},
     {"unfinished", leave_messages_unfinished, ATTACK_NODE},
-    {"balance", move_between_nodes, ATTACK_LOOKUPD},
     {"guesses", guess_passwords_of_api, ATTACK_LOOKUPD},
 };
 const unsigned attack_count = sizeof attacks / sizeof attacks[0];

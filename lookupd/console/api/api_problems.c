@@ -4,7 +4,7 @@
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
 #include "lookupd/http/problems.h"
-#include "lookupd/registry/choice/balance.h"
+#include "lookupd/registry/choice/choice.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/split.h"
@@ -125,14 +125,10 @@ static void check_state(struct problems *problems, const struct member *m)
     uint64_t since_ns = m->state_since_wall_ns != 0 ? m->state_since_wall_ns : m->since_wall_ns;
 
     if (member_state(problems->registry, m) == MEMBER_DRAINING)
-        problems_add(problems, node_problem(m, "node_draining", since_ns),
-                     "The node is draining: no new clients are sent to it.");
-    if (balance_is_stuck(problems->registry, m)) {
-        problems_add(problems, node_problem(m, "balance_paused", m->balance.paused_wall_ns),
-                     "Moving clients off this node has not reduced their number, so rebalancing is "
-                     "paused for an hour or until a node joins. Check that the other nodes have "
-                     "room and that clients can reach them.");
-    }
+        problems_add(problems, node_problem(m, "node_draining", since_ns), "The node is draining%s",
+                     m->is_drained && !choice_has_room_elsewhere(problems->registry, m)
+                         ? ", but keeps its clients, because the other nodes have no room for them."
+                         : ": no new clients are sent to it.");
     if (member_lacks_load(m)) {
         problems_add(problems, node_problem(m, "no_load", m->since_wall_ns),
                      "The node does not report its clients, routes and load. Give it the same "

@@ -1,5 +1,7 @@
 #include "lookupd/registry/choice/choice.h"
 
+#include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lookupd/registry/choice/client_url.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -56,10 +58,33 @@ static const struct member *find_largest_cluster(const struct registry *registry
 
 /* --- which nodes ------------------------------------------------------------------------------ */
 
+/* Clients get only the nodes of the first kind that has any. */
+enum availability { AVAILABLE, DRAINED, PARTITIONED, UNAVAILABLE };
+
+static enum availability availability_of(const struct registry *registry, const struct member *m)
+{
+    enum member_state state = member_state(registry, m);
+    bool is_only_drained = state == MEMBER_DRAINING && m->is_drained && !m->is_shutting_down;
+
+    if (m->session->is_closing || m->info.unready || (state != MEMBER_UP && !is_only_drained))
+        return UNAVAILABLE;
+    if (m->is_split_off || !member_is_heard(m))
+        return PARTITIONED;
+    return is_only_drained ? DRAINED : AVAILABLE;
+}
+
+/* Returns how many further clients the node can take. */
+static uint64_t room_of(const struct member *m)
+{
+    uint64_t max = m->condition.max_connections == 0 ? UINT32_MAX : m->condition.max_connections;
+
+    return m->condition.is_full ? 0 : max - min_of(max, member_expected_connections(m));
+}
+
 struct candidate {
     struct member *member;
+    enum availability availability;
     bool is_full;
-    bool is_partitioned;
     bool is_near;
     uint64_t load;
     uint64_t chance;
@@ -67,8 +92,8 @@ struct candidate {
 
 static bool is_better(const struct candidate *a, const struct candidate *b)
 {
-    if (a->is_partitioned != b->is_partitioned)
-        return b->is_partitioned;
+    if (a->availability != b->availability)
+        return a->availability < b->availability;
     if (a->is_full != b->is_full)
         return b->is_full;
     if (a->is_near != b->is_near)
@@ -85,20 +110,14 @@ static bool is_reachable(const struct member *member)
     return client_url_gather(&member->info.connect_urls, &one, 0, 1) == 1;
 }
 
-bool choice_is_open(const struct registry *registry, const struct member *member)
-{
-    return !member->session->is_closing && !member->info.unready &&
-           member_state(registry, member) == MEMBER_UP;
-}
-
 /* <like> is a node of the wanted cluster, or NULL if <wish> names the cluster. */
-static bool is_eligible(const struct registry *registry, const struct choice_request *wish,
-                        const struct member *like, const struct member *member)
+static bool is_eligible(const struct choice_request *wish, const struct member *like,
+                        const struct member *member)
 {
     if (like != NULL ? !member_may_meet(like, member)
                      : !bytes_equal_str(wish->cluster, member_cluster(member)))
         return false;
-    return choice_is_open(registry, member) && is_reachable(member);
+    return is_reachable(member);
 }
 
 /* Inserts <added> into the sorted array <best> of at most <max> nodes. Returns the new count. */
@@ -129,23 +148,47 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         struct candidate candidate = {
             .member = m,
-            .is_full = m->condition.is_full ||
-                       (m->condition.max_connections != 0 &&
-                        member_expected_connections(m) >= m->condition.max_connections),
-            .is_partitioned = m->is_split_off || !member_is_heard(m),
+            .availability = availability_of(registry, m),
+            .is_full = room_of(m) == 0,
             .is_near = wish->zone.len > 0 && bytes_equal_str(wish->zone, m->zone),
             .load = member_expected_connections(m),
             .chance = random_next(&registry->random),
         };
 
-        if (is_eligible(registry, wish, like, m))
+        if (candidate.availability != UNAVAILABLE && is_eligible(wish, like, m))
             count = insert_candidate(candidates, count, count_max, &candidate);
     }
-    while (count > 0 && candidates[count - 1].is_partitioned && !candidates[0].is_partitioned)
+    while (count > 0 && candidates[count - 1].availability != candidates[0].availability)
         count--;
     for (size_t i = 0; i < count; i++)
         best[i] = candidates[i].member;
     if (is_taken && count > 0)
         best[0]->sent_clients++;
     return count;
+}
+
+/* --- drained nodes ---------------------------------------------------------------------------- */
+
+/* With room for only some clients, the others would be locked out, and the node would close them again and again. */
+bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member)
+{
+    uint64_t room = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (availability_of(registry, m) == AVAILABLE && member_may_meet(m, member))
+            room += room_of(m);
+    }
+    return room > 0 && room >= member->load.connections;
+}
+
+void choice_move_clients(struct registry *registry, uint64_t *due_ns)
+{
+    if (registry->now_ns < *due_ns)
+        return;
+    *due_ns = registry->now_ns + CLOCK_NS_PER_SEC;
+    split_mark(registry);
+    for (struct member *m = registry->members; m != NULL; m = m->next) {
+        if (m->is_drained && member_is_natter(m) && choice_has_room_elsewhere(registry, m))
+            registry_move_clients(m);
+    }
 }

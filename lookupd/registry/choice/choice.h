@@ -1,11 +1,12 @@
-/* choice: picks the best nodes for a client.
+/* choice: picks the best nodes for a client, and moves the clients of drained nodes.
  *
  * Nodes in the client's zone come first, then the least loaded ones. The load is the number of
  * connections in the node's last load report, plus the clients sent there since. Equal nodes are
- * ordered at random, so many clients asking at once spread evenly. Nodes that are draining or
+ * ordered at random, so many clients asking at once spread evenly. Nodes that are stopping or
  * tombstoned, or that name no usable client URL (client_url.h), are never picked. Nodes whose load
  * has reached their max_connections come last, and so do those without memory for new clients.
- * Nodes that are split off, or are not heard, are picked only if there is no other.
+ * Drained nodes are picked only if there is no other. The last resort is a node that is split off,
+ * or is not heard.
  *
  * If the request names no cluster, the cluster with the most nodes is used, and the first by
  * name among equals. That choice does not depend on the load, so clients always end up in the
@@ -31,7 +32,11 @@ struct choice_request {
 size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
                    struct member *best[CHOICE_MAX]);
 
-/* Whether clients may be sent to this node: it is ready, and not closing, draining or tombstoned. */
-bool choice_is_open(const struct registry *registry, const struct member *member);
+/* Whether the available nodes of its cluster together have room for all clients of <member>. */
+bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member);
+
+/* Once per second, asks each drained natter node to move clients if there is room for them elsewhere. The caller keeps
+ * *due_ns, which is 0 at first, and calls again at that time. */
+void choice_move_clients(struct registry *registry, uint64_t *due_ns);
 
 #endif

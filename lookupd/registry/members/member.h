@@ -23,15 +23,6 @@ struct server_session;
 
 #define MEMBER_CLUSTER_MAX SERVER_INFO_NAME_MAX /* bytes of a cluster's name */
 
-/* Whether closing clients of a node helps to spread them: see balance.h. */
-struct balance_trial {
-    uint32_t requests;    /* in this trial; 0: the node has no more than its share */
-    uint64_t connections; /* when the trial began */
-    uint64_t paused_ns;   /* when it turned out not to help; 0: it may help */
-    uint64_t paused_wall_ns;
-    uint64_t joined; /* nodes that had registered at that time */
-};
-
 struct member {
     struct member *next;  /* in the registry's list */
     struct member **back; /* see list.h */
@@ -57,11 +48,8 @@ struct member {
     uint64_t condition_due_ns;    /* when it is asked for its condition again */
     uint32_t sent_clients;        /* clients sent there since the last load report */
     uint32_t connecting_clients;  /* clients sent earlier that are still connecting */
-    struct balance_trial balance;
-    uint64_t cluster_changed_ns; /* when balance_tick() last saw a new or stopping node */
     struct incident_watch watch;
     void *watcher_state;             /* see struct registry_watcher */
-    bool is_known_to_balance;        /* balance_tick() has seen it */
     bool is_lame_duck;               /* reported in its INFO */
     bool is_drained;                 /* through this daemon, or as its INFO reports */
     uint64_t tombstoned_until_ns;    /* set by the operator on this daemon; 0: not tombstoned */

@@ -335,12 +335,11 @@ void registry_state_changed(struct registry *registry, struct member *member)
 
 /* --- commands of the operator ----------------------------------------------------------------- */
 
-static void send_node_request(struct member *member, const char *what, const char *payload)
+static void send_node_request(struct member *member, const char *what)
 {
     char line[512];
-    int len = snprintf(line, sizeof line, "RMSG %s $SYS.REQ.SERVER.%s.%s %zu\r\n%s\r\n",
-                       member_system_account(member), member->info.server_id, what, strlen(payload),
-                       payload);
+    int len = snprintf(line, sizeof line, "RMSG %s $SYS.REQ.SERVER.%s.%s 0\r\n\r\n",
+                       member_system_account(member), member->info.server_id, what);
 
     server_session_send(member->session, bytes_of(line, (size_t)len));
 }
@@ -350,8 +349,7 @@ static void set_drained(struct registry *registry, struct member *member, bool i
     enum member_state before = member_state(registry, member);
 
     member->is_drained = is_drained;
-    member->balance = (struct balance_trial){.requests = 0};
-    send_node_request(member, is_drained ? "DRAIN" : "UNDRAIN", "");
+    send_node_request(member, is_drained ? "DRAIN" : "UNDRAIN");
     if (member_state(registry, member) != before)
         registry_state_changed(registry, member);
 }
@@ -366,12 +364,9 @@ void registry_undrain(struct registry *registry, struct member *member)
     set_drained(registry, member, false);
 }
 
-void registry_move_clients(struct member *member, uint64_t keep)
+void registry_move_clients(struct member *member)
 {
-    char payload[64];
-
-    snprintf(payload, sizeof payload, "{\"keep\":%llu}", (unsigned long long)keep);
-    send_node_request(member, "MOVE", payload);
+    send_node_request(member, "MOVE");
 }
 
 void registry_tombstone(struct registry *registry, struct member *member)

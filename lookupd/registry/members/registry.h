@@ -58,9 +58,7 @@ struct registry_options {
     char
         client_url[REGISTRY_URL_SIZE]; /* that nodes tell their clients: "host:port"; "" for none */
     char websocket_url[REGISTRY_URL_SIZE];
-    int64_t balance_after_ns; /* the option balance_after */
-    bool balances_clients;    /* the option balance */
-    bool gathers_incidents;   /* from nodes; the simulator does not expect these requests */
+    bool gathers_incidents; /* from nodes; the simulator does not expect these requests */
 };
 
 struct registry_counts {
@@ -174,8 +172,8 @@ void registry_drain(struct registry *registry, struct member *member);
 void registry_undrain(struct registry *registry, struct member *member);
 void registry_tombstone(struct registry *registry, struct member *member);
 
-/* Asks a node to close some of its clients, while it has more than <keep>. They reconnect to other nodes. */
-void registry_move_clients(struct member *member, uint64_t keep);
+/* Asks a drained node to close some of its clients, and to refuse new ones for three seconds. */
+void registry_move_clients(struct member *member);
 
 void registry_check(const struct registry *registry);
 

@@ -152,10 +152,9 @@ struct account {
 
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
     _Atomic(struct warnings *)
-        warnings;                    /* those that were logged, or NULL: see api_impl/protocol.c */
-    _Atomic uint32_t connections;    /* current clients */
-    _Atomic uint32_t logged_in;      /* those of them that have sent CONNECT */
-    _Atomic uint32_t module_clients; /* those of <logged_in> that do not speak NATS */
+        warnings;                 /* those that were logged, or NULL: see api_impl/protocol.c */
+    _Atomic uint32_t connections; /* current clients */
+    _Atomic uint32_t logged_in;   /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
     _Atomic uint32_t leafnodes;          /* current connections to leaf nodes and hubs */
     _Atomic uint32_t leaf_logins;        /* those of them that the other side has opened */

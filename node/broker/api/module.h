@@ -181,8 +181,6 @@ struct module {
      * without a login. Both may publish. */
     void (*peer_joined)(struct peer *peer);
     void (*peer_left)(struct peer *peer);
-    /* Whether to close a new connection before its INFO. */
-    bool (*turns_away)(struct client *client);
     /* Answers $SYS.REQ.USER.INFO. */
     void (*send_user_info)(const struct client *client, struct bytes reply);
 

@@ -82,7 +82,6 @@ void client_deny(struct client *c, const struct denial *denial)
  * clients ignore an empty one. If lookup daemons advertise addresses, or with no_advertise, the list
  * has only those of the daemons. */
 static struct server_urls urls_for_client(const struct broker *broker, const struct client *client,
-                                          struct server_urls omitted,
                                           const char *items[CLIENT_URLS_MAX])
 {
     const char *ip = client->peer.ip;
@@ -96,16 +95,13 @@ static struct server_urls urls_for_client(const struct broker *broker, const str
                              (sources[1].count > 0 || client->has_urls);
 
     for (size_t s = includes_own_urls ? 0 : 1; s < sizeof sources / sizeof sources[0]; s++) {
-        for (size_t i = 0; i < sources[s].count && urls.count < CLIENT_URLS_MAX; i++) {
-            if (!broker_lists_url(omitted.items, omitted.count, sources[s].items[i]))
-                items[urls.count++] = sources[s].items[i];
-        }
+        for (size_t i = 0; i < sources[s].count && urls.count < CLIENT_URLS_MAX; i++)
+            items[urls.count++] = sources[s].items[i];
     }
     return urls;
 }
 
-static size_t write_info_without(struct client *client, bool names_account,
-                                 struct server_urls omitted, char *out, size_t cap)
+size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap)
 {
     struct broker *broker = client->peer.shard->broker;
     const struct options *options = client->peer.shard->options;
@@ -151,24 +147,11 @@ static size_t write_info_without(struct client *client, bool names_account,
     broker_read(broker);
     info.cluster = broker->cluster_name;
     if (broker->cluster_name != NULL)
-        info.connect_urls = urls_for_client(broker, client, omitted, items);
+        info.connect_urls = urls_for_client(broker, client, items);
     client->has_urls |= info.connect_urls.count > 0;
     len = server_info_write(&info, out, cap);
     broker_read_end(broker);
     return len;
-}
-
-size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap)
-{
-    return write_info_without(client, names_account, (struct server_urls){0}, out, cap);
-}
-
-void client_withdraw_urls(struct client *c, const struct server_urls *urls)
-{
-    char line[SERVER_INFO_LINE_MAX];
-
-    if (urls->count > 0 && c->has_urls && c->connect.protocol >= 1 && c->peer.has_ponged)
-        peer_send(&c->peer, bytes_of(line, write_info_without(c, false, *urls, line, sizeof line)));
 }
 
 void client_send_info(struct client *c, bool names_account)
@@ -208,6 +191,25 @@ bool client_finish_work(struct client *c, bool (*close)(struct client *c))
         }
     }
     return false;
+}
+
+/* A member of a work queue may take long to finish its jobs. It stays if the node was undrained meanwhile. */
+static bool close_if_drained(struct client *c)
+{
+    c->is_finishing = c->peer.shard->broker->is_drained;
+    if (c->is_finishing && !peer_is_ending(&c->peer))
+        peer_close_in_order(&c->peer, STATUS_MOVED);
+    return c->is_finishing;
+}
+
+void client_move_away(struct client *c)
+{
+    if (client_closes_later(c) || client_finish_work(c, close_if_drained))
+        return;
+    if (client_protocols[c->port_kind].notify != NULL && c->peer.kind->has_interest(&c->peer))
+        client_ask_to_move(c);
+    else
+        peer_close_in_order(&c->peer, STATUS_MOVED);
 }
 
 uint64_t client_expired(struct peer *p)
@@ -607,7 +609,6 @@ void client_note_login(struct client *c)
     counts[PORT_LOGINS]++;
     c->is_logged_in = true;
     atomic_fetch_add(&c->account->logged_in, 1);
-    atomic_fetch_add(&c->account->module_clients, client_protocol_is_module(c->port_kind));
     note_account_change(c);
     MODULES_CALL(peer_joined, &c->peer);
 }
@@ -629,9 +630,7 @@ enum status client_join(struct client *c, struct account *account)
     }
     if (c->is_logged_in) {
         atomic_fetch_sub(&c->account->logged_in, 1);
-        atomic_fetch_sub(&c->account->module_clients, client_protocol_is_module(c->port_kind));
         atomic_fetch_add(&account->logged_in, 1);
-        atomic_fetch_add(&account->module_clients, client_protocol_is_module(c->port_kind));
     }
     atomic_fetch_sub(&c->account->subscription_bytes, c->subscription_bytes);
     atomic_fetch_add(&account->subscription_bytes, c->subscription_bytes);
@@ -728,7 +727,6 @@ void client_free(struct peer *p)
         if (p->status != STATUS_KICKED)
             counts[PORT_CUT_OFFS] += status_reason_is_cut_off(status_reason(p->status), true);
         atomic_fetch_sub(&c->account->logged_in, 1);
-        atomic_fetch_sub(&c->account->module_clients, client_protocol_is_module(c->port_kind));
     }
     if (c->login.is_admitted) {
         struct shard_stats traffic = peer_traffic(p);

@@ -41,11 +41,9 @@ struct client {
     bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
     bool no_responders : 1;
     bool pedantic : 1;
-    bool info_is_due : 1; /* see client_send_due_info() */
-    bool has_urls : 1;    /* has received connect_urls in INFO */
-    bool must_move : 1;   /* INFO asks it to use another server */
-    /* It seems to have come back after it was asked to move: see monitor/system_account/client_moves.h. */
-    bool has_returned : 1;
+    bool info_is_due : 1;   /* see client_send_due_info() */
+    bool has_urls : 1;      /* has received connect_urls in INFO */
+    bool must_move : 1;     /* INFO asks it to use another server */
     bool is_logged_in : 1;  /* its CONNECT was accepted */
     bool has_new_login : 1; /* it has sent CONNECT, and client_note_login() has yet to count that */
     bool hands_over : 1;    /* see client_hand_over() */
@@ -59,7 +57,6 @@ struct client {
     bool is_other_user : 1; /* that check has found valid credentials of another user */
     bool has_expired : 1;   /* see client_expired() */
     bool is_finishing : 1;  /* see finish_client() in api/module.h */
-    bool is_drained : 1;    /* its last move began on a drained node */
     bool is_lingering : 1;  /* see client_linger() */
     bool has_ended : 1;     /* its connection is gone, so any message that it publishes is a will */
     bool awaits_intakes : 1; /* it sleeps in client_await_intakes() */
@@ -143,11 +140,6 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
 
 void client_send_info(struct client *c, bool names_account);
 
-/* Sends an INFO without these connect_urls, so that the client forgets them until its next INFO. Does nothing if the
- * client accepts no INFO now. */
-struct server_urls;
-void client_withdraw_urls(struct client *c, const struct server_urls *urls);
-
 /* Call this after each PONG. The first one after CONNECT is followed by an INFO that also names the client's account.
  * Clients with protocol 0 do not get it. */
 void client_send_due_info(struct client *c);
@@ -166,6 +158,10 @@ static inline bool client_closes_later(struct client *c)
 
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
 bool client_finish_work(struct client *c, bool (*close)(struct client *c));
+
+/* Closes a client of a drained node. A worker of a work queue first finishes its jobs. A subscriber whose protocol has
+ * notify() is closed by that protocol, which may let it connect elsewhere first. */
+void client_move_away(struct client *c);
 
 /* See expired() in struct peer_kind. A backend may finish its jobs, for at most CLIENT_EXPIRED_NS. */
 #define CLIENT_EXPIRED_NS (600 * CLOCK_NS_PER_SEC)

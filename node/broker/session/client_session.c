@@ -802,15 +802,6 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     return taken_len;
 }
 
-static bool is_turned_away_by_module(struct client *c)
-{
-    MODULES_WITH (entry, turns_away) {
-        if (entry->module->turns_away(c))
-            return true;
-    }
-    return false;
-}
-
 static bool client_session_shed(struct peer *p)
 {
     service_checks_closed(client_of(p));
@@ -921,17 +912,14 @@ struct client *client_session_begin(const struct peer_setup *setup)
         client_free(&c->peer);
         return NULL;
     }
-    if (is_turned_away_by_module(c))
-        st = STATUS_MOVED;
-    else if (client_protocol_is_module(c->port_kind) &&
-             !client_protocols[c->port_kind].logs_in_first &&
-             atomic_load(&setup->shard->broker->is_joining))
+    if (client_protocol_is_module(c->port_kind) && !client_protocols[c->port_kind].logs_in_first &&
+        atomic_load(&setup->shard->broker->is_joining))
         st = STATUS_NOT_JOINED;
     else if (!client_protocol_is_module(c->port_kind))
         client_send_info(c, false);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
-    if (st != STATUS_MOVED && !login_enter_node(&c->peer))
+    if (!login_enter_node(&c->peer))
         st = STATUS_TOO_MANY_CONNECTIONS;
     if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
         client_session_turn_away(c, st);

@@ -93,7 +93,7 @@ char *account_connections_write(struct system_account *system, struct account *a
 }
 
 /* Publishes the numbers of one account, and returns false if nobody subscribes. As in nats-server, the subject for
- * tools leaves out the global account. The subject for servers has it, because client_moves.h needs its number. */
+ * tools leaves out the global account. */
 static bool publish(struct system_account *system, struct account *account,
                     struct account_traffic *traffic)
 {
@@ -392,8 +392,7 @@ static void update_subscriptions(struct system_account *system)
     struct broker *broker = system->home->broker;
     struct account_connections *c = &system->connections;
     /* With an operator, any account may get a limit later. */
-    bool is_needed = c->is_followed || auth_is_external(system->home->options->auth) ||
-                     has_limited_account(broker);
+    bool is_needed = auth_is_external(system->home->options->auth) || has_limited_account(broker);
 
     if (broker->cluster == NULL || (is_needed && c->is_announced))
         return;
@@ -421,16 +420,6 @@ void account_connections_options_changed(struct shard *home)
     for (struct account *a = home->broker->accounts.first; a != NULL; a = accounts_next_local(a))
         tolerate(system, a, count_excess(a));
     update_subscriptions(system);
-}
-
-bool account_connections_follow(struct system_account *system)
-{
-    struct account_connections *c = &system->connections;
-    bool is_known = system->home->broker->cluster == NULL || c->is_announced;
-
-    c->is_followed = true;
-    update_subscriptions(system);
-    return is_known;
 }
 
 void account_connections_open(struct system_account *system)

@@ -12,8 +12,7 @@
  * Only connected nodes count. When a route closes, or a node begins to shut down, its clients are forgotten at once, so
  * that they can connect here.
  *
- * A node receives the numbers of others only if one of its accounts has max_connections, or after
- * account_connections_follow().
+ * A node receives the numbers of others only if one of its accounts has max_connections.
  *
  * A *report* is one pass over the accounts, which publishes the numbers that have changed. The *excess* of an
  * account is the number of its clients above the limit, in the whole cluster. The *surplus* is the part of the
@@ -58,7 +57,6 @@ struct account_connections {
     uint64_t interest_stamp; /* changes when there may be new subscribers */
     struct node_subscription subs[ACCOUNT_CONNECTIONS_PATTERNS];
     bool is_announced; /* other nodes know <subs>, and so send their events here */
-    bool is_followed;  /* by account_connections_follow() */
 };
 
 void account_connections_open(struct system_account *system);
@@ -72,10 +70,6 @@ enum account_use account_connections_use(const void *state);
 
 /* Accounts may have other limits. */
 void account_connections_options_changed(struct shard *home);
-
-/* From now on, this node needs the numbers of others. Returns whether it had them already; otherwise they arrive
- * soon. */
-bool account_connections_follow(struct system_account *system);
 
 /* Returns the event with the clients of <account> on this node. NULL when out of memory. */
 char *account_connections_write(struct system_account *system, struct account *account);

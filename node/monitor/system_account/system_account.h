@@ -22,7 +22,6 @@
 #include "node/broker/api/deadline.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/monitor/system_account/account_connections.h"
-#include "node/monitor/system_account/client_moves.h"
 #include "node/monitor/system_account/system_requests.h"
 
 struct account;
@@ -44,9 +43,9 @@ struct system_callbacks {
     void (*measure)(struct node *node, struct usage *out);
     /* Reloads the configuration. Returns why that has failed, or NULL. */
     const char *(*reload)(struct node *node);
-    /* Closes clients, so that they use other nodes: counts[i] of those in the account with index i that have logged in,
-     * beginning with those connected longest. Changes <counts>. */
-    void (*move_clients)(struct node *node, uint32_t *counts, uint32_t accounts);
+    /* The first makes some clients of a drained node use other nodes, and the second ends that. */
+    void (*move_clients)(struct node *node);
+    void (*keep_clients)(struct node *node);
 };
 
 /* The module's state in the node. */
@@ -56,8 +55,6 @@ struct system_account {
     struct deadline statsz; /* the next report; not set while nobody subscribes to it */
     struct system_requests requests;
     struct account_connections connections;
-    uint64_t clients_moved_ns; /* when clients were last closed: see client_moves.h */
-    _Atomic uint64_t moved_clients[CLIENT_MOVES_SLOTS];
 };
 
 /* Its state in an account. */

@@ -11,7 +11,6 @@
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
-#include "node/monitor/system_account/client_moves.h"
 #include "node/monitor/system_account/system_account.h"
 #include "node/monitor/system_account/system_commands.h"
 #include "node/monitor/system_account/system_endpoints.h"
@@ -114,16 +113,17 @@ static char *answer_drain(struct system_account *system, struct waiting_request 
                   atomic_load(&broker->is_lame_duck) ? "yes" : "no");
     if (is_drained)
         leaf_handover_begin(broker->leafnodes);
+    else if (system->callbacks.keep_clients != NULL)
+        system->callbacks.keep_clients(system->callbacks.node);
     return server_event_write_flag(&source, "drained", is_drained);
 }
 
-/* A lookup daemon asks to move clients to other nodes: {"keep":N}. */
+/* A lookup daemon says that other nodes can take the clients. Another daemon may just have undrained the node. */
 static char *answer_move(struct system_account *system, struct waiting_request *request)
 {
-    uint64_t keep;
-
-    if (server_request_read_number(request->payload, "keep", &keep))
-        client_moves_request(system, keep);
+    (void)request;
+    if (atomic_load(&system->home->broker->is_drained) && system->callbacks.move_clients != NULL)
+        system->callbacks.move_clients(system->callbacks.node);
     return NULL;
 }
 

@@ -252,30 +252,34 @@ static bool is_connected(struct wire *wire)
     return wire_expect(wire, "PONG\r\n");
 }
 
-/* Lookup daemons send this request to a node with more than its share of clients. Connections without a login are not
- * among them. */
-Test(drain, oldest_client_is_moved_first)
+/* Each lookup daemon sends MOVE. Connections without a login are neither counted nor closed. */
+Test(drain, several_daemons_move_no_more_clients_than_one)
 {
     struct node *node;
-    struct wire silent, oldest, other, admin;
-    char request[256], id[64];
+    struct wire admin, older, newer, silent[20];
+    char requests[512], id[64];
 
-    setenv("NATTER_SHARDS", "1", 1); /* each shard moves its own oldest clients */
+    setenv("NATTER_SHARDS", "1", 1); /* a shard moves its newest clients first */
     node = start_node("accounts { SYS { users: [ { user: sys, password: sys } ] } }\n"
-                      "system_account: SYS\n");
+                      "system_account: SYS\ncluster { name: c, listen: \"127.0.0.1:-1\" }\n");
     read_server_id(node, id);
-    cr_assert(wire_open(&silent, node_port(node), 0));
-    cr_assert(wire_join(&oldest, node_port(node), ADMIN));
-    cr_assert(wire_join(&other, node_port(node), ADMIN));
     cr_assert(wire_join(&admin, node_port(node), ADMIN));
-    snprintf(request, sizeof request, "PUB $SYS.REQ.SERVER.%s.MOVE 10\r\n{\"keep\":1}\r\n", id);
-    wire_send_text(&admin, request);
-    cr_expect(wire_expect_cut_off(&oldest));
-    cr_expect(is_connected(&other), "a few at a time");
+    cr_assert(wire_join(&older, node_port(node), ADMIN));
+    cr_assert(wire_join(&newer, node_port(node), ADMIN));
+    for (int i = 0; i < 20; i++)
+        cr_assert(wire_open(&silent[i], node_port(node), 0) && wire_await(&silent[i], "INFO"));
+    snprintf(requests, sizeof requests,
+             "PUB $SYS.REQ.SERVER.%s.DRAIN 0\r\n\r\nPUB $SYS.REQ.SERVER.%s.MOVE 0\r\n\r\n"
+             "PUB $SYS.REQ.SERVER.%s.MOVE 0\r\n\r\n",
+             id, id, id);
+    wire_send_text(&admin, requests);
+    cr_expect(wire_expect_cut_off(&newer));
+    cr_expect(is_connected(&older));
     cr_expect(is_connected(&admin));
-    wire_close(&silent);
-    wire_close(&oldest);
-    wire_close(&other);
+    for (int i = 0; i < 20; i++)
+        wire_close(&silent[i]);
+    wire_close(&newer);
+    wire_close(&older);
     wire_close(&admin);
     cr_expect(node_stop(node));
 }

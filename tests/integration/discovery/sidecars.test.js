@@ -89,16 +89,18 @@ it('a sidecar with --lookupd stays listed while its nodes are drained and killed
     await expectNoLoss();
 }));
 
-it('rebalancing moves the connections of sidecars without removing an instance', withCluster(async (cluster, t) => {
-    const daemon = await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
-    const nodes = await Promise.all([1, 2].map(() => cluster.node({ config: ({ httpPort }) => `http: "127.0.0.1:${httpPort}"` })));
+it('a drain moves the connections of sidecars without removing an instance', withCluster(async (cluster, t) => {
+    const daemon = await cluster.daemon();
+    const nodes = await startNodes(cluster, 'ab');
     await cluster.isMeshed();
-    for (let i = 0; i < 24; i++) register(t, '-s', nodes[0].url, '--connections', '2');
-    await spreads(nodes, '24,24');
-    await until(async () => (await daemon.json('/services/web?status=ok')).total === 24);
-    const expectNoLoss = watch(daemon, 24);
-    await Promise.all([cluster.node(), cluster.node()]);
-    await until(async () => (await count(nodes)).every((number) => number <= 20), 'both nodes have fewer');
+    for (let i = 0; i < 4; i++) register(t, '-s', nodes[0].url, '--connections', '2');
+    await spreads(nodes, '4,4');
+    await until(async () => (await daemon.json('/services/web?status=ok')).total === 4);
+    const expectNoLoss = watch(daemon, 4);
+    const added = await startNodes(cluster, 'c');
+    await daemon.post('/nodes/a/drain');
+    await spreads([nodes[0]], '0');
+    await spreads([nodes[1], ...added], '4,4');
     await expectNoLoss();
 }));
 

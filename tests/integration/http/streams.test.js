@@ -1,10 +1,9 @@
 'use strict';
-// HTTP streams during balancing and shutdown.
+// HTTP streams during a shutdown.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const net = require('node:net');
-const nats = require('nats');
 const { until, withCluster } = require('../../support/harness');
 
 // Starts a node, and returns a live stream of it.
@@ -24,17 +23,6 @@ async function openStream(cluster) {
 }
 
 describe('a stream', { concurrency: 4 }, () => {
-    it('is not moved by rebalancing', withCluster(async (cluster) => {
-        await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
-        const stream = await openStream(cluster);
-        const younger = [];
-        while (younger.length < 4) younger.push(await nats.connect({ servers: stream.node.url, reconnect: false }));
-        await cluster.node();
-        await until(() => younger.filter((client) => client.isClosed()).length >= 2, 'NATS clients are moved in its place');
-        assert.doesNotMatch(stream.text, /event: closed/);
-        await Promise.all(younger.map((client) => client.close()));
-    }));
-
     for (const [claim, signal, hasOther, isSoon] of [
         ['returns after 0.1 s from a drain', 'SIGTERM', true, true],
         ['keeps its random delay if no other node is left', 'SIGTERM', false, false],

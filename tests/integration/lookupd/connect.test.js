@@ -1,5 +1,5 @@
 'use strict';
-// Client libraries reach the nodes through DNS, seeds or a load balancer: rebalancing, and TLS.
+// Client libraries reach the nodes through DNS, seeds or a load balancer: drains, and TLS.
 //
 // `run` provides a network namespace that owns 10.0.0.0/8, and whose resolver is 127.0.0.1:53. As in production, all
 // nodes have the same port and different addresses.
@@ -22,9 +22,9 @@ const DNS = 'dns { listen: "127.0.0.1:53", accounts: ["$G"] }';
 before(() => execFileSync('go', ['build', '-o', file('reconnects'), path.join(__dirname, '../../support/js/reconnects.go')],
     { env: { ...process.env, GO111MODULE: 'off', GOPATH: '/usr/share/gocode', GOCACHE: path.join(__dirname, '../../../build/cache/go'), CGO_ENABLED: '0' } }));
 
-async function addNode(cluster, { zone, config = () => '' } = {}) {
+async function addNode(cluster, { config = () => '' } = {}) {
     const ip = `10.0.0.${cluster.nodes.length + 1}`;
-    const node = await cluster.node({ zone, isAwaited: false, args: ['-a', ip, '-p', '4222'],
+    const node = await cluster.node({ isAwaited: false, args: ['-a', ip, '-p', '4222'],
         config: `http: "${ip}:8222", cluster { listen: "127.0.0.1:-1" }\n${config(ip)}` });
     await until(async () => (await dns.resolve4('nodes.natter')).includes(ip));
     return Object.assign(node, { ip });
@@ -41,56 +41,46 @@ const connectJavaScript = async (connect, options) => clients.push(await connect
 const withClients = (body) => withCluster((cluster, t) =>
     body(cluster, t).finally(() => Promise.all(clients.splice(0).map((client) => client.close()))));
 
-// Chooses nodes at random, as a Kubernetes Service does.
+// Chooses the nodes in turn.
 function startLoadBalancer(t, nodes) {
+    let count = 0;
     const server = net.createServer((client) => {
-        const node = net.connect(4222, nodes[Math.floor(Math.random() * nodes.length)].ip);
+        const node = net.connect(4222, nodes[count++ % nodes.length].ip);
         for (const [from, to] of [[client, node], [node, client]]) from.on('error', () => to.destroy()).pipe(to);
     }).listen(4222, '10.0.1.1');
     t.after(() => { server.close(); });
 }
 
-describe('after a fourth node joins 300 clients, no node is more than 20% above the average', () => {
-    for (const [way, { servers, advertise, zone, hasGo = true }] of Object.entries({
-        'DNS': { servers: ['nodes.natter'] },
+describe('a drain disconnects each client once', () => {
+    for (const [way, { servers, advertise }] of Object.entries({
         'DNS with client_advertise': { servers: ['nodes.natter'], advertise: 'nodes.natter' },
-        'DNS of one zone': { servers: ['nodes.east.zone.natter'], zone: 'east' },
-        'seeds': { servers: ['10.0.0.1', '10.0.0.2', '10.0.0.3'] },
-        'seeds and only JavaScript clients': { servers: ['10.0.0.1', '10.0.0.2', '10.0.0.3'], hasGo: false },
-        'a load balancer': { servers: ['10.0.1.1'], advertise: '10.0.1.1' },
+        'a load balancer without health checks': { servers: ['10.0.1.1'], advertise: '10.0.1.1' },
     })) {
         it(`with ${way}`, withClients(async (cluster, t) => {
-            const daemon = await cluster.daemon({ lines: `${DNS}\nbalance_after: 0\n${advertise ? `client_advertise: "${advertise}"` : ''}` });
-            const nodes = [];
-            while (nodes.length < 3) nodes.push(await addNode(cluster, { zone }));
-            const others = zone ? [await addNode(cluster, { zone: 'west' })] : [];
+            const daemon = await cluster.daemon({ lines: `${DNS}\n${advertise ? `client_advertise: "${advertise}"` : ''}` });
+            const nodes = [await addNode(cluster)];
             startLoadBalancer(t, nodes);
-            for (let batch = 0; batch < (hasGo ? 5 : 10); batch++) {
-                if (hasGo) await startProcess(t, file('reconnects'), [servers.join()]).logs(`connected ${BATCH}`);
-                await Promise.all(Array.from({ length: BATCH }, (_, i) => connectJavaScript([nats, modern][i % 2].connect, { servers: [...servers] })));
-            }
-            const count = () => Promise.all([...nodes, ...others].map(countClients));
-            const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
-            const first = await count();
-            assert.equal(sum(first.slice(0, 3)), 300);
-
-            nodes.push(await addNode(cluster, { zone }));
-            fs.appendFileSync(daemon.config, '\nbalance: true');
-            daemon.signal('SIGHUP');
-            let counts;
-            await until(async () => {
-                counts = await count();
-                const own = counts.slice(0, 4);
-                return sum(counts) === 300 && Math.max(...own) <= 1.2 * sum(own) / 4;
-            }, 'the clients are balanced', 2 * TIMEOUT_MS).finally(() => console.log(`${way}: ${first} -> ${counts}`));
-            assert.doesNotMatch(daemon.log, /balance_paused/);
-
-            await daemon.stop(); // no further moves
-            await until(async () => sum(await count()) === 300);
-            for (const node of others) assert.equal(await countClients(node), 0, 'clients stay in their zone');
+            await startProcess(t, file('reconnects'), [servers.join()]).logs(`connected ${BATCH}`);
+            for (const library of [nats, modern, nats, modern]) await connectJavaScript(library.connect, { servers: [...servers] });
+            nodes.push(await addNode(cluster));
+            await daemon.post(`/nodes/${nodes[0].name}/drain`);
+            await until(async () => await countClients(nodes[1]) === BATCH + 4, 'all clients have moved', 2 * TIMEOUT_MS);
+            const { connections } = await (await fetch(`http://${nodes[0].ip}:8222/connz?state=closed`)).json();
+            assert.equal(connections.filter(({ lang }) => lang).length, BATCH + 4);
         }));
     }
 });
+
+it('nodes.natter and /connect list a drained node only if there is no other', withCluster(async (cluster) => {
+    const daemon = await cluster.daemon({ lines: DNS });
+    const [drained, other] = [await addNode(cluster), await addNode(cluster)];
+    const listsOnly = ({ ip }) => until(async () => String(await dns.resolve4('nodes.natter').catch(() => [])) === ip
+        && String(JSON.parse((await daemon.get('/connect')).body).urls) === `nats://${ip}:4222`, `only ${ip} is listed`);
+    await daemon.post(`/nodes/${drained.name}/drain`);
+    await listsOnly(other);
+    await other.kill();
+    await listsOnly(drained);
+}));
 
 // Libraries verify "localhost" or an IP address in some cases, and the certificates of other tests contain both.
 describe('with a certificate that names only nodes.natter', () => {

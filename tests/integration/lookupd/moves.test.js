@@ -1,5 +1,5 @@
 'use strict';
-// Where clients go: the choice of /connect, draining and rebalancing.
+// Where clients go: the choice of /connect, and several daemons. drain.test.js has the drained node itself.
 
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
@@ -32,42 +32,6 @@ describe('a lookup daemon', () => {
         assert.equal(await bestPort(daemon), west.port);
         await daemon.post(`/nodes/${east.name}/undrain`);
         await until(async () => await bestPort(daemon) === east.port);
-    }));
-
-    it('moves the clients of a drained node, with one disconnect each', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon();
-        const [a, b] = [await cluster.node(), await cluster.node()];
-        await cluster.isMeshed();
-        const clients = await Promise.all(Array.from({ length: 3 }, () => nats.connect({ servers: a.url, reconnectTimeWait: 10 })));
-        const arrivals = [];
-        let disconnects = 0;
-        for (const client of clients)
-            (async () => {
-                for await (const { type, data } of client.status()) {
-                    disconnects += type === 'disconnect';
-                    if (type === 'reconnect') arrivals.push(data);
-                }
-            })();
-        await daemon.post(`/nodes/${a.name}/drain`);
-        await until(() => arrivals.length >= 3, 'three clients have reconnected');
-        const seen = disconnects;
-        await Promise.all(clients.map((client) => client.close()));
-        assert.equal(seen, 3);
-        assert.deepEqual(arrivals, clients.map(() => `127.0.0.1:${b.port}`));
-    }));
-
-    it('balances JavaScript clients, which first return to their node, without closing them all', withCluster(async (cluster) => {
-        await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
-        const a = await cluster.node({ args: ['--shards', '1'] });
-        const clients = await Promise.all(Array.from({ length: 18 }, () => nats.connect({ servers: a.url, reconnectTimeWait: 10 })));
-        const ids = clients.map((client) => client.info.client_id);
-        try {
-            const b = await cluster.node();
-            await until(() => clients.some((client) => client.info?.port === b.port), 'a client has moved');
-            assert.ok(clients.some((client, i) => client.info?.port === a.port && client.info.client_id === ids[i]));
-        } finally {
-            await Promise.all(clients.map((client) => client.close()));
-        }
     }));
 
     it('moves the clients of a node that was drained through another daemon', withCluster(async (cluster) => {

@@ -109,19 +109,6 @@ describe('the Redis port', { concurrency: 3 }, () => {
             ['+PONG', '+PONG', '-ERR max number of clients reached']);
     }));
 
-    it('keeps its clients for rebalancing, but not on a drained node', withCluster(async (cluster) => {
-        const daemon = await cluster.daemon({ lines: 'balance: true, balance_after: 0' });
-        const node = await redisNode(cluster);
-        const clients = [];
-        while (clients.length < 3) clients.push(await subscriber(node));
-        const younger = await nats.connect({ servers: node.url, reconnect: false });
-        await cluster.node();
-        await until(() => younger.isClosed(), 'the NATS client is moved in their place');
-        for (const client of clients) await isServed(client);
-        await daemon.post(`/nodes/${node.name}/drain`);
-        for (const client of clients) assert.equal(await client.closed(), '');
-    }));
-
     for (const [how, signal] of [['lame duck mode', 'SIGUSR2'], ['a drain', 'SIGTERM']]) {
         it(`closes its clients without a word in ${how}`, withCluster(async (cluster) => {
             const node = await redisNode(cluster, 'drain_timeout: "2s", lame_duck_grace_period: "100ms", lame_duck_duration: "30s"');

@@ -1,6 +1,5 @@
 /* The monitoring endpoints that list clients, subscriptions and accounts. */
 #include "node/broker/client/waiting.h"
-#include "node/monitor/system_account/client_moves.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/monitor/get_endpoint.h"
 
@@ -217,7 +216,7 @@ Test(lists, kicked_clients_were_disconnected_but_moved_ones_were_not)
 
     peer_close(&a->peer, STATUS_KICKED);
     leave(a);
-    client_moves_close(b);
+    client_move_away(b);
     leave(b);
     expect_names("/connz?state=closed&cut_off=60", "a");
     cr_expect_eq(fixture.broker.port_counts[PORT_NATS][PORT_CUT_OFFS], 0, "no reason for an alert");

@@ -5,6 +5,7 @@
 
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -50,7 +51,8 @@ static void serve(void)
     acceptor_serve(&acceptor, record_connection, &acceptor);
 }
 
-static int dial(void)
+/* Returns a connection, or -1 if it is refused. */
+static int try_to_dial(void)
 {
     struct sockaddr_in in = {.sin_family = AF_INET,
                              .sin_port = htons((uint16_t)listener_port(acceptor.listener))};
@@ -58,8 +60,71 @@ static int dial(void)
 
     in.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     cr_assert_geq(fd, 0);
-    cr_assert_eq(connect(fd, (struct sockaddr *)&in, sizeof in), 0);
+    if (connect(fd, (struct sockaddr *)&in, sizeof in) == 0)
+        return fd;
+    cr_assert_eq(errno, ECONNREFUSED);
+    close(fd);
+    return -1;
+}
+
+static int dial(void)
+{
+    int fd = try_to_dial();
+
+    cr_assert_geq(fd, 0);
     return fd;
+}
+
+static void expect_to_accept(void)
+{
+    int before = accepted_count;
+    int peer = dial();
+
+    ev_run(loop, EVRUN_ONCE);
+    cr_assert_eq(accepted_count, before + 1);
+    close(peer);
+}
+
+/* The system has chosen the port, so Linux releases it when the socket stops listening. */
+Test(acceptor, suspended_port_refuses_connections_and_keeps_its_number)
+{
+    serve();
+    for (int i = 0; i < 3; i++) {
+        acceptor_suspend(&acceptor);
+        acceptor_suspend(&acceptor);
+        cr_expect_eq(try_to_dial(), -1);
+        cr_expect_eq(ev_run(loop, EVRUN_NOWAIT), 0, "the loop must not watch the socket");
+        cr_assert(acceptor_resume(&acceptor));
+        cr_assert(acceptor_resume(&acceptor));
+        expect_to_accept();
+    }
+}
+
+Test(acceptor, port_with_open_connections_can_be_suspended_and_stays_reserved)
+{
+    struct net_error error;
+    int peer;
+
+    serve();
+    peer = dial();
+    ev_run(loop, EVRUN_ONCE);
+    acceptor_suspend(&acceptor);
+    cr_expect_eq(try_to_dial(), -1);
+    cr_expect_null(listener_open("127.0.0.1", (int)listener_port(acceptor.listener), &error));
+    cr_expect_eq(write(peer, "x", 1), 1);
+    cr_expect_eq(read(accepted[0], &(char){0}, 1), 1);
+    cr_assert(acceptor_resume(&acceptor));
+    expect_to_accept();
+    close(peer);
+}
+
+Test(acceptor, suspended_port_can_be_closed)
+{
+    serve();
+    acceptor_suspend(&acceptor);
+    acceptor_close(&acceptor);
+    cr_expect(acceptor_resume(&acceptor));
+    cr_expect_eq(ev_run(loop, EVRUN_NOWAIT), 0);
 }
 
 Test(acceptor, passes_every_connection_to_the_callback)

@@ -1,5 +1,4 @@
 /* Work queues at one node, by what publishers and workers send and receive. */
-#include "node/monitor/system_account/client_moves.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/features/work_queues/queue_cases.h"
 #include "tests/unit/support/out_of_memory.h"
@@ -216,9 +215,9 @@ Test(work_queue, request_from_another_account_waits_and_is_answered)
     struct client *c;
 
     configure("accounts { A { users: [ {user: ann, password: x} ], exports: [ {service: "
-              "\"jobs.>\"} ]\n" RULE(
-                  "max_wait: 5m") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
-                                  "{service: {account: A, subject: \"jobs.>\"}} ] } }");
+              "\"jobs.>\"} ]\n" RULE_WITH_WAIT(
+                  "5m", "") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
+                            "{service: {account: A, subject: \"jobs.>\"}} ] } }");
     publisher = join_as(1, "bob");
     c = join_as(2, "ann");
     say(publisher, "SUB in 9\r\n" REQUEST("1"));
@@ -428,8 +427,8 @@ Test(work_queue, connection_with_the_fewest_jobs_comes_first)
 {
     struct client *services[3];
 
-    begin_with(
-        "work_queues: [ {subject: \"jobs.*\", group: w}, {subject: \"jobs.c.d\", group: w} ]");
+    begin_with("work_queues: [ {subject: \"jobs.*\", group: w, max_wait: 30s}\n"
+               "{subject: \"jobs.c.d\", group: w, max_wait: 30s} ]");
     for (unsigned i = 0; i < 3; i++) {
         services[i] = worker_on(i, "jobs.a");
         say(services[i], "SUB jobs.b w 2\r\nSUB jobs.c.d w 3\r\n");
@@ -545,13 +544,14 @@ Test(work_queue, job_from_a_hub_that_is_a_nats_server_does_not_go_back)
 Test(work_queue, worker_that_must_move_gets_jobs_for_30_seconds_and_goes_when_it_is_idle)
 {
     begin_with(RULE("max_in_flight: 3"));
+    fixture.broker.is_drained = true;
     for (unsigned shard = 0; shard < 3; shard++) {
         struct client *c = worker_on(shard, "jobs.>");
         struct client *next;
 
         reply_count = 0;
         say(publisher, REQUEST("1"));
-        client_moves_close(c);
+        client_move_away(c);
         say(publisher, JOB("a", "2"));
         wait_for(31);
         cr_assert_str_eq(jobs_of(c), "12");
@@ -568,7 +568,7 @@ Test(work_queue, worker_that_must_move_gets_jobs_for_30_seconds_and_goes_when_it
         next = worker_on(shard, "jobs.>");
         cr_assert_str_eq(jobs_of(next), "3");
         respond(next, 2);
-        client_moves_close(next);
+        client_move_away(next);
         fixture_carry();
         wait_for(0.3);
         cr_expect(peer_is_ending(&next->peer), "it has no job");
@@ -587,7 +587,7 @@ Test(work_queue, undrain_cancels_the_move_of_a_worker)
         reply_count = 0;
         say(publisher, JOB("a", "1") JOB("a", "2"));
         fixture.broker.is_drained = true;
-        client_moves_close(c);
+        client_move_away(c);
         fixture_carry();
         wait_for(31);
         fixture.broker.is_drained = false;
@@ -598,7 +598,7 @@ Test(work_queue, undrain_cancels_the_move_of_a_worker)
         cr_assert_str_eq(jobs_of(c), "2");
 
         fixture.broker.is_drained = true;
-        client_moves_close(c);
+        client_move_away(c);
         respond(c, 1);
         wait_for(0.3);
         cr_expect(peer_is_ending(&c->peer));
@@ -632,7 +632,8 @@ Test(work_queue, worker_that_does_not_respond_is_moved_after_max_work)
     begin_with(RULE("max_work: 2s"));
     say(publisher, JOB("a", "1"));
     say(c, "UNSUB 1\r\n");
-    client_moves_close(c);
+    fixture.broker.is_drained = true;
+    client_move_away(c);
     fixture_carry();
     pass(1);
     cr_expect_not(peer_is_ending(&c->peer));

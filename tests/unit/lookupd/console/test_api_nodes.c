@@ -111,9 +111,11 @@ Test(api_nodes, drain_and_undrain_change_the_state)
     server_registers("a");
     expect_part("POST /nodes/a/drain", "state", "\"draining\"");
     expect_part("/nodes/name-a", "state", "\"draining\"");
-    expect_answer("/connect", 503, "{\"message\":\"NO_NODES\"}");
+    expect_part("/connect", "urls", "[\"nats://10.0.0.1:4222\"]"); /* there is no other */
+    reports_clients(server_registers("b"), 100);
+    expect_part("/connect", "urls", "[\"nats://10.0.0.2:4222\"]");
     expect_part("POST /nodes/name-a/undrain", "state", "\"up\"");
-    expect_part("/connect", "urls", "[\"nats://10.0.0.1:4222\"]");
+    expect_part("/connect?n=1", "urls", "[\"nats://10.0.0.1:4222\"]");
 }
 
 Test(api_nodes, tombstoned_node_is_hidden_for_a_minute)

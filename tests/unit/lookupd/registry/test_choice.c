@@ -166,6 +166,33 @@ Test(choice, skips_draining_and_tombstoned_nodes)
     cr_expect_str_eq(choose(9), "a");
 }
 
+Test(choice, drained_nodes_are_chosen_only_if_there_is_no_other)
+{
+    struct server *drained = server_registers("a");
+    struct server *other = server_registers("b");
+
+    server_registers_with("stopping", "shop", ",\"ldm\":true");
+    registry_drain(&fixture.registry, member_of(drained));
+    reports_clients(other, 100);
+    cr_expect_str_eq(choose(9), "b");
+    registry_drain(&fixture.registry, member_of(other));
+    cr_expect_str_eq(choose(9), "a b");
+    registry_tombstone(&fixture.registry, member_of(other));
+    cr_expect_str_eq(choose(9), "a");
+}
+
+Test(choice, full_node_is_the_last_choice)
+{
+    struct server *b = server_registers_with("b", "shop", ",\"zone\":\"east\"");
+    const struct choice_request wish = {.zone = bytes_of_str("east"), .count = 2};
+
+    reports_clients(server_registers("a"), 300);
+    member_of(b)->condition.max_connections = 100;
+    reports_clients(b, 99);
+    cr_expect_str_eq(choose_by(&wish, true), "b a");
+    cr_expect_str_eq(choose_by(&wish, true), "a b");
+}
+
 Test(choice, skips_nodes_without_a_usable_url)
 {
     server_registers("a");

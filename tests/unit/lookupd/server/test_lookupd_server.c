@@ -20,12 +20,12 @@ static void begin(void)
 
 TestSuite(lookupd_server, .init = begin, .fini = settings_fixture_fini, .timeout = 300);
 
-static void stop_when_balanced(struct ev_loop *loop, ev_timer *timer, int events)
+static void stop_when_moves_are_due(struct ev_loop *loop, ev_timer *timer, int events)
 {
     const struct server *server = timer->data;
 
     (void)events;
-    if (server->balance_due_ns != 0)
+    if (server->moves_due_ns != 0)
         ev_break(loop, EVBREAK_ALL);
 }
 
@@ -36,7 +36,6 @@ static void give_up(struct ev_loop *loop, ev_timer *timer, int events)
     ev_break(loop, EVBREAK_ALL);
 }
 
-/* Also without the option balance, which drained nodes do not need. */
 Test(lookupd_server, clients_are_moved_however_busy_the_loop_is)
 {
     const struct options *options = config("listen: \"127.0.0.1:-1\"\nhttp { port: 0 }\n");
@@ -47,13 +46,13 @@ Test(lookupd_server, clients_are_moved_however_busy_the_loop_is)
 
     cr_assert_not_null(options, "%s", err_text);
     cr_assert(server_open(&server, loop, options));
-    ev_timer_init(&often, stop_when_balanced, OFTEN_SECONDS, OFTEN_SECONDS);
+    ev_timer_init(&often, stop_when_moves_are_due, OFTEN_SECONDS, OFTEN_SECONDS);
     often.data = &server;
     ev_timer_start(loop, &often);
     ev_timer_init(&limit, give_up, LIMIT_SECONDS, 0.);
     ev_timer_start(loop, &limit);
     ev_run(loop, 0);
-    cr_expect_neq(server.balance_due_ns, 0);
+    cr_expect_neq(server.moves_due_ns, 0);
     ev_timer_stop(loop, &often);
     ev_timer_stop(loop, &limit);
     server_close(&server);

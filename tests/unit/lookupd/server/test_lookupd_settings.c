@@ -185,12 +185,12 @@ Test(lookupd_settings, ports_and_the_cluster_need_a_restart)
     const struct options *o;
 
     cr_assert_not_null(config("port: 5160, zones { \"10.0.0.0/8\": a }"));
-    o = reload("port: 5161, balance_after: 1, http { port: 2 }, cluster { name: x "
+    o = reload("port: 5161, http { port: 2 }, cluster { name: x "
                "}\nzones { \"10.0.0.0/8\": b }, max_nodes: 1");
     cr_assert_not_null(o, "%s", reload_text);
     cr_expect_str_eq(reload_text,
                      "port: 5160 -> 5161 (restart)\ncluster.name: \"\" -> \"x\" (restart)\nzones: "
-                     "*** -> ***\nmax_nodes: 4096 -> 1\nbalance_after: 30s -> 1s\nhttp.port: 4161 "
+                     "*** -> ***\nmax_nodes: 4096 -> 1\nhttp.port: 4161 "
                      "-> 2 (restart)\n");
     cr_expect_eq(o->port, 5160);
     cr_expect_str_eq(o->zones->first->text, "b");

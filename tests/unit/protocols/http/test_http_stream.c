@@ -1,5 +1,4 @@
 /* The parameters of GET /subscribe, at a node without sockets. */
-#include "node/monitor/system_account/client_moves.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
@@ -217,7 +216,7 @@ Test(http_stream, drained_node_ends_a_stream_with_its_reason)
 {
     struct client *c = stream("subject=a&lifetime=60");
 
-    client_moves_close(c);
+    client_move_away(c);
     fixture_carry();
     expect_in(heard(c), "Lame Duck Mode");
 }
