@@ -55,7 +55,6 @@ static enum status read_own_fields(const json_t *object, struct leaf_connect *co
 {
     connect->is_hub = json_is_true(json_object_get(object, "is_hub"));
     connect->isolate = json_is_true(json_object_get(object, "isolate"));
-    connect->value_versions = json_is_true(json_object_get(object, "value_versions"));
     connect->natter_proto = json_integer_value(json_object_get(object, "natter_proto"));
     if (!text_dup(json_read_text_or_null(object, "remote_account"), &connect->remote_account) ||
         !text_dup(json_read_text_or_null(object, "domain"), &connect->domain))
@@ -153,8 +152,6 @@ size_t leaf_connect_write(const struct leaf_connect_fields *fields, char *out, s
     json_put_flag(&line, "is_hub", fields->is_hub);
     if (fields->isolate)
         json_put_flag(&line, "isolate", true);
-    if (fields->value_versions)
-        json_put_flag(&line, "value_versions", true);
     if (fields->natter_proto != 0)
         json_put_number(&line, "natter_proto", (uint64_t)fields->natter_proto);
     json_put_words(&line, "deny_pub", fields->denied);

@@ -27,7 +27,6 @@ struct leaf_connect {
     char *domain;                        /* of JetStream; NULL: not sent */
     bool is_hub;                         /* the server that connects is the hub */
     bool isolate;                        /* it must not learn the interest of other leaf nodes */
-    bool value_versions;                 /* as in INFO */
     int64_t natter_proto;                /* as in INFO */
 };
 
@@ -69,7 +68,6 @@ struct leaf_connect_fields {
     const char *signature; /* of the hub's nonce */
     bool is_hub;
     bool isolate;
-    bool value_versions;
     int64_t natter_proto;
     const char *denied; /* subjects that the hub must not send: a blank follows each; NULL: none */
 };

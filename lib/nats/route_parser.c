@@ -233,9 +233,6 @@ static const struct line_operation leaf_operations[] = {
     {"CONNECT", LINE_ARGUMENTS_AT_ONCE, ROUTE_CONNECT, 0, read_text},
     {"-ERR", LINE_ARGUMENTS, ROUTE_ERROR, 0, read_error},
     {"+OK", LINE_IGNORED, ROUTE_IGNORED, 0, NULL},
-    {"LVER", LINE_ARGUMENTS, ROUTE_VERSION, 0, read_text},
-    {"LVAL", LINE_ACCOUNT, ROUTE_VALUE, 2, read_value},
-    {"LVSYNC", LINE_ACCOUNT, ROUTE_VALUE_SYNC, 0, read_value_sync},
     {"MOD", LINE_ARGUMENTS, ROUTE_IGNORED, 0, NULL}, /* for later versions */
 };
 

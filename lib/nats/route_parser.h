@@ -7,7 +7,6 @@
  *     HMSG account subject ... header-size size ...        the same with headers
  *     RS+ account subject [queue weight]                   the peer has subscribers from now on
  *     RS- account subject [queue]                          the peer has none any more
- *     A- account milliseconds                              the account is too busy at the peer (natter only)
  *     LVER word...                                         the versions of the next messages (natter only)
  *     LVSYNC account word...                               a step of the exchange of last values (natter only)
  *     LVAL account subject word... header-size size        a last value, with its payload (natter only)
@@ -23,8 +22,6 @@
  *
  *     LMSG subject [reply] size CRLF payload CRLF
  *     LS+ subject [queue weight]
- *
- * LVER, LVSYNC and LVAL are the same there, with any word as the account.
  *
  * The parser does not check whether accounts exist and subjects are valid. A single word between the subject
  * and the sizes is a reply, even "+" or "|". A weight of 0 is read as 1; nats-server accepts it, too.

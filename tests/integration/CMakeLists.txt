@@ -246,6 +246,7 @@ endforeach()
 # --- Additional runs of the tests above
 
 natter_test_with_nats_server(cluster/messages)
+natter_test_with_nats_server(history/entering_messages)
 natter_test_with_nats_server(mqtt/retained)
 natter_test_with_nats_server(operator/imports LABELS slow)
 natter_test_with_nats_server(redis/cluster)

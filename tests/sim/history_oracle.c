@@ -46,7 +46,6 @@ struct history_reader {
 static struct history_oracle {
     struct sim *sim;
     bool is_calm;
-    bool has_foreign_messages;
     bool may_have_losses; /* so a reader that resumes within old messages may get a gap */
     uint32_t count;
     uint64_t received;
@@ -110,8 +109,7 @@ static void note_notice(struct history_reader *r, struct bytes notice)
     r->was_live |= r->is_live;
     if (!bytes_equal_str(notice, "gap"))
         return;
-    if (oracle.is_calm && !r->reads_all && !oracle.has_foreign_messages &&
-        (r->was_live || !oracle.may_have_losses))
+    if (oracle.is_calm && !r->reads_all && (r->was_live || !oracle.may_have_losses))
         sim_fail("r%td gets a needless gap", r - oracle.readers);
     r->excused = oracle.count;
     memset(r->has, 0, sizeof r->has);
@@ -402,11 +400,6 @@ void history_oracle_end_calm(void)
     oracle.is_calm = false;
     for (uint32_t n = 1; n <= oracle.count; n++)
         oracle.messages[n].is_safe = false;
-}
-
-void history_oracle_allow_gaps(void)
-{
-    oracle.has_foreign_messages = true;
 }
 
 uint32_t history_oracle_last(void)

@@ -50,9 +50,6 @@ void history_oracle_forget(const struct sim_node *node);
 void history_oracle_begin_calm(void);
 void history_oracle_end_calm(void);
 
-/* History messages may come from a server without the rules. Then a reader gets a gap when it changes nodes. */
-void history_oracle_allow_gaps(void);
-
 /* Returns the number of the last message. */
 uint32_t history_oracle_last(void);
 

@@ -44,10 +44,10 @@ bool stores_are_at_rest(const struct sim_node *node)
 
         if (store == NULL || store->rules_digest == 0)
             continue;
-        if (exchange_is_fetching(store) || store->compare_ns != 0)
+        if (exchange_is_fetching(store))
             return false;
         for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-            if (x->is_sending || x->missed_ns != NEVER)
+            if (x->is_sending)
                 return false;
         }
         for (uint32_t i = 0; i < store->sequences.count; i++) {

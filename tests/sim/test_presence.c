@@ -1,5 +1,5 @@
-/* Values that end with their clients, in a cluster and in the tree of test_leafnodes.c. End users open and close tabs
- * at random nodes, while nodes crash and the network splits. A watcher at each node keeps a list from its messages.
+/* Values that end with their clients. End users open and close tabs at random nodes, while nodes crash and the network
+ * splits. A watcher at each node keeps a list from its messages.
  *
  * To try more seeds: NATTER_SIM_SEEDS=1000 build/release/bin/test_sim_presence */
 #include "tests/sim/sim.h"
@@ -11,30 +11,12 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
-enum { NODES_MAX = 6, END_USERS = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SECONDS = 45 };
+enum { NODES = 4, END_USERS = 8, TABS = 2, ROUNDS = 4, SEEDS = 6, SETTLE_SECONDS = 45 };
 
 static struct sim *sim;
 static struct sim_client *tabs[END_USERS][TABS];
-static struct sim_client *watchers[NODES_MAX];
-static unsigned lists[NODES_MAX]; /* a bit for each end user */
-
-static void plan_tree(void)
-{
-    static const char *const clusters[] = {"top", "top", "middle", "middle", "e", "f"};
-
-    for (unsigned i = 0; i < NODES_MAX; i++) {
-        struct sim_node *node = &sim->nodes[i];
-
-        node->options.cluster_name = (char *)(uintptr_t)clusters[i];
-        if (i >= 2)
-            sim_leaf_begin(node, &sim->nodes[i - 2]);
-        if (i == 1 || i == 3) {
-            node->seeds[0] =
-                (struct seed_url){.host = sim->nodes[i - 1].host.name, .port = SIM_ROUTE_PORT};
-            node->options.seeds.count = 1;
-        }
-    }
-}
+static struct sim_client *watchers[NODES];
+static unsigned lists[NODES]; /* a bit for each end user */
 
 static void start_nodes(void)
 {
@@ -128,7 +110,7 @@ static void play_round(void)
     expect_living_holders();
 }
 
-static void play(bool is_tree)
+Test(presence, each_node_of_a_cluster_shows_exactly_the_living_holders)
 {
     static const char text[] = "last_value: {subject: \"p.*\", ends_with_client: true}";
     const char *seeds = getenv("NATTER_SIM_SEEDS");
@@ -139,15 +121,13 @@ static void play(bool is_tree)
                    &(struct auth_listener){0});
 
     for (uint64_t seed = 1; seed <= (seeds == NULL ? SEEDS : strtoull(seeds, NULL, 10)); seed++) {
-        sim = sim_new(&(struct sim_options){.nodes = is_tree ? NODES_MAX : 4,
+        sim = sim_new(&(struct sim_options){.nodes = NODES,
                                             .seed = seed,
-                                            .joining = is_tree ? JOIN_LOOKUPD : JOIN_NAME,
+                                            .joining = JOIN_NAME,
                                             .shards = 1 + (unsigned)seed % 3,
                                             .is_unchecked = true,
                                             .is_down = true});
         memset(tabs, 0, sizeof tabs);
-        if (is_tree)
-            plan_tree();
         for (unsigned i = 0; i < sim->node_count; i++)
             sim->nodes[i].options.auth = auth;
         start_nodes();
@@ -157,14 +137,4 @@ static void play(bool is_tree)
     }
     auth_free(auth);
     conf_free(conf);
-}
-
-Test(presence, each_node_of_a_cluster_shows_exactly_the_living_holders)
-{
-    play(false);
-}
-
-Test(presence, each_node_of_a_tree_shows_exactly_the_living_holders)
-{
-    play(true);
 }

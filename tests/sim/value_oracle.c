@@ -35,6 +35,8 @@ struct value_subject {
     uint32_t last;
     bool allows_any;
     bool may_differ;
+    bool may_be_dropped; /* by a message without a stamp */
+    bool has_unstamped;  /* since the last rest, so that message may still be in flight */
 };
 
 struct value_subscriber {
@@ -58,6 +60,7 @@ static struct value_oracle {
     struct published_value *messages;
     uint32_t count;
     uint32_t calm_from; /* the first message of this calm time; 0: it is not calm */
+    uint32_t rested;    /* the last message before the last rest */
     uint64_t received;
     unsigned publisher_count;
     unsigned subject_count;
@@ -76,6 +79,24 @@ static uint32_t number_in(struct bytes headers, struct bytes body)
 
     assert(number >= 1 && number <= oracle.count);
     return (uint32_t)number;
+}
+
+static const struct sim_node *node_of(uint32_t number)
+{
+    return oracle.publishers[oracle.messages[number].publisher].client->socket.node;
+}
+
+static bool are_in_one_cluster(const struct sim_node *a, const struct sim_node *b)
+{
+    return strcmp(a->options.cluster_name, b->options.cluster_name) == 0;
+}
+
+/* Whether <node> is in a leaf cluster, and the message was published in the cluster of its hub. */
+static bool is_copy_from_hub(const struct sim_node *node, uint32_t number)
+{
+    const struct sim_node *hub = node->leaf.hubs[0].node;
+
+    return hub != NULL && node->options.seeds.count > 0 && are_in_one_cluster(hub, node_of(number));
 }
 
 /* --- publishing ------------------------------------------------------------------------------- */
@@ -135,8 +156,7 @@ static void publish(struct sim_client *c, unsigned index, size_t size)
     subject->last = number;
     subject->allows_any = false;
     subject->may_differ = allocations_fail_at(c->socket.node);
-    for (unsigned i = 0; i < oracle.sim->node_count && !stores_have_rules(c->socket.node); i++)
-        subject->may_differ |= oracle.sim->nodes[i].host.state == HOST_PAUSED;
+    subject->may_be_dropped = subject->has_unstamped;
     if (!stores_have_rules(c->socket.node))
         value_oracle_forget(c->socket.node);
     sim_log(&oracle.sim->trace, "c%u of %s publishes %u to %s, %zu bytes", c->index,
@@ -184,8 +204,22 @@ void value_oracle_forget(const struct sim_node *node)
         if (oracle.publishers[i].client->socket.node == node)
             oracle.publishers[i].kept_from = oracle.count + 1;
     }
+    /* The node may not have read these messages yet. */
+    for (uint32_t n = oracle.rested + 1; n <= oracle.count; n++) {
+        struct value_subject *subject = &oracle.subjects[oracle.messages[n].subject];
+
+        if (node_of(n) == node)
+            subject->has_unstamped = subject->may_be_dropped = true;
+    }
     value_oracle_excuse_subscribers(node);
     memset(oracle.nodes[node->host.index].values, 0, sizeof oracle.nodes[0].values);
+}
+
+void value_oracle_note_rest(void)
+{
+    oracle.rested = oracle.count;
+    for (unsigned i = 0; i < oracle.subject_count; i++)
+        oracle.subjects[i].has_unstamped = false;
 }
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
@@ -294,7 +328,7 @@ static uint32_t value_on(const struct sim_node *node, const struct value_subject
     return stores_value(node, subject->account, subject->name);
 }
 
-/* A known problem: a message that fails for an allocation ends the value <before> it, and leaves no deletion. */
+/* A message that has no stamp or fails for an allocation ends the value <before> it, and leaves no deletion. */
 static bool may_have_refused_successor(const struct sim_node *node, uint32_t before)
 {
     return oracle.subjects[oracle.messages[before].subject].last > before &&
@@ -318,7 +352,8 @@ static void after_turn(struct sim_node *node)
 
         if (number == 0 || number == before)
             continue;
-        if (number < before && has_version(number) && !may_have_refused_successor(node, before))
+        if (number < before && has_version(number) && are_in_one_cluster(node, node_of(number)) &&
+            !may_have_refused_successor(node, before))
             sim_fail("the value of %s on %s goes back from %u to %u", oracle.subjects[i].name,
                      node->host.name, before, number);
         seen->values[i] = number;
@@ -341,6 +376,9 @@ static const char *subscriber_flaw(const struct value_subscriber *s)
         uint32_t seen = s->is_deleted[i] ? 0 : s->by_subject[i];
         uint32_t stored = value_on(s->client->socket.node, subject);
 
+        if (stored == 0 && subject->last != 0 &&
+            (subject->may_be_dropped || is_copy_from_hub(s->client->socket.node, subject->last)))
+            continue;
         if (subject->account == s->client->account && seen != stored)
             return sim_flaw("c%u has %u as the value of %s, but its node has %u", s->client->index,
                             seen, subject->name, stored);
@@ -348,29 +386,64 @@ static const char *subscriber_flaw(const struct value_subscriber *s)
     return NULL;
 }
 
+/* Returns the value that a message gives its subject; 0: none. */
+static uint32_t value_from(uint32_t number)
+{
+    return number == 0 || oracle.messages[number].is_deletion ? 0 : number;
+}
+
+static const char *value_flaw(const struct sim_node *node, const struct value_subject *subject,
+                              uint32_t expected)
+{
+    return value_on(node, subject) == expected
+               ? NULL
+               : sim_flaw("the value of %s on %s is %u, expected %u", subject->name,
+                          node->host.name, value_on(node, subject), expected);
+}
+
+/* Other clusters than the publisher's may have missed the message, but their nodes must still agree. */
+static const char *subject_flaw(const struct sim_node *node, const struct value_subject *subject)
+{
+    const struct sim_node *first = oracle.sim->nodes;
+
+    if (subject->last == 0)
+        return value_flaw(node, subject, 0);
+    if (subject->may_differ || subject->may_be_dropped || is_copy_from_hub(node, subject->last))
+        return NULL;
+    if (must_be_last(subject) && are_in_one_cluster(node, node_of(subject->last)))
+        return value_flaw(node, subject, value_from(subject->last));
+    while (!stores_have_rules(first) || !are_in_one_cluster(first, node))
+        first++;
+    return value_flaw(node, subject, value_on(first, subject));
+}
+
 const char *value_oracle_flaw(struct sim *sim)
 {
     const char *flaw = NULL;
 
-    for (const struct value_subject *subject = oracle.subjects;
-         subject < oracle.subjects + oracle.subject_count; subject++) {
-        bool is_known = subject->last == 0 || must_be_last(subject);
-        uint32_t expected =
-            subject->last == 0 || oracle.messages[subject->last].is_deletion ? 0 : subject->last;
-
-        for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;
-             node++) {
-            if (!stores_have_rules(node) || subject->may_differ)
-                continue;
-            if (is_known && value_on(node, subject) != expected)
-                return sim_flaw("the value of %s on %s is %u, expected %u", subject->name,
-                                node->host.name, value_on(node, subject), expected);
-            expected = value_on(node, subject);
-            is_known = true;
-        }
+    for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
+        for (unsigned i = 0; i < oracle.subject_count && flaw == NULL && stores_have_rules(node);
+             i++)
+            flaw = subject_flaw(node, &oracle.subjects[i]);
     }
     for (unsigned i = 0; i < SUBSCRIBERS_MAX && flaw == NULL; i++)
         flaw = subscriber_flaw(&oracle.subscribers[i]);
+    return flaw;
+}
+
+const char *value_oracle_last_message_flaw(struct sim *sim)
+{
+    uint32_t last = oracle.count;
+    const char *flaw = NULL;
+
+    for (unsigned i = 0; i < sim->node_count && flaw == NULL; i++) {
+        const struct sim_node *node = &sim->nodes[i];
+        bool is_stored = stores_have_rules(node_of(last)) && !is_copy_from_hub(node, last);
+
+        if (stores_have_rules(node))
+            flaw = value_flaw(node, &oracle.subjects[oracle.messages[last].subject],
+                              is_stored ? value_from(last) : 0);
+    }
     return flaw;
 }
 
@@ -386,10 +459,11 @@ const char *value_oracle_presence_flaw(struct sim *sim)
         snprintf(name, sizeof name, "online.%u", i);
         for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;
              node++) {
-            if (stores_have_rules(node) &&
-                (stores_value(node, c->account, name) == 0) != c->is_gone)
+            bool is_online = !c->is_gone && are_in_one_cluster(node, c->socket.node);
+
+            if (stores_have_rules(node) && (stores_value(node, c->account, name) != 0) != is_online)
                 return sim_flaw("%s shows c%u as %s", node->host.name, c->index,
-                                c->is_gone ? "online" : "offline");
+                                is_online ? "offline" : "online");
         }
     }
     return NULL;

@@ -3,7 +3,7 @@
  * Each publisher has subjects of its own. A few others are shared. The oracle always checks that
  * - a subscription receives only messages of its account
  * - it receives the live messages of one publisher in order, and none twice. Stored values may repeat them
- * - a node's value never goes back to an earlier message if the publisher's node has the option.
+ * - a node's value never goes back to an earlier message if the publisher's node has the option, and is in its cluster.
  *
  * A subscription that begins in a calm time misses no message to a subject after its first one, if the publisher's
  * node has the option.
@@ -51,18 +51,24 @@ void value_oracle_subscribe(struct sim_node *node, unsigned account);
 /* The node has no option for now, so it forgets what its publishers have published. */
 void value_oracle_forget(const struct sim_node *node);
 
+/* All messages up to now have arrived, or are lost. */
+void value_oracle_note_rest(void);
+
 /* Nothing is broken between these calls, and all nodes agree at the first. Nothing is in flight at the second. */
 void value_oracle_begin_calm(void);
 void value_oracle_end_calm(void);
 
-/* All nodes that have the option have the same values. If the last publisher's node has kept its message, that is the
- * value. Each subscriber has received its node's values last.
+/* The nodes of a cluster that have the option have the same values. If the last publisher is in that cluster, and its
+ * node has kept its message, that is the value. Each subscriber has received its node's values last.
  *
- * One known problem is left out: a paused node may miss the last message of a server without the option, and then give
- * an earlier one a higher version. */
+ * A message without a stamp drops the value only at the nodes that it reaches, so its subject is left out. */
 const char *value_oracle_flaw(struct sim *sim);
 
-/* Each publisher holds a value in "online.*". All nodes have exactly those of the connected publishers. */
+/* For a last message that was published at rest, and has arrived everywhere. It is the value at each node, unless it
+ * has come from a node without the option, or from a hub to a leaf cluster. Then its subject has no value there. */
+const char *value_oracle_last_message_flaw(struct sim *sim);
+
+/* Each publisher holds a value in "online.*". Each node has exactly those of its cluster's connected publishers. */
 const char *value_oracle_presence_flaw(struct sim *sim);
 
 /* Adds the numbers of published and received messages. */

@@ -15,15 +15,13 @@
 
 /* In virtual seconds. */
 #define HEAL_SECONDS 40.0
-#define AGREE_SECONDS                                                                              \
-    15.0 /* nodes may compare the values of a nats-server again after ten seconds */
+#define AGREE_SECONDS 15.0
 #define NEW_ID_SECONDS 7.0
 #define QUIET_SECONDS 120.0
 #define ROUTE_CLOSES_SECONDS 13.0
 
 #define PHASES 4
 #define WALL_ERROR_MAX_NS (120 * SIM_SECOND_NS)
-#define TREE_WALL_ERROR_MAX_NS (29 * SIM_SECOND_NS) /* hubs believe less than nodes do */
 
 #define FULL_COUNT 40
 #define FULL_BYTES 40000 /* more than the largest message */
@@ -56,6 +54,7 @@ struct run {
     struct sim_node *plain; /* never has the option; NULL: none */
     bool has_wrong_clocks;
     bool has_reloaded;
+    uint64_t unstamped[VALUE_NODES_MAX]; /* what each node had refused before the last phase */
     struct workload_report *report;
 };
 
@@ -234,6 +233,7 @@ static void wait_until_agreed(struct run *run)
         sim_fail("%s", find_flaw(sim));
     if (took < 0)
         sim_fail("the nodes have not agreed within %.1f s", AGREE_SECONDS);
+    value_oracle_note_rest();
 }
 
 /* --- phases ----------------------------------------------------------------------------------- */
@@ -524,7 +524,41 @@ static void run_idle(struct run *run)
     run_rolling(run);
 }
 
+/* One node after another publishes to the same subject, which shows where each message is stored. */
+static void run_entry_points(struct run *run)
+{
+    struct sim *sim = run->sim;
+    unsigned first = sim_below(sim, sim->node_count);
+
+    faults_start_all_nodes(sim);
+    wait_until_agreed(run);
+    for (unsigned i = 0; i <= sim->node_count; i++) {
+        struct sim_client *c =
+            value_oracle_publisher(&sim->nodes[(first + i) % sim->node_count], 0);
+
+        if (c == NULL)
+            continue;
+        value_oracle_publish_shared(c, 0, 10);
+        sim_run_seconds(sim, 3);
+        if (value_oracle_last_message_flaw(sim) != NULL)
+            sim_fail("%s", value_oracle_last_message_flaw(sim));
+        value_oracle_note_rest();
+    }
+}
+
 /* --- the last phase: lack of memory ----------------------------------------------------------- */
+
+static bool has_refused(const struct run *run, const struct sim_node *node)
+{
+    return stores_have_rules(node) &&
+           stores_figures(node).refused > run->unstamped[node->host.index];
+}
+
+static void start_again(struct run *run, struct sim_node *node)
+{
+    run->unstamped[node->host.index] = 0;
+    sim_node_start(node);
+}
 
 static struct sim_node *pick_node_with_rules(struct run *run)
 {
@@ -561,7 +595,7 @@ static void check_bounds(const struct run *run)
                                  [RULE_COUNT] = f.rule_count,
                                  [RULE_BYTES] = f.rule_bytes};
 
-        if (f.refused > 0)
+        if (has_refused(run, node))
             sim_fail("a full store of %s has refused a message", node->host.name);
         if (used[run->limit] > bound_of(run->limit))
             sim_fail("%s stores %llu, but its limit is %u", node->host.name,
@@ -629,7 +663,10 @@ static void run_full(struct run *run)
     (sim_happens(sim, 2) ? sim_node_pause : sim_node_stop)(absent);
     sim_run_seconds(sim, sim_happens(sim, 2) ? ROUTE_CLOSES_SECONDS : 0);
     overfill_stores(run);
-    (sim_node_runs(absent) ? sim_node_resume : sim_node_start)(absent);
+    if (sim_node_runs(absent))
+        sim_node_resume(absent);
+    else
+        start_again(run, absent);
     apply_limit(run, absent);
     wait_until_agreed(run);
     check_bounds(run);
@@ -660,9 +697,9 @@ static void run_out_of_memory(struct run *run)
 
     if (sim_happens(run->sim, 3)) { /* so it has to fetch everything */
         sim_node_stop(node);
-        sim_node_start(node);
+        start_again(run, node);
     }
-    for (unsigned i = 0; i < 2 || stores_figures(node).refused == 0; i++) {
+    for (unsigned i = 0; i < 2 || !has_refused(run, node); i++) {
         if (i == ROUNDS_MAX)
             sim_fail("no allocation has failed in the stores of %s", node->host.name);
         fail_allocations(run, node);
@@ -681,8 +718,10 @@ static void run_memory_phase(struct run *run)
 {
     struct sim *sim = run->sim;
 
-    faults_start_all_nodes(sim);
-    wait_until_agreed(run);
+    for (unsigned i = 0; i < sim->node_count; i++) {
+        if (stores_have_rules(&sim->nodes[i]))
+            run->unstamped[i] = stores_figures(&sim->nodes[i]).refused;
+    }
     (sim->options.seed % 3 == 1 ? run_full : run_out_of_memory)(run);
     wait_for_presence(sim);
 }
@@ -723,9 +762,9 @@ static void plan_tree(struct sim *sim)
         node->options.cluster_name = (char *)(uintptr_t)clusters[i];
         if (i >= 2)
             sim_leaf_begin(node, &sim->nodes[i - 2]);
-        if (i == 1 || i == 3) {
+        if (i >= 1 && i <= 3) {
             node->seeds[0] =
-                (struct seed_url){.host = sim->nodes[i - 1].host.name, .port = SIM_ROUTE_PORT};
+                (struct seed_url){.host = sim->nodes[i ^ 1].host.name, .port = SIM_ROUTE_PORT};
             node->options.seeds.count = 1;
         }
     }
@@ -748,13 +787,10 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                                    : NULL,
                       .has_wrong_clocks = sim_happens(sim, 2),
                       .report = report};
-    uint64_t error_max_ns = is_tree(sim) ? TREE_WALL_ERROR_MAX_NS : WALL_ERROR_MAX_NS;
 
     *report = (struct workload_report){.nodes = sim->node_count};
     value_oracle_init(sim);
     history_oracle_init(sim);
-    if (run.plain != NULL && keeps_values(sim))
-        history_oracle_allow_gaps();
     if (is_tree(sim))
         plan_tree(sim);
     for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count; node++) {
@@ -762,7 +798,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
         node->shard_count = 1 + sim_below(sim, 3);
         if (run.has_wrong_clocks)
             node->host.wall_error_ns =
-                (int64_t)sim_between(sim, 0, 2 * error_max_ns) - (int64_t)error_max_ns;
+                (int64_t)sim_between(sim, 0, 2 * WALL_ERROR_MAX_NS) - (int64_t)WALL_ERROR_MAX_NS;
     }
     faults_start_all_lookupds(sim);
     for (unsigned i = 0; i < PHASES; i++) {
@@ -777,6 +813,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
         wait_until_agreed(&run);
     }
     wait_for_presence(sim);
+    run_entry_points(&run);
     if (!is_tree(sim))
         run_memory_phase(&run);
     report->virtual_seconds = (double)sim->now_ns / 1e9;

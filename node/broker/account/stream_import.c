@@ -324,16 +324,6 @@ stream_import_find(const struct table *table, const struct subscription *origina
     return found;
 }
 
-uint64_t stream_import_id(const struct stream_import *imported)
-{
-    char name[TRANSFORM_RESULT_MAX];
-    struct bytes pattern = subscription_pattern(imported->sub);
-
-    return bytes_digest(stream_import_subject(imported, pattern, name),
-                        bytes_digest(pattern, imported->account->index)) |
-           1;
-}
-
 /* --- invalidating plans ---------------------------------------------------------------------- */
 
 static void invalidate_plans(const struct stream_import *imported)

@@ -84,9 +84,6 @@ const struct stream_import *
 stream_import_find(const struct table *table, const struct subscription *original,
                    bool (*accepts)(const struct stream_import *imported, void *arg), void *arg);
 
-/* Returns a number that tells the imported subscriptions of one subscription apart, also after a reload. Never 0. */
-uint64_t stream_import_id(const struct stream_import *imported);
-
 /* Maps <subject> of the exporting account to the importer's account. The result may be in <out>. It
  * is empty if the subject has no name there. If <imported> is NULL, it is <subject>. */
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,

@@ -38,7 +38,7 @@ static inline bool catch_up_is_subject(struct bytes subject)
 void client_resume_after(struct client *client, struct bytes id);
 
 /* Optional, directly after client_resume_after(). Of the messages that are kept so far, the client gets only the
- * <last> ones of each account; UINT64_MAX means all.
+ * <last> ones; UINT64_MAX means all.
  *
  * Unless <until> is NULL, the client wants a snapshot without live messages: each last value, and the history messages
  * up to the event id <until>. A text that is no id stands for the present. The protocol must close such a client at

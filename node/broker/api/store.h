@@ -15,11 +15,8 @@
 #define NATTER_NODE_BROKER_API_STORE_H
 
 #include "lib/nats/headers.h"
-#include "lib/nats/subject_transform.h"
 #include "node/broker/api/history.h"
 #include "node/broker/api/protocol.h"
-
-struct stream_import;
 
 #define LAST_VALUE_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
 
@@ -33,14 +30,14 @@ static inline bool interest_is_for_retained(struct bytes pattern)
 }
 
 /* Identifies and orders a stored message. The node where the message enters the cluster sets it. The broker carries
- * the stamp of a batch's first message to other shards and servers. A leaf connection carries only the version:
+ * the stamp of a batch's first message to other shards and nodes:
  *
- *     LVER count version [sequence previous time end-user] */
+ *     LVER count version sequence previous time end-user */
 struct stamp {
     uint64_t version_ns;  /* the highest version is the last value; 0: there is no stamp */
     uint64_t time_ns;     /* serves as the message's sequence number */
     uint64_t previous_ns; /* the time of the message before it in its sequence */
-    uint32_t sequence_id; /* names the publishing node; 0: there is only a version */
+    uint32_t sequence_id; /* names the publishing node */
     uint64_t end_user;    /* a digest of the publisher, if that is an end user; otherwise 0 */
 };
 
@@ -65,15 +62,15 @@ struct arrival {
     struct client *client; /* the publisher; NULL: none on this node */
     struct link *link;     /* that has brought them, or NULL */
     bool is_retained;
-    bool enters_cluster;   /* other nodes get them from this one */
+    bool enters_cluster;   /* no other node gets them without a stamp */
     bool is_awaited;       /* the client will call client_await_stored() */
     uint64_t dated_ns;     /* see client_backdate(); 0: they describe the present */
     uint64_t connected_ns; /* when the client has connected, on the same clock */
     struct stamp stamp;    /* as it has come; put() completes it */
 
     /* results */
-    uint64_t number;     /* grows with each change of a store on this node; 0: no rule applies */
-    const char *refusal; /* the limit that keeps them out of the store, or NULL */
+    uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
+    const char *refusal; /* why they are not stored although a rule applies, or NULL */
     bool is_kept;        /* readers get them from flush() */
     bool has_lost;       /* another value stays, so subscribers need repeat() */
 };
@@ -106,18 +103,13 @@ enum link_event {
     LINK_CLOSED,          /* it may come within any function that sends */
     LINK_HAS_ROOM,        /* see link_wait_for_room() */
     LINK_HAS_PERMISSIONS, /* its permissions have changed */
-    LINK_WAS_LIMITED /* a rate limit has dropped a message with a stamp from a leaf connection */
 };
 
 /* A batch of STORED_FOR_READERS, as the broker offers it to one subscription. */
 struct reader_offer {
-    const struct account *account;
     uint64_t number;    /* of the last message */
     struct bytes reply; /* of the last message */
     bool is_slow;       /* the client's rule of slow_subscribers would let messages wait */
-    bool may_copy;      /* there is memory for a separate copy of the batch */
-    /* The store adds the parts of the event id for other accounts. The client then needs a separate copy. */
-    struct buffer id_suffix;
 };
 
 /* None may be NULL. */
@@ -163,10 +155,8 @@ struct store_callbacks {
                  struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */
     void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
-    void (*note_new_imports)(struct client *client); /* its subscriptions match further imports */
-    /* Whether <sub> must not get history messages of <account> on their ordinary way. Within a delivery. */
-    bool (*is_reader)(struct client *client, const struct subscription *sub,
-                      const struct account *account);
+    /* Whether <sub> must not get the history messages of its account on their ordinary way. Within a delivery. */
+    bool (*is_reader)(struct client *client, const struct subscription *sub);
     /* Whether it gets a batch of STORED_FOR_READERS. Within a delivery. */
     bool (*reader_takes)(struct client *client, const struct subscription *sub,
                          struct reader_offer *offer);
@@ -181,11 +171,9 @@ struct store_callbacks {
     bool (*is_overtaken)(struct client *client, struct bytes subject, uint64_t time_ns);
     enum confirmation (*await)(struct client *client, struct buffer *id);
 
-    /* --- routes and leaf connections. An error closes the link --- */
+    /* --- routes to natter nodes. An error closes the link --- */
 
     void (*on_link)(struct link *link, enum link_event event);
-    /* A leaf connection had no room for messages with this stamp. Within a delivery. */
-    void (*on_drop)(struct link *link, const struct account *account, const struct stamp *stamp);
     /* "LVSYNC account words", and "LVAL account subject words sizes" with the words in entry->args. */
     enum status (*on_line)(struct link *link, struct bytes account, struct bytes words);
     enum status (*on_entry)(struct link *link, struct bytes account, const struct event *entry);
@@ -227,28 +215,21 @@ uint32_t delivery_publish_stored(struct shard *shard, struct account *account, u
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-/* The interest of a plain subscription in one account. A subscription has one in its own account, and one for each
- * stream import that it matches. For example, "shop.orders.*" in WEB may also be the interest "orders.*" in SHOP. */
+/* A plain subscription. Its stream imports do not count, because they deliver only live messages. */
 struct sub_interest {
     struct subscription *sub;
-    struct account *account;
-    struct bytes pattern;                 /* as <account> names it */
-    const struct stream_import *imported; /* NULL: the client's own account */
+    struct bytes pattern;
     bool takes_retained;
 };
 
-/* Visits the interests of <sub>, or of the whole client if that is NULL, until visit() returns true. Returns whether it
- * has. Leaves out subscriptions that have had their maximum. Safe. */
+/* Visits <sub>, or all subscriptions of the client if that is NULL, until visit() returns true. Returns whether it has.
+ * Leaves out queue groups, and subscriptions that have had their maximum. Safe. */
 bool client_find_interest(struct client *client, struct subscription *sub,
                           bool (*visit)(const struct sub_interest *interest, void *arg), void *arg);
 
-/* Returns a number that tells the interests of one subscription apart, and survives a reload. Safe. */
-uint64_t sub_interest_id(const struct sub_interest *interest);
-
-/* Returns <subject> as the client knows it, perhaps in <out>. It is empty if permissions or the client's filter reject
- * it. Adds the work of that filter to *visits. Safe. */
-struct bytes sub_interest_subject(const struct sub_interest *interest, struct bytes subject,
-                                  char out[TRANSFORM_RESULT_MAX], uint64_t *visits);
+/* Whether permissions and the client's filter let it receive <subject>. Adds the filter's work to *visits. Safe. */
+bool sub_interest_accepts(const struct sub_interest *interest, struct bytes subject,
+                          uint64_t *visits);
 
 /* Queues the live messages of <sub> until each pause has had its subscription_resume(). The subscription never gets
  * the messages up to <number> (see struct arrival), which may still be on their way from another shard. False when
@@ -275,19 +256,12 @@ void client_notify(struct client *client, struct bytes sid, enum notice notice, 
 
 struct store_link_view {
     struct shard *shard;
-    struct account *account; /* of a leaf connection; NULL: a route */
-    void **state;            /* NULL at first */
+    void **state; /* NULL at first */
     const char *name;
-    uint64_t cid;
     size_t payload_max;   /* of the other side */
     size_t portion_bytes; /* to send at LINK_HAS_ROOM */
-    bool has_store;       /* the other side knows these lines */
     bool has_headers;
-    bool is_upstream;    /* it is a node or a hub */
-    bool is_trusted;     /* it is a node, or a hub that this node has dialled */
-    bool is_restricted;  /* it is a node, and one of the two has cluster.permissions */
-    bool lacks_interest; /* a leaf connection has yet to send some interest of this node */
-    bool is_successor;   /* a leaf connection takes over from another one, without a loss */
+    bool is_restricted; /* one of the two nodes has cluster.permissions */
 };
 
 /* Safe. Also for the link of an arrival, on its shard. */
@@ -304,10 +278,7 @@ bool link_wait_for_room(struct link *link);
 /* Whether permissions let a message to <subject> go out on the link. Safe. */
 bool link_may_send(struct link *link, const struct account *account, struct bytes subject);
 
-/* Whether permissions let a message to <subject> come in from the link, and no mapping would rename it. */
+/* Whether permissions let a message to <subject> come in from the link. */
 bool link_may_take(struct link *link, const struct account *account, struct bytes subject);
-
-/* Charges an entry to the rate limit that drops the link's messages. False if it exceeds that limit. Hold no lock. */
-bool link_pay(struct link *link, size_t bytes);
 
 #endif

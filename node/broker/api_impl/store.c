@@ -1,9 +1,9 @@
 /* Implements a part of api/store.h and api/history.h, which describe the functions. It passes the calls of protocols
- * on to the feature that stores messages, and lets that feature use routes and leaf connections. delivery/storable.c
+ * on to the feature that stores messages, and lets that feature use routes. delivery/storable.c
  * has the functions for messages, and client/stored.c those for subscriptions.
  *
  * A build may lack the feature, and <store_callbacks> is then NULL. stored_knows() checks that, and also that the
- * feature has state for the client. leaf_of() returns NULL if a link is a route. */
+ * feature has state for the client. */
 #include "node/broker/api/store.h"
 
 #include "node/broker/client/client.h"
@@ -11,9 +11,6 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
-#include "node/broker/delivery/subject_mapping.h"
-#include "node/broker/leafnode/leaf.h"
-#include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/permissions.h"
 
@@ -85,23 +82,15 @@ enum confirmation client_await_stored(struct client *c, struct buffer *id)
 struct store_link_view store_link_view(struct link *link)
 {
     struct peer *p = &link->peer;
-    const struct leaf *leaf = leaf_of(p);
 
-    return (struct store_link_view){
-        .shard = p->shard,
-        .account = link->account,
-        .state = &link->states[store_slot],
-        .name = p->kind->name_of(p),
-        .cid = p->cid,
-        .payload_max = link->sent_payload_max,
-        .portion_bytes = link_portion_bytes(link),
-        .has_store = link->store.is_known,
-        .has_headers = p->headers,
-        .is_upstream = leaf == NULL || leaf->is_hub,
-        .is_trusted = leaf == NULL || (leaf->is_hub && link->is_dialled),
-        .is_restricted = leaf == NULL && route_permissions_concern(p->shard, route_of(p)),
-        .lacks_interest = leaf != NULL && leaf_is_behind(leaf),
-        .is_successor = leaf != NULL && leaf->twin_cid != 0};
+    return (struct store_link_view){.shard = p->shard,
+                                    .state = &link->states[store_slot],
+                                    .name = p->kind->name_of(p),
+                                    .payload_max = link->sent_payload_max,
+                                    .portion_bytes = link_portion_bytes(link),
+                                    .has_headers = p->headers,
+                                    .is_restricted =
+                                        route_permissions_concern(p->shard, route_of(p))};
 }
 
 void link_close(struct link *link, enum status why)
@@ -127,33 +116,10 @@ bool link_wait_for_room(struct link *link)
 
 bool link_may_send(struct link *link, const struct account *account, struct bytes subject)
 {
-    const struct leaf *leaf = leaf_of(&link->peer);
-
-    return leaf == NULL ? route_permissions_export(link->peer.shard, account, subject)
-                        : leaf_rules_check(leaf, LEAF_OUTWARD, subject) == LEAF_CROSSES;
+    return route_permissions_export(link->peer.shard, account, subject);
 }
 
 bool link_may_take(struct link *link, const struct account *account, struct bytes subject)
 {
-    const struct leaf *leaf = leaf_of(&link->peer);
-    const struct mappings *mappings = atomic_load(&account->mappings);
-    const struct mapped *mapped;
-
-    if (leaf == NULL)
-        return route_permissions_import(link->peer.shard, account, subject);
-    if (leaf_rules_check(leaf, LEAF_INWARD, subject) != LEAF_CROSSES)
-        return false;
-    if (mappings == NULL)
-        return true;
-    /* A live message to a mapped subject is stored under its new name. A stored value must not bypass the mapping. */
-    mapped = subject_mapping_apply(link->peer.shard, mappings, subject);
-    return mapped != NULL && mapped->outcome == MAPPING_UNCHANGED;
-}
-
-bool link_pay(struct link *link, size_t bytes)
-{
-    const struct leaf *leaf = leaf_of(&link->peer);
-
-    return leaf == NULL || !leaf->login.has_dropping_limit ||
-           login_rate_limit_spend(&link->peer, bytes);
+    return route_permissions_import(link->peer.shard, account, subject);
 }

@@ -296,17 +296,12 @@ static struct importer importer_of(struct client *c)
 enum status client_rebuild_imports(struct client *c)
 {
     struct importer importer = importer_of(c);
-    uint32_t count = table_count(&c->stream_imports);
-    enum status st;
 
     c->peer.shard->has_new_interest = true;
     if (c->account->has_new_streams)
         silent_member_end(c);
     silent_member_recount(c);
-    st = stream_import_rebuild(&importer, &c->subs);
-    if (table_count(&c->stream_imports) > count && stored_knows(c))
-        store_callbacks->note_new_imports(c);
-    return st;
+    return stream_import_rebuild(&importer, &c->subs);
 }
 
 bool client_refuses_import(const struct stream_import *imported, struct bytes subject,

@@ -2,7 +2,6 @@
 
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
-#include "node/broker/account/stream_import.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
@@ -17,8 +16,6 @@
 #define OVERDRAFT_NS_MAX (2 * CLOCK_NS_PER_SEC)
 
 #define SLOW_READER_NS (250 * CLOCK_NS_PER_MS) /* for which its socket was full */
-
-#define LIVE_COPIES_BYTES_MAX ((size_t)4 << 20) /* of one client */
 
 /* --- the allowance ---------------------------------------------------------------------------- */
 
@@ -42,25 +39,6 @@ static void set_charge(struct waiting *w, size_t bytes)
     }
     refills->bytes += bytes - w->portion.charged_bytes;
     w->portion.charged_bytes = bytes;
-}
-
-bool stored_may_copy(const struct client *c)
-{
-    const struct refill_allowance *refills = &c->peer.shard->refills;
-
-    return refills->bytes < refills->bytes_max && c->peer.outbox.pending < LIVE_COPIES_BYTES_MAX &&
-           c->peer.outbox.pending < refills->bytes_max / 4;
-}
-
-void stored_charge_output(struct client *c, size_t pending_before)
-{
-    struct stored_portion *portion = &c->waiting->portion;
-
-    if (c->peer.outbox.pending <= pending_before)
-        return;
-    if (portion->charged_bytes == 0) /* live copies must not put off the next portion */
-        portion->mark = waiting_mark_outbox(c);
-    set_charge(c->waiting, portion->charged_bytes + c->peer.outbox.pending - pending_before);
 }
 
 static bool reads_slowly(const struct client *c)
@@ -125,8 +103,10 @@ static bool takes_stored(const struct peer *p)
     return p->kind->format == NULL || !p->kind->format->is_live_only;
 }
 
-bool stored_reaches(const struct subscription *sub, bool is_retained)
+bool stored_reaches(const struct subscription *sub, const struct account *account, bool is_retained)
 {
+    if (client_of(sub->peer)->account != account)
+        return false;
     if (!is_retained)
         return takes_stored(sub->peer);
     return takes_retained(sub->peer) && !sub->peer->kind->format->skips_retained(sub);
@@ -137,8 +117,7 @@ bool stored_subscribe(struct subscription *sub, bool is_repeated)
     const struct client *c = client_of(sub->peer);
 
     return store_callbacks == NULL || !takes_stored(sub->peer) ||
-           (c->account->states[store_slot] == NULL && table_count(&c->stream_imports) == 0) ||
-           store_callbacks->subscribed(sub, is_repeated);
+           c->account->states[store_slot] == NULL || store_callbacks->subscribed(sub, is_repeated);
 }
 
 void stored_forget(struct client *c, const struct subscription *sub)
@@ -162,70 +141,41 @@ void subscription_resume(struct subscription *sub)
 
 /* --- interests -------------------------------------------------------------------------------- */
 
-struct interest_search {
-    struct sub_interest interest;
-    bool (*visit)(const struct sub_interest *interest, void *arg);
-    void *arg;
-};
-
-static bool visit_import(const struct stream_import *imported, void *arg)
+static bool visit_interest(struct subscription *sub,
+                           bool (*visit)(const struct sub_interest *interest, void *arg), void *arg)
 {
-    struct interest_search *search = arg;
-
-    search->interest.account = imported->account;
-    search->interest.pattern = subscription_pattern(imported->sub);
-    search->interest.imported = imported;
-    return search->visit(&search->interest, search->arg);
-}
-
-static bool visit_interests(struct client *c, struct subscription *sub,
-                            struct interest_search *search)
-{
-    search->interest = (struct sub_interest){.sub = sub,
-                                             .account = c->account,
-                                             .pattern = subscription_pattern(sub),
-                                             .takes_retained = takes_retained(&c->peer)};
     return subscription_is_plain(sub) && !subscription_is_exhausted(sub) &&
-           (search->visit(&search->interest, search->arg) ||
-            stream_import_find(&c->stream_imports, sub, visit_import, search) != NULL);
+           visit(&(struct sub_interest){sub, subscription_pattern(sub), takes_retained(sub->peer)},
+                 arg);
 }
 
 bool client_find_interest(struct client *c, struct subscription *sub,
                           bool (*visit)(const struct sub_interest *interest, void *arg), void *arg)
 {
-    struct interest_search search = {.visit = visit, .arg = arg};
-
     if (sub != NULL)
-        return visit_interests(c, sub, &search);
+        return visit_interest(sub, visit, arg);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;) {
-        if (visit_interests(c, sub, &search))
+        if (visit_interest(sub, visit, arg))
             return true;
     }
     return false;
 }
 
-uint64_t sub_interest_id(const struct sub_interest *interest)
-{
-    return interest->imported == NULL ? 0 : stream_import_id(interest->imported);
-}
-
-struct bytes sub_interest_subject(const struct sub_interest *interest, struct bytes subject,
-                                  char out[TRANSFORM_RESULT_MAX], uint64_t *visits)
+bool sub_interest_accepts(const struct sub_interest *interest, struct bytes subject,
+                          uint64_t *visits)
 {
     struct peer *p = interest->sub->peer;
     const struct permissions *permissions = client_of(p)->login.permissions;
     const struct message_format *format = p->kind->format;
-    struct bytes name = stream_import_subject(interest->imported, subject, out);
     uint64_t steps = 0;
+    bool accepts;
 
-    if (name.len > 0 && permissions != NULL &&
-        !permissions_may_receive(permissions, name, bytes_of("", 0)))
-        name.len = 0;
-    if (name.len > 0 && format != NULL && format->filter != NULL &&
-        format->filter(p->shard->options, interest->sub, name, &steps) != FILTER_ACCEPTS)
-        name.len = 0;
+    if (permissions != NULL && !permissions_may_receive(permissions, subject, bytes_of("", 0)))
+        return false;
+    accepts = format == NULL || format->filter == NULL ||
+              format->filter(p->shard->options, interest->sub, subject, &steps) == FILTER_ACCEPTS;
     *visits += steps / FILTER_STEPS_PER_VISIT;
-    return name;
+    return accepts;
 }
 
 /* --- portions --------------------------------------------------------------------------------- */
@@ -317,7 +267,8 @@ static uint64_t send_portion(struct client *c)
         end_user_end_work(&c->peer);
     if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
         c->waiting->portion.mark = waiting_mark_outbox(c);
-        stored_charge_output(c, pending);
+        set_charge(c->waiting,
+                   c->waiting->portion.charged_bytes + c->peer.outbox.pending - pending);
     }
     return wait_ns;
 }

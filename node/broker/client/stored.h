@@ -33,8 +33,9 @@ static inline bool stored_knows(const struct client *c)
     return store_callbacks != NULL && c->states[store_slot] != NULL;
 }
 
-/* Whether <sub> gets values and notices from the store while it exists. */
-bool stored_reaches(const struct subscription *sub, bool is_retained);
+/* Whether <sub> gets values and notices from the store of <account> while it exists. Importers get none. */
+bool stored_reaches(const struct subscription *sub, const struct account *account,
+                    bool is_retained);
 
 /* These call the store if there is one: see struct store_callbacks. False when out of memory. */
 bool stored_subscribe(struct subscription *sub, bool is_repeated);
@@ -51,10 +52,6 @@ uint64_t stored_queue_due_ns(const struct shard *shard);
 /* Refills the clients that wait for the allowance, as far as it reaches. No batch may be pending. */
 void stored_serve_queue(struct shard *shard);
 
-/* Whether the client may get its own copy of live messages. It may not if the allowance is used up, or if the client
- * already holds a large part of it. */
-bool stored_may_copy(const struct client *c);
-
 /* The rest needs c->waiting. */
 
 /* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
@@ -63,9 +60,6 @@ bool stored_refill(struct client *c, bool is_urgent);
 
 /* Whether the outbox has stored messages. */
 bool stored_is_unwritten(const struct client *c);
-
-/* Charges the allowance for the output that was added since the outbox had <pending_before> bytes. */
-void stored_charge_output(struct client *c, size_t pending_before);
 
 /* Call it before waiting_follow_client(). */
 void stored_follow_client(struct client *c);

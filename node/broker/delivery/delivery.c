@@ -592,7 +592,6 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
         protocol_log_mapping(from->peer, m->subject, mapped->subject);
     tracing_note_mapping(shard, mapped->subject);
     event.subject = mapped->subject;
-    sender.stamp.version_ns = 0;
     if (from->queues.len == 0)
         sender.kind = from->kind == SOURCE_HUB ? SOURCE_HUB_RENAMED : SOURCE_LEAF_RENAMED;
     delivery_publish_at_once(shard, &sender, &event, input_block);

@@ -62,22 +62,17 @@ static const struct account *waiting_account(const struct shard *shard, const st
     return first_account == NULL ? d->source.account : first_account;
 }
 
-/* Counts messages that the link cannot take. If they are stored values, the store is told that the leaf connection
- * has missed them. */
+/* Counts messages that the link cannot take. */
 static void drop_for_link(struct shard *shard, struct link *link, enum loss reason, uint32_t count)
 {
     link->dropped += count;
-    if (reason == LOSS_LEAFNODE_FULL && link->store.is_open &&
-        shard->delivery->source.stamp.version_ns != 0)
-        store_callbacks->on_drop(link, shard->delivery->source.account,
-                                 &shard->delivery->source.stamp);
     delivery_lose(shard, reason, count, &link->peer);
     if (lane_of(&link->peer) != NULL)
         lane_publish(route_of(&link->peer));
 }
 
-/* Appends an LVER line (api/store.h), which gives the versions of the stored messages that follow. A leaf connection
- * gets only the first two numbers. Adds the line's length to *bytes. False when out of memory. */
+/* Appends an LVER line (api/store.h), which gives the versions of the stored messages that follow.
+ * Adds the line's length to *bytes. False when out of memory. */
 __attribute__((noinline)) static bool append_stamp(struct link *link, struct outbox *outbox,
                                                    const struct selection *what, size_t *bytes)
 {
@@ -86,11 +81,10 @@ __attribute__((noinline)) static bool append_stamp(struct link *link, struct out
         stamp_of_message(shard->delivery->source.stamp, what->next == NULL ? 0 : what->at);
     const uint64_t numbers[] = {what->count,   s.version_ns, s.sequence_id,
                                 s.previous_ns, s.time_ns,    s.end_user};
-    size_t count = link->account == NULL ? sizeof numbers / sizeof *numbers : 2;
     char line[sizeof "LVER\r\n" + sizeof numbers / sizeof *numbers * (1 + BYTES_U64_MAX)] = "LVER";
     size_t len = sizeof "LVER" - 1;
 
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
         line[len++] = ' ';
         len += bytes_put_u64(line + len, numbers[i]);
     }

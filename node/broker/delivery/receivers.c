@@ -290,7 +290,7 @@ static bool is_left_out(const struct delivery *d, const struct subscription *sub
     unsigned flags = d->source.flags;
 
     return ((flags & (MESSAGE_STORED | MESSAGE_NOTICE)) != 0 &&
-            !stored_reaches(sub, (flags & MESSAGE_RETAINED) != 0)) ||
+            !stored_reaches(sub, d->source.account, (flags & MESSAGE_RETAINED) != 0)) ||
            (may_be_replayed(d->shard) &&
             waiting_came_before(client_of(sub->peer), sub, d->current.number));
 }
@@ -324,36 +324,7 @@ static bool is_for_reader(const struct delivery *d, const struct subscription *s
     struct client *c = client_of(sub->peer);
 
     return (d->source.flags & MESSAGE_KEPT) != 0 && stored_knows(c) &&
-           store_callbacks->is_reader(c, sub, d->source.account);
-}
-
-/* Gives a reader of several accounts its own copy of the batch, with <id_suffix> after each event id. */
-static void deliver_with_suffix(struct delivery *d, struct subscription *sub, struct plan_name name,
-                                struct bytes id_suffix)
-{
-    struct peer *to = sub->peer;
-    size_t pending = to->outbox.pending;
-    bool ended_soon = subscription_ends_soon(sub);
-
-    for (uint32_t i = 0; i < d->batch.count && !to->is_closing; i++) {
-        struct event e =
-            delivery_event_of(plan_subject_for(d->current.plan, name), &d->batch.messages[i]);
-        char text[sizeof CATCH_UP_PREFIX - 1 + EVENT_ID_MAX];
-        struct buffer reply = buffer_over(text, sizeof text);
-        struct outgoing message = {.subject = e.subject,
-                                   .headers = bytes_of(e.payload.data, e.header_len),
-                                   .payload = bytes_after(e.payload, e.header_len)};
-
-        buffer_put(&reply, e.reply);
-        buffer_put(&reply, id_suffix);
-        message.reply = buffer_bytes(&reply);
-        if (!subscriber_send(sub, &message, NULL))
-            peer_close(to, STATUS_OUT_OF_MEMORY);
-    }
-    stored_charge_output(client_of(to), pending);
-    if (!ended_soon && subscription_ends_soon(sub))
-        client_touch_subscription(client_of(to), sub);
-    subscriber_close_if_slow(to);
+           c->account == d->source.account && store_callbacks->is_reader(c, sub);
 }
 
 /* Delivers a batch with MESSAGE_FOR_READERS. Its reply subjects are ids, which nobody hides. */
@@ -363,27 +334,22 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
     struct form form = {.headers = g->headers};
     struct selection all = batch_select_all(&d->batch, &form);
     const struct message *last = &d->batch.messages[all.count - 1];
-    struct reader_offer offer = {.account = d->source.account,
-                                 .number = d->source.release_number + all.count - 1,
+    struct reader_offer offer = {.number = d->source.release_number + all.count - 1,
                                  .reply = bytes_of(last->tail, last->reply_len)};
-    char suffix[EVENT_ID_MAX];
 
     limit_group_memory(shard, g);
     for (uint32_t i = 0; i < g->member_count; i++) {
         struct subscription *sub = d->current.plan->members[g->member_at + i];
         struct client *c = client_of(sub->peer);
 
-        if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c))
+        if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c) ||
+            c->account != d->source.account)
             continue;
         offer.is_slow = g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES;
-        offer.may_copy = stored_may_copy(c);
-        offer.id_suffix = buffer_over(suffix, sizeof suffix);
         if (!store_callbacks->reader_takes(c, sub, &offer))
             continue;
-        if (offer.id_suffix.len > 0) {
-            deliver_with_suffix(d, sub, g->name, buffer_bytes(&offer.id_suffix));
-        } else if (d->batch.piece_count > 0 ||
-                   render_for(shard, sub, g->name, &form, &all, g->member_count)) {
+        if (d->batch.piece_count > 0 ||
+            render_for(shard, sub, g->name, &form, &all, g->member_count)) {
             deliver_to_subscriber(shard, sub, &all, true);
         } else {
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

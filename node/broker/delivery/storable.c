@@ -156,6 +156,19 @@ static bool is_awaited(const struct client *c, const struct source *from)
            ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
 }
 
+/* Whether this is the only node that gets the batch without a stamp. A hub sends its messages to each node of a leaf
+ * cluster, and so does a server of this cluster that lacks the rule. If each node stamped its copy, the history would
+ * have the message several times. A node that has lost the others is not alone, since they may be storing, too. */
+static bool enters_cluster(const struct shard *shard)
+{
+    const struct delivery *d = shard->delivery;
+    const struct broker *broker = shard->broker;
+
+    return (d->current.rule.plain & TO_NODES) != 0 ||
+           (d->source.kind != SOURCE_ROUTE && !broker->has_routes &&
+            shard->now_ns >= broker->misses_nodes_until_ns);
+}
+
 void storable_store_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -167,7 +180,7 @@ void storable_store_batch(struct shard *shard)
                               .client = c,
                               .link = from->peer == NULL ? NULL : link_of(from->peer),
                               .is_retained = (from->flags & MESSAGE_RETAINED) != 0,
-                              .enters_cluster = (d->current.rule.plain & TO_NODES) != 0,
+                              .enters_cluster = enters_cluster(shard),
                               .is_awaited = c != NULL && is_awaited(c, from),
                               .stamp = from->stamp};
 

@@ -178,7 +178,7 @@ bool link_has_room(struct link *link, size_t bytes)
 
 void link_tell_store(struct link *link, enum link_event event)
 {
-    if (store_callbacks == NULL ||
+    if (!link->store.is_known ||
         (event == LINK_OPENED ? link->store.is_open || link->peer.is_closing
                               : !link->store.is_open))
         return;

@@ -54,7 +54,7 @@ struct skipped_operation {
 
 /* See api/store.h. */
 struct link_store {
-    bool is_known;     /* the other side knows LVER, LVSYNC and LVAL */
+    bool is_known;     /* it is a route, and both sides know LVER, LVSYNC and LVAL */
     bool is_open;      /* the store has had LINK_OPENED */
     bool wants_room;   /* see link_wait_for_room() */
     bool has_had_room; /* after the last write */
@@ -166,7 +166,7 @@ size_t link_messages_max(const struct link *link, size_t pending);
  * limit if the link has no backlog. */
 bool link_has_room(struct link *link, size_t bytes);
 
-/* Passes an event to the store. Does nothing before LINK_OPENED, for a second one, or if there is no store. */
+/* Passes an event to the store. Does nothing before LINK_OPENED, for a second one, or unless store.is_known. */
 void link_tell_store(struct link *link, enum link_event event);
 
 /* Call it after each write. If the store waits for room and the outbox has little in it, this lets the store send. With

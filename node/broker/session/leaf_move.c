@@ -156,7 +156,6 @@ bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source
     count_copy(move, copies, hub == move->from);
     if (hub == move->from)
         return true;
-    delivery_flush(hub->peer.shard);               /* the next message keeps its own stamp */
     if (move->from == NULL && copies->is_in_doubt) /* perhaps it is no copy */
         lost_count_one(&hub->peer, LOSS_ROUTE_CLOSED, hub->account, e->message.subject);
     *kind = SOURCE_LEAF_REROUTED;

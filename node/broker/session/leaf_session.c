@@ -78,7 +78,6 @@ static void send_info(struct leaf *leaf, bool is_accepted)
                                .client_id = leaf->peer.cid,
                                .nonce = leaf->login.nonce,
                                .info_on_connect = true,
-                               .value_versions = store_callbacks != NULL,
                                .natter_proto = NATTER_PROTOCOL,
                                .leafnode_urls = {.items = urls}};
     char cluster[SERVER_INFO_NAME_MAX + 1];
@@ -235,7 +234,6 @@ static enum status accept_leaf(struct leaf *leaf)
     leaf->is_natter = link_check_protocol(&leaf->link, connect->natter_proto);
     leaf->proto = connect->common.protocol;
     leaf->is_hub = connect->is_hub;
-    leaf->link.store.is_known = leaf->is_natter && connect->value_versions;
     leaf->view.is_isolated = connect->isolate;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(connect->domain)));
     st = enter_account(leaf, account, cluster);
@@ -248,7 +246,6 @@ static enum status accept_leaf(struct leaf *leaf)
         return st;
     send_info(leaf, true); /* before LS+ */
     MODULES_CALL(peer_joined, &leaf->peer);
-    link_tell_store(&leaf->link, LINK_OPENED);
     leaf_login_forget_connect(leaf);
     return STATUS_OK;
 }
@@ -338,19 +335,18 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     struct broker *broker = leaf->peer.shard->broker;
     char cluster[SERVER_INFO_NAME_MAX + 1];
     char line[CONNECT_BYTES_MAX];
-    struct leaf_connect_fields fields = {
-        .version = NATTER_VERSION,
-        .server_id = broker->server_id,
-        .name = broker->server_name,
-        .cluster = cluster,
-        .account = leaf->remote->account,
-        .user = leaf->url->user,
-        .pass = leaf->url->password,
-        .is_hub = leaf->remote->is_leaf,
-        .isolate = leaf->remote->requests_isolation,
-        .value_versions = info->value_versions && store_callbacks != NULL,
-        .natter_proto = info->natter_proto == 0 ? 0 : NATTER_PROTOCOL,
-        .denied = leaf->remote->denied_imports};
+    struct leaf_connect_fields fields = {.version = NATTER_VERSION,
+                                         .server_id = broker->server_id,
+                                         .name = broker->server_name,
+                                         .cluster = cluster,
+                                         .account = leaf->remote->account,
+                                         .user = leaf->url->user,
+                                         .pass = leaf->url->password,
+                                         .is_hub = leaf->remote->is_leaf,
+                                         .isolate = leaf->remote->requests_isolation,
+                                         .natter_proto =
+                                             info->natter_proto == 0 ? 0 : NATTER_PROTOCOL,
+                                         .denied = leaf->remote->denied_imports};
     char signature[USER_KEY_SIGNATURE_SIZE];
     size_t len;
 
@@ -376,7 +372,6 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
     snprintf(leaf->name, sizeof leaf->name, "%s", text_or_empty(info->server_name));
     leaf->is_natter = link_check_protocol(&leaf->link, info->natter_proto);
     leaf->proto = info->proto;
-    leaf->link.store.is_known = info->value_versions && store_callbacks != NULL;
     leaf->view.domain = interest_origin(bytes_of_str(text_or_empty(info->domain)));
     leaf->peer.headers = info->headers && !leaf->peer.shard->options->no_header_support;
     leaf->link.has_connected = true;
@@ -409,7 +404,6 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
         st = STATUS_OUT_OF_MEMORY;
     if (st == STATUS_OK) {
         leaf_set_rules(leaf, &rules);
-        link_tell_store(&leaf->link, LINK_HAS_PERMISSIONS);
     }
     leaf_rules_fini(&rules);
     leaf_permissions_fini(&accepts);
@@ -518,7 +512,6 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
     server_info_fini(&info);
     if (st == STATUS_OK && leaf->account != NULL && !is_known) {
         MODULES_CALL(peer_joined, &leaf->peer);
-        link_tell_store(&leaf->link, LINK_OPENED);
     }
     return st;
 }
@@ -641,8 +634,6 @@ static enum status on_message(struct link *link, const struct route_event *e,
     } else if (leaf->login.has_dropping_limit &&
                !login_rate_limit_spend(&leaf->peer, e->message.payload.len)) {
         delivery_refuse_routed(&leaf->peer, leaf->account, LOSS_RATE_LIMIT, &e->message);
-        if (link_stamps_left(link) > 0)
-            link_tell_store(link, LINK_WAS_LIMITED);
     } else if (e->message.reply.len == 0 || !leaf->is_hub ||
                !service_checks_refuse(leaf, &e->message)) {
         delivery_publish_routed(&leaf->peer, leaf->account, kind, e, input_block);
@@ -776,7 +767,6 @@ static void leaf_session_closed(struct peer *p)
     }
     if (leaf->dial != NULL && !leaf->is_replaced)
         report_end(leaf);
-    link_tell_store(&leaf->link, LINK_CLOSED);
     leaf_login_leave(leaf);
     leaf_unregister(leaf);
 }

@@ -37,14 +37,13 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
                : STATUS_PROTOCOL_ORDER;
 }
 
-/* Reads "count version [sequence previous time end-user]". Only nodes have sequences. The stamp of the last message
- * must be valid too, since it may go on to other servers. */
+/* Reads "count version sequence previous time end-user". The stamp of the last message must be valid, too. */
 static enum status on_stamp(struct link *link, struct bytes words)
 {
     enum { COUNT, VERSION, SEQUENCE, PREVIOUS, TIME, END_USER, NUMBERS };
     uint64_t n[NUMBERS] = {0};
 
-    for (int i = 0; i < (link->account == NULL ? NUMBERS : SEQUENCE); i++) {
+    for (int i = 0; i < NUMBERS; i++) {
         if (!bytes_take_u64(&words, STAMP_NS_MAX - n[COUNT], &n[i]))
             return STATUS_BAD_ARGUMENTS;
     }
@@ -63,7 +62,7 @@ static enum status on_store_line(struct link *link, const struct route_event *e)
     step_count(link->peer.shard, 4 + e->message.payload.len / 1024);
     if (link->store.is_known && e->kind == ROUTE_VERSION)
         return on_stamp(link, e->message.args);
-    if (!link->store.is_known || !link->store.is_open)
+    if (!link->store.is_open)
         return STATUS_OK;
     return e->kind == ROUTE_VALUE ? store_callbacks->on_entry(link, e->account, &e->message)
                                   : store_callbacks->on_line(link, e->account, e->message.args);

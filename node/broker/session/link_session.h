@@ -6,8 +6,8 @@
  * A link is *registered* once its handshake is complete. A leaf connection then has its one <account>. On a route that
  * field stays NULL, since each line names its account.
  *
- * natter servers also send three operations for the store. LVAL and LVSYNC exchange stored values. LVER announces the
- * *stamps* of the next messages: the versions by which all servers agree on their order.
+ * natter nodes also send three operations for the store. LVAL and LVSYNC exchange stored values. LVER announces the
+ * *stamps* of the next messages: the versions by which all nodes agree on their order.
  *
  * Threads   the link's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_LINK_SESSION_H

@@ -7,7 +7,6 @@
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
  * broker sends the value after the message. */
 #include "node/features/values/dispatch.h"
-#include "node/features/values/exchange.h"
 #include "node/features/values/store_client.h"
 
 #include <sodium.h>
@@ -17,22 +16,18 @@
 #define RENEWAL_PART 16 /* a holder publishes a value again after this part of max_age */
 
 /* The stamp of another node also identifies its message. If this node replaced the stamp, a later fetch would store
- * the message again. So it accepts times from routes (view.account is NULL) even if a clock is wrong. */
+ * the message again. So it accepts a time even if a clock is wrong. */
 bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_ns)
 {
-    struct store_link_view view;
-
-    if (time_ns <= store->wall_ns + LEAF_AHEAD_NS_MAX && !sequences_are_ahead(store))
+    if (time_ns <= store->wall_ns + AHEAD_NS_MAX)
         return true;
-    view = store_link_view(link);
-    if (time_ns <= store->wall_ns + (view.is_trusted ? AHEAD_NS_MAX : LEAF_AHEAD_NS_MAX))
-        return view.account == NULL || !sequences_are_ahead(store);
-    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu", view.name,
+    log_ratelimited(LOG_WARN, "last_value.wrong_clock", "peer=\"%s\" ahead_seconds=%llu",
+                    store_link_view(link).name,
                     (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_PER_SEC));
     store_report(
         store, "Message timestamps are far ahead of this node's clock, so a clock is or was wrong. "
                "The first last_value.wrong_clock in the log names the other server. Use NTP.");
-    return view.account == NULL && time_ns < ACCEPTED_NS_MAX;
+    return time_ns < ACCEPTED_NS_MAX;
 }
 
 /* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is not an end user. The
@@ -81,9 +76,7 @@ bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t
 /* Returns the version for a message that describes an earlier time, such as the MQTT will "offline". The will must
  * replace the "online" of its own connection. But the device may have reconnected to another node, and its new
  * "online" must win. So the will gets the lowest version that beats the known value, and none from before its
- * connection began. If the known value has overtaken the will, the will gets a version that loses.
- *
- * Returns 0, which stands for the present time, if other nodes have other versions for the known value. */
+ * connection began. If the known value has overtaken the will, the will gets a version that loses. */
 static uint64_t backdated_version(const struct store *store, const struct arrival *arrival)
 {
     const struct entry *known = store->pinned == NULL ? NULL : store->pinned->value;
@@ -94,33 +87,46 @@ static uint64_t backdated_version(const struct store *store, const struct arriva
         return earliest_ns;
     if (has_overtaken(store->pinned, arrival->client, arrival->dated_ns))
         return min_of(known->version_ns - 1, earliest_ns);
-    return entry_has_local_version(known) ? 0 : max_of(known->version_ns + 1, earliest_ns);
+    return max_of(known->version_ns + 1, earliest_ns);
 }
 
-/* Gives the batch a full stamp. A batch from another node normally has one. A batch from a leaf connection has only
- * a version, and keeps it. Batches from clients and nats-servers have nothing yet. */
-static void complete_stamp(struct store *store, const struct rule *rule, struct arrival *arrival)
+/* Stamps a batch that enters the cluster here. Returns whether the batch has a valid stamp, of this node or another. */
+static bool ensure_stamp(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
     struct stamp *stamp = &arrival->stamp;
 
-    if (stamp->version_ns == 0 || arrival->link == NULL ||
-        !arrivals_accept_time(store, arrival->link, max_of(stamp->version_ns, stamp->time_ns)))
-        *stamp = (struct stamp){.end_user = digest_end_user(arrival->client)};
+    if (!arrival->enters_cluster)
+        return stamp_is_valid(stamp) && arrivals_accept_time(store, arrival->link, stamp->time_ns);
+    *stamp = (struct stamp){.end_user = digest_end_user(arrival->client)};
     if (arrival->dated_ns != 0)
         stamp->version_ns = backdated_version(store, arrival);
-    if (stamp->sequence_id == 0 || stamp->time_ns < stamp->version_ns)
-        sequences_stamp(store, rule_kind(rule) | (arrival->enters_cluster ? 0 : SEQUENCE_LOCAL),
-                        arrival->count, stamp);
+    sequences_stamp(store, rule_kind(rule), arrival->count, stamp);
+    return true;
 }
 
-/* Whether nodes may disagree about the order of <value>, which may be NULL, and a new message with <stamp>. Each
- * node gives the message of a nats-server a version of its own. So a recent value from there can lose here, and win
- * at a node that gets it later. */
-static bool may_have_crossed(const struct store *store, const struct entry *value,
-                             const struct stamp *stamp)
+/* Handles a batch that no node has stamped, and that is therefore only delivered. The old value is dropped: a new
+ * subscriber should get no price rather than an outdated one.
+ *
+ * A hub sends all retained messages to each leaf node with an MQTT port, whether its devices want them or not. So these
+ * are a problem only if they cost a value. */
+static void refuse_unstamped(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
-    return entry_has_local_version(value) && (stamp->sequence_id & SEQUENCE_LOCAL) == 0 &&
-           entry_age_ns(value, store->now_ns) < LAG_NS;
+    bool drops_value = rule->grace_ns == 0 && subject_has_value(store->pinned);
+
+    arrival->refusal = "sent_to_several_nodes";
+    store->figures.refused += arrival->count;
+    if (drops_value)
+        subject_drop_value(store, store->pinned);
+    if (rule->is_retained && !drops_value)
+        return;
+    log_ratelimited(LOG_WARN, "last_value.not_stored",
+                    "account=\"%s\" subject=\"%.*s\" peer=\"%s\"", store->name,
+                    (int)min_of(arrival->subject.len, 200), arrival->subject.data,
+                    arrival->link == NULL ? "" : store_link_view(arrival->link).name);
+    store_report(store, "Messages were delivered, but not stored, because a hub, a nats-server or "
+                        "a node without the rule "
+                        "sent them to each node. Publish them at a node with the rule: see "
+                        "last_value.not_stored in the log.");
 }
 
 /* A node that is stopping adds no tombstone: other nodes might learn of the new time too late to fetch it, and would
@@ -197,15 +203,11 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
 
     store_write(store, shard);
     rule = store_open_subject(store, arrival->subject, arrival->is_retained);
-    if (rule != NULL) {
+    if (rule != NULL && !ensure_stamp(store, rule, arrival)) {
+        refuse_unstamped(store, rule, arrival);
+    } else if (rule != NULL) {
         struct subject *s = store->pinned;
 
-        complete_stamp(store, rule, arrival);
-        if (s != NULL && may_have_crossed(store, s->value, &arrival->stamp)) {
-            store->compares_again = true;
-            if (store->compare_ns == 0)
-                exchange_compare_later(store);
-        }
         arrival->number = ++store->node->number;
         arrival->is_kept = rule->keep > 0 && sequence_is_kept(arrival->stamp.sequence_id);
         if (add_messages(store, shard, rule, arrival) && s != NULL) {
@@ -254,8 +256,8 @@ bool arrivals_hold(struct client *client, enum hold_request request, struct byte
     store_write(store, view.shard);
     s = subject_find(store, subject);
     if (request != HOLD_END) {
-        is_done =
-            can_stay(store, s, request, body) && presence_hold(store, &pub->holder, HOLDS_UP, s);
+        is_done = can_stay(store, s, request, body) &&
+                  presence_hold(store, &pub->holder, HOLDER_CLIENT, s);
     } else if (s != NULL) {
         presence_release(store, pub->holder, s, VALUE_CLIENT_GONE);
     }

@@ -126,7 +126,7 @@ static void begin_check(struct store *store, struct shard *home)
     c->is_answered = false;
     store_write_end(store, home);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (exchange_is_route(x) && x->sent_check == 0) {
+        if (x->sent_check == 0) {
             x->sent_check = c->checked_ns;
             confirm_repeat_check(x);
         }

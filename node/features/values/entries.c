@@ -466,7 +466,6 @@ struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t
     }
     if (time_ns > tombstone->time_ns) {
         tombstone->time_ns = time_ns;
-        tombstone->link_cid = 0;
     }
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;

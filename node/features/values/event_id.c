@@ -29,7 +29,6 @@ enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128 };
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/* The part for one account. */
 struct id {
     uint64_t account;    /* a digest of its name */
     uint64_t default_ns; /* the reader has all unlisted sequences at least up to here */
@@ -45,11 +44,11 @@ static uint64_t digest_account(const struct store *store)
     return bytes_digest(bytes_of_str(store->name), 0) >> (64 - 6 * ACCOUNT_LEN);
 }
 
-/* Returns what a folded sequence adds to the digest. Old and local sequences add nothing, since other nodes may not
+/* Returns what a folded sequence adds to the digest. Old sequences add nothing, since other nodes may not
  * know them. */
 static uint32_t digest_end(const struct sequence *sequence, const struct id *id)
 {
-    return sequence->settled_ns <= id->default_ns || (sequence->id & SEQUENCE_LOCAL) != 0
+    return sequence->settled_ns <= id->default_ns
                ? 0
                : (uint32_t)bytes_digest(bytes_of("", 0), sequence->settled_ns ^ sequence->id);
 }
@@ -91,13 +90,6 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
     return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
-/* Returns the floor that covers a folded sequence. Other nodes have stamped their copies of a local sequence's
- * messages by their own clocks, so the floor allows for the difference between clocks. */
-static uint64_t folded_end_ns(const struct sequence *sequence)
-{
-    return sequence->settled_ns + ((sequence->id & SEQUENCE_LOCAL) != 0 ? AHEAD_NS_MAX : 0);
-}
-
 void event_id_write(const struct store *store, const struct version_vector *position,
                     struct buffer *out)
 {
@@ -108,7 +100,7 @@ void event_id_write(const struct store *store, const struct version_vector *posi
     for (uint32_t i = 0; i < sequences->count; i++) {
         if (sequences->items[i].is_folded &&
             reached_ns(sequences, position, i) >= sequences->items[i].settled_ns)
-            id.floor_ns = max_of(id.floor_ns, folded_end_ns(&sequences->items[i]));
+            id.floor_ns = max_of(id.floor_ns, sequences->items[i].settled_ns);
     }
     id.default_ns = max_of(id.default_ns, id.floor_ns - min_of(id.floor_ns, DIGESTED_NS));
     for (uint32_t i = 0; i < sequences->count; i++) {
@@ -136,7 +128,6 @@ void event_id_fold_sequences(struct store *store)
 
     for (uint32_t i = 0; i < store->sequences.count; i++) {
         struct sequence *sequence = &store->sequences.items[i];
-        bool is_local = (sequence->id & SEQUENCE_LOCAL) != 0;
 
         if (!sequence_is_kept(sequence->id) || sequence->is_folded)
             continue;
@@ -145,10 +136,10 @@ void event_id_fold_sequences(struct store *store)
         if (sequence->known_ns > sequence->settled_ns)
             continue;
         if (sequence->settled_ns + QUIET_NS < store->wall_ns &&
-            (is_local || !exchange_knows_node(store, sequence->id))) {
+            !exchange_knows_node(store, sequence->id)) {
             sequence->is_folded = true;
             listed--;
-        } else if (!is_local && (quietest == NULL || sequence->settled_ns < quietest->settled_ns)) {
+        } else if (quietest == NULL || sequence->settled_ns < quietest->settled_ns) {
             quietest = sequence;
         }
     }
@@ -201,10 +192,8 @@ static bool take_id(struct bytes *text, struct id *id)
     return is_valid;
 }
 
-/* Compares the listed sequences with what this node has. Sets *is_foreign if one is a local sequence of another
- * node. */
-static enum id_result check_listed(const struct sequences *sequences, const struct id *id,
-                                   bool *is_foreign)
+/* Compares the listed sequences with what this node has. */
+static enum id_result check_listed(const struct sequences *sequences, const struct id *id)
 {
     enum id_result result = id->is_cut ? ID_WAS_TOO_LONG : ID_IS_KNOWN;
 
@@ -212,23 +201,20 @@ static enum id_result check_listed(const struct sequences *sequences, const stru
         const struct sequence *sequence =
             sequences_find(sequences, (uint32_t)id->listed[i].sequence_id);
 
-        if (sequence == NULL && (id->listed[i].sequence_id & SEQUENCE_LOCAL) != 0)
-            *is_foreign = true;
-        else if (id->listed[i].time_ns >
-                 (sequence == NULL ? sequences->horizon_ns : sequence->settled_ns))
+        if (id->listed[i].time_ns >
+            (sequence == NULL ? sequences->horizon_ns : sequence->settled_ns))
             result = ID_IS_AHEAD;
         else if (sequence != NULL && id->listed[i].time_ns > sequence->released_ns &&
                  result == ID_IS_KNOWN)
             result = ID_IS_EARLY;
     }
-    return result == ID_IS_KNOWN && *is_foreign ? ID_IS_FOREIGN : result;
+    return result;
 }
 
 enum id_result event_id_read(const struct store *store, struct bytes text,
                              struct version_vector *position)
 {
     const struct sequences *sequences = &store->sequences;
-    bool is_foreign = false;
     enum id_result result;
     struct version_vector listed;
     struct id id;
@@ -237,7 +223,7 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
         if (!take_id(&text, &id))
             return ID_IS_FOREIGN;
     } while (id.account != digest_account(store));
-    result = check_listed(sequences, &id, &is_foreign);
+    result = check_listed(sequences, &id);
     listed = (struct version_vector){NEVER, id.listed, id.count};
     /* The default applies to sequences that the store learns of later. Those begin at the horizon, and a later default
      * would make the reader skip their first messages. */
@@ -248,15 +234,10 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
 
         /* NEVER means that the id does not list the sequence. If such a sequence goes on after the floor, it is new
          * to the reader. Otherwise it should be a folded one, and subtracting all of these must leave a digest of 0. */
-        if (time_ns == NEVER && (sequence->id & SEQUENCE_LOCAL) != 0) {
-            /* A reader that comes from another node has had that node's copies of these messages. As a result, NEVER
-             * means all messages: it becomes <released_ns> below, as it does for a folded sequence. */
-            time_ns = is_foreign ? NEVER : id.floor_ns;
-        } else if (time_ns == NEVER && sequence->settled_ns > id.floor_ns) {
+        if (time_ns == NEVER && sequence->settled_ns > id.floor_ns)
             time_ns = id.default_ns;
-        } else if (time_ns == NEVER && sequence_is_kept(sequence->id)) {
+        else if (time_ns == NEVER && sequence_is_kept(sequence->id))
             id.digest -= digest_end(sequence, &id);
-        }
         position->items[i].time_ns = min_of(time_ns, sequence->released_ns);
     }
     if (result != ID_IS_KNOWN || id.digest == 0)

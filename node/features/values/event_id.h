@@ -1,8 +1,8 @@
 /* event_id: encodes a reader's version vector (sequences.h) as a short text that every node of the cluster
  * understands.
  *
- * A reader gets an id with each history message, and presents the last one when it reconnects. The id has one part for
- * each account. Its numbers have fixed widths, in the digits of base64url:
+ * A reader gets an id with each history message, and presents the last one when it reconnects. The id's numbers
+ * have fixed widths, in the digits of base64url:
  *
  *     account count [default floor digest] (sequence time)...
  *
@@ -24,24 +24,25 @@
  * with ID_IS_AHEAD, but reports a gap after a deadline. The other results mean a gap at once. */
 enum id_result {
     ID_IS_KNOWN,
-    ID_IS_EARLY, /* it names messages that this node is about to release */
-    ID_IS_AHEAD, /* it names messages that this node lacks */
-    ID_IS_FOREIGN, /* it is invalid, is for other accounts, or names a local sequence of another node */
+    ID_IS_EARLY,   /* it names messages that this node is about to release */
+    ID_IS_AHEAD,   /* it names messages that this node lacks */
+    ID_IS_FOREIGN, /* it is invalid, or is for another account */
     ID_WAS_TOO_LONG
 };
 
-/* Appends the part for the store's account, or nothing if it does not fit. <position> must be *aligned* by
+/* Appends an id, or nothing if it does not fit. <position> must be *aligned* by
  * version_vector_align(), so that its item i belongs to the store's sequence i. NULL stands for all that was
  * released. */
 void event_id_write(const struct store *store, const struct version_vector *position,
                     struct buffer *out);
 
-/* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. But if the text has no
- * valid part for the store's account, it returns ID_IS_FOREIGN and leaves the position unchanged. */
+/* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. The text may have
+ * several ids, as after publishes to the histories of imported services. If none is valid and for the store's account,
+ * this returns ID_IS_FOREIGN and leaves the position unchanged. */
 enum id_result event_id_read(const struct store *store, struct bytes text,
                              struct version_vector *position);
 
-/* Folds quiet sequences that are local or whose node is gone, and the quietest if there are too many. The home
+/* Folds quiet sequences whose node is gone, and the quietest if there are too many. The home
  * shard. */
 void event_id_fold_sequences(struct store *store);
 

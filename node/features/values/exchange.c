@@ -14,12 +14,7 @@
 /* If a node sends nothing for this long after WANT, the next node is asked, too. */
 #define SILENT_NS CLOCK_NS_PER_SEC
 #define STALL_NS (30 * CLOCK_NS_PER_SEC) /* see exchange_delays_readiness() */
-/* The delay of exchange_compare_later(), during which messages that are on their way can arrive. */
-#define COMPARE_NS (2 * CLOCK_NS_PER_SEC)
-#define PAUSE_NS CLOCK_NS_PER_SEC /* before a link makes up for a loss */
-#define DOUBLINGS_MAX 6
-/* If the patterns of a WANT exceed this size, the leaf connection asks for ">" instead of the rest. */
-#define PATTERNS_BYTES_MAX ((size_t)8 << 10)
+#define PAUSE_NS CLOCK_NS_PER_SEC        /* before a failed transfer is repeated */
 #define NAME_SIZE 512
 
 /* --- lines ------------------------------------------------------------------------------------ */
@@ -27,7 +22,7 @@
 void exchange_begin_line(const struct exchange *x, const char *word, struct buffer *out)
 {
     out->max = SIZE_MAX / 2;
-    buffer_printf(out, "LVSYNC %s %s", exchange_is_route(x) ? x->store->name : "-", word);
+    buffer_printf(out, "LVSYNC %s %s", x->store->name, word);
 }
 
 void exchange_send_line(const struct exchange *x, struct buffer *line)
@@ -49,18 +44,18 @@ static void write_progress(const struct store *store, uint64_t change, uint32_t 
     }
 }
 
-/* Names the sequences that have grown since the last time. A leaf connection learns only whether there are rules. */
+/* Names the sequences that have grown since the last time. */
 static void write_have(struct exchange *x, const char *word, struct buffer *out)
 {
     const struct store *store = x->store;
 
     exchange_begin_line(x, word, out);
-    if (exchange_is_route(x) && store->rules_digest != 0) {
+    if (store->rules_digest != 0) {
         buffer_printf(out, " %llu %u", (unsigned long long)store->rules_digest,
                       store->sequences.node_id);
         write_progress(store, x->announced, 0, out);
     } else {
-        buffer_printf(out, " %d 0", store->rules_digest != 0);
+        buffer_put_str(out, " 0 0");
     }
     x->announced = store->change;
     x->announced_ns = store->now_ns;
@@ -69,8 +64,7 @@ static void write_have(struct exchange *x, const char *word, struct buffer *out)
 
 static bool is_ready_node(const struct exchange *x)
 {
-    return exchange_is_route(x) && x->partner->link != NULL &&
-           !link_view(x->partner->link).info->unready;
+    return x->partner->link != NULL && !link_view(x->partner->link).info->unready;
 }
 
 /* A node with other rules may lack subjects, so it cannot replace one with equal rules. */
@@ -88,45 +82,28 @@ static bool is_needed_source(const struct exchange *x)
 static void write_want(struct exchange *x, struct buffer *out)
 {
     const struct store *store = x->store;
+    /* An old cluster has so many sequences that the horizon rises during the first transfer. If that transfer is
+     * interrupted, this node lacks entries before its horizon. */
+    bool wants_all = x->wants_history || (store->sequences.horizon_ns > 0 && is_needed_source(x));
 
     x->must_ask = x->has_missed_entry = false;
-    x->is_asked = exchange_is_route(x);
+    x->is_asked = true;
     x->was_unready = !is_ready_node(x);
     x->ask_ns = store->now_ns;
     exchange_begin_line(x, "WANT", out);
-    if (exchange_is_route(x)) {
-        /* An old cluster has so many sequences that the horizon rises during the first transfer. If that transfer is
-         * interrupted, this node lacks entries before its horizon. */
-        bool wants_all =
-            x->wants_history || (store->sequences.horizon_ns > 0 && is_needed_source(x));
-
-        buffer_printf(out, " %s %llu", x->wants_values ? "all" : "new",
-                      wants_all ? 0 : (unsigned long long)store->sequences.horizon_ns);
-        write_progress(store, wants_all ? NEVER : 0, x->wanted_sequence_id, out);
-        buffer_put_str(out, store->retains ? " retained" : "");
-        buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
-        x->wants_values = false;
-        x->wanted_sequence_id = 0;
-        return;
-    }
-    for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
-         rule = rule->next) {
-        BUFFER_FORMAT(out, " %", out->len < PATTERNS_BYTES_MAX ? rule->pattern : bytes_of_str(">"));
-        /* Live messages arrive again from here on. Not even the hub knows which ones this node has missed. */
-        if (x->owes_gap && rule->keep > 0) {
-            x->owes_gap = false;
-            transfer_add_gap(x, 0);
-        }
-    }
+    buffer_printf(out, " %s %llu", x->wants_skipped ? "all" : "new",
+                  wants_all ? 0 : (unsigned long long)store->sequences.horizon_ns);
+    write_progress(store, wants_all ? NEVER : 0, x->wanted_sequence_id, out);
+    buffer_put_str(out, store->retains ? " retained" : "");
+    buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
+    x->wants_skipped = false;
+    x->wanted_sequence_id = 0;
 }
 
 /* Forgets what was sent and asked. Both sides do so at a greeting. */
 static void reset_exchange(struct exchange *x)
 {
     transfer_end(&x->transfer);
-    free(x->patterns);
-    x->patterns = NULL;
-    x->missed_ns = NEVER;
     x->holds = (struct hold_cursor){0};
     x->announced = 0;
     x->has_greeting = x->must_ask = x->is_asked = false;
@@ -165,47 +142,12 @@ struct sequence *exchange_accept_progress(const struct exchange *x, const struct
 
     if (!arrivals_accept_time(store, x->partner->link, progress->settled_ns))
         return NULL;
-    /* The next message of a nats-server must beat the earlier ones, also at a node whose clock is ahead. */
-    store->sequences.clock_ns = max_of(store->sequences.clock_ns, progress->settled_ns);
-    if ((id & SEQUENCE_LOCAL) != 0 ||
-        ((id & SEQUENCE_KIND_MASK) == SEQUENCE_RETAINED && !store->retains) ||
+    if (((id & SEQUENCE_KIND_MASK) == SEQUENCE_RETAINED && !store->retains) ||
         ((id & SEQUENCE_NODE_MASK) != x->node_id && !exchange_is_equal(x) &&
          exchange_knows_node(store, id)))
         return NULL;
     x->partner->has_missed_line |= !sequences_reserve(store, id, progress->settled_ns);
     return sequences_note_time(store, id, progress->settled_ns);
-}
-
-void exchange_offer(struct exchange *x, uint64_t time_ns)
-{
-    if (x->patterns == NULL)
-        return;
-    if (x->missed_ns == NEVER)
-        x->offer_ns = x->store->now_ns + PAUSE_NS;
-    x->missed_ns = min_of(x->missed_ns, time_ns);
-    store_maintain_in(x->store, PAUSE_NS);
-}
-
-/* Each further drop delays WANT, so an overloaded leaf node gets no additional work. */
-void exchange_ask_later(struct exchange *x)
-{
-    struct store *store = x->store;
-
-    if (!x->must_ask) {
-        x->doublings = store->now_ns < x->ask_ns + PAUSE_NS
-                           ? (unsigned)min_of(x->doublings + 1, DOUBLINGS_MAX)
-                           : 0;
-    }
-    x->must_ask = has_rules(x);
-    x->ask_ns = store->now_ns + (PAUSE_NS << x->doublings);
-    store_maintain_in(store, PAUSE_NS);
-}
-
-void exchange_compare_later(struct store *store)
-{
-    store->compare_ns = store->now_ns + COMPARE_NS;
-    store->compares_again = true;
-    store_maintain_in(store, COMPARE_NS);
 }
 
 /* --- what is due ------------------------------------------------------------------------------ */
@@ -219,7 +161,7 @@ bool exchange_is_fetching(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
-        if (exchange_is_route(x) && is_pending(x))
+        if (is_pending(x))
             return true;
     }
     return false;
@@ -227,7 +169,7 @@ bool exchange_is_fetching(const struct store *store)
 
 static void note_progress(const struct exchange *x)
 {
-    if (exchange_is_route(x) && (!x->has_transferred || is_needed_source(x)))
+    if (!x->has_transferred || is_needed_source(x))
         x->store->node->stalled_ns = shard_view(x->partner->home).now_ns + STALL_NS;
 }
 
@@ -238,7 +180,7 @@ bool exchange_delays_readiness(struct store *store, uint64_t now_ns)
         if (!is_needed_source(x))
             continue;
         if (x->was_unready && has_rules(x) && !x->must_ask) {
-            x->must_ask = x->wants_values = true;
+            x->must_ask = x->wants_skipped = true;
             note_progress(x);
             store_wake(store, x->partner->home);
         }
@@ -256,16 +198,16 @@ bool exchange_delays_readiness(struct store *store, uint64_t now_ns)
     return now_ns < store->node->stalled_ns && exchange_is_fetching(store);
 }
 
-static void ask_all_nodes(struct store *store, bool for_values)
+static void ask_all_nodes(struct store *store, bool for_skipped)
 {
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        x->must_ask |= exchange_is_route(x) && has_rules(x);
-        x->wants_values |= for_values;
+        x->must_ask |= has_rules(x);
+        x->wants_skipped |= for_skipped;
     }
 }
 
 /* Asks all nodes for a hole that has lasted too long. If all have answered and the hole remains, its messages are
- * lost, and it is skipped. Also begins the comparison of values when that is due. */
+ * lost, and it is skipped. */
 static void request_missing(struct store *store)
 {
     for (uint32_t i = 0; i < store->sequences.count && store->rules_digest != 0; i++) {
@@ -287,14 +229,6 @@ static void request_missing(struct store *store)
             sequences_skip_holes(store, sequence);
         }
     }
-    if (store->compare_ns > store->now_ns) {
-        store_maintain_in(store, store->compare_ns - store->now_ns);
-    } else if (store->compare_ns != 0) {
-        store->compare_ns = store->compares_again ? store->now_ns + LAG_NS : 0;
-        store->compares_again = false;
-        store_maintain_in(store, LAG_NS);
-        ask_all_nodes(store, true);
-    }
 }
 
 /* Nodes are asked one after another, so each entry comes once. Those with equal rules come first. */
@@ -305,7 +239,7 @@ static const struct exchange *choose_node_to_ask(struct store *store)
     for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (x->is_asked && store->now_ns < x->ask_ns + SILENT_NS)
             return NULL;
-        if (exchange_is_route(x) && x->must_ask && !x->is_asked && store->now_ns >= x->ask_ns &&
+        if (x->must_ask && !x->is_asked && store->now_ns >= x->ask_ns &&
             (chosen == NULL || exchange_is_equal(x)))
             chosen = x;
     }
@@ -324,12 +258,11 @@ static void choose_nodes_to_announce(struct store *store, bool has_operator)
         change = max_of(change, store->sequences.items[i].change);
     for (struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
-        if (exchange_is_route(x) && has_operator && x->rules_digest == 0 &&
-            store->subjects != NULL) {
+        if (has_operator && x->rules_digest == 0 && store->subjects != NULL) {
             x->announced = store->now_ns >= x->announced_ns + REMIND_NS ? 0 : x->announced;
             store_maintain_in(store, REMIND_NS);
         }
-        if (!exchange_is_route(x) || x->announced >= change)
+        if (x->announced >= change)
             continue;
         x->must_announce |= store->announced_count != store->sequences.count;
         if (chosen == NULL || x->announced_ns < chosen->announced_ns)
@@ -355,21 +288,18 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
     bool has_line = true;
 
     store_write(store, partner->home);
-    if (x->must_greet || presence_has_outrun(store, partner->outward, &x->holds)) {
+    if (x->must_greet || presence_has_outrun(store, &x->holds)) {
         x->must_greet = false;
         reset_exchange(x);
         write_have(x, "HAVE first", &line);
     } else if (x->must_announce) {
         write_have(x, "HAVE more", &line);
-    } else if (x->must_ask &&
-               (exchange_is_route(x) ? is_chosen
-                                     : store->now_ns >= x->ask_ns &&
-                                           !store_link_view(partner->link).lacks_interest)) {
+    } else if (x->must_ask && is_chosen) {
         write_want(x, &line);
     } else {
         has_line = false;
         store_maintain_in(store, x->must_ask ? TICK_NS : NEVER);
-        if (has_rules(x) && transfer_prepare(x) && !x->is_sending) {
+        if (has_rules(x) && transfer_is_due(x) && !x->is_sending) {
             x->is_sending = true;
             QUEUE_ADD(partner, x);
         }
@@ -385,10 +315,6 @@ void exchange_maintain(struct store *store, struct shard *home)
     const struct exchange *asked;
 
     store_write(store, home);
-    for (struct exchange *x = store->exchanges; x != NULL && store->offered_ns != NEVER;
-         x = x->next)
-        exchange_offer(x, store->offered_ns);
-    store->offered_ns = NEVER;
     request_missing(store);
     choose_nodes_to_announce(store, auth_is_external(shard_view(home).options->auth));
     asked = choose_node_to_ask(store);
@@ -422,7 +348,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
         !bytes_take_u64(&words, UINT32_MAX, &node))
         return STATUS_BAD_ARGUMENTS;
     store_write(store, x->partner->home);
-    x->node_id = exchange_is_route(x) ? (uint32_t)node : 0;
+    x->node_id = (uint32_t)node;
     if (is_first || x->rules_digest == 0) {
         reset_exchange(x);
         presence_leave(store, &x->holder, VALUE_NODE_LOST);
@@ -433,15 +359,12 @@ static enum status on_have(struct exchange *x, struct bytes words)
     x->has_greeting |= is_new;
     x->may_lack_values = false;
     if (is_new && has_rules(x)) {
-        x->must_ask = words.len > 0 || !exchange_is_route(x);
-        x->wants_values = true;
+        x->must_ask = words.len > 0;
+        x->wants_skipped = true;
         x->was_unready = !is_ready_node(x);
         x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
     }
-    /* A node with other rules may send messages without stamps, which join local sequences. */
-    if (is_new && exchange_is_route(x) && !exchange_is_equal(x))
-        exchange_compare_later(store);
-    while (exchange_is_route(x) && has_rules(x) && progress_parse(&words, &progress)) {
+    while (has_rules(x) && progress_parse(&words, &progress)) {
         struct sequence *sequence = exchange_accept_progress(x, &progress);
 
         if (sequence != NULL && is_new) {
@@ -465,7 +388,7 @@ static void begin_full_sync(struct store *store)
 {
     store->needs_full_sync = true;
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (exchange_is_route(x) && has_rules(x) && exchange_is_equal(x))
+        if (has_rules(x) && exchange_is_equal(x))
             x->must_ask = x->wants_history = true;
     }
 }
@@ -481,7 +404,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
         return STATUS_BAD_ARGUMENTS;
     if (x->has_missed_entry) { /* this node lacks a part of the transfer, so it asks again */
         x->is_asked = false;
-        x->must_ask = x->wants_values = true;
+        x->must_ask = x->wants_skipped = true;
         x->ask_ns += PAUSE_NS;
         return STATUS_OK;
     }
@@ -533,7 +456,7 @@ static void answer_without_rules(struct partner *partner, struct bytes account, 
 
     snprintf(name, sizeof name, "%.*s", BYTES_ARG(account));
     /* If its last argument is true, account_is_loading() also starts to load the account. */
-    if (partner->account == NULL && !bytes_start_with(words, bytes_of_str("HOLD")))
+    if (!bytes_start_with(words, bytes_of_str("HOLD")))
         is_loading =
             account_is_loading(partner->home, name, memchr(words.data, ':', words.len) != NULL);
     if (is_loading && shard_view(partner->home).is_joining)
@@ -565,8 +488,7 @@ static struct exchange *find_exchange(const struct partner *partner, const struc
 /* Returns NULL if the account has no rules. */
 static struct exchange *find_named(const struct partner *partner, struct bytes name)
 {
-    const struct store *store = store_of(
-        partner->account != NULL ? partner->account : shard_find_account(partner->home, name));
+    const struct store *store = store_of(shard_find_account(partner->home, name));
 
     return store == NULL || store->rules_digest == 0 ? NULL : find_exchange(partner, store);
 }
@@ -593,7 +515,7 @@ enum status exchange_on_line(struct link *link, struct bytes account, struct byt
         return transfer_on_want(x, words);
     else if (x->is_asked && bytes_skip(&words, "DONE "))
         return on_done(x, words);
-    else if (exchange_is_route(x))
+    else
         return confirm_on_line(x, words);
     return STATUS_OK;
 }
@@ -610,15 +532,9 @@ enum status exchange_on_entry(struct link *link, struct bytes account, const str
 
 /* --- links and stores ------------------------------------------------------------------------- */
 
-static bool is_hub(const struct exchange *x)
-{
-    return !exchange_is_route(x) && x->partner->outward == HOLDS_UP;
-}
-
 /* Lets the exchange begin with a greeting. Returns NULL when out of memory. */
 static struct exchange *open_exchange(struct partner *partner, struct store *store)
 {
-    struct store_link_view view = store_link_view(partner->link);
     struct exchange *x = find_exchange(partner, store);
 
     if (x != NULL) {
@@ -627,8 +543,6 @@ static struct exchange *open_exchange(struct partner *partner, struct store *sto
                table_add(&partner->exchanges, hash_of(store), x)) {
         x->partner = partner;
         x->store = store;
-        x->owes_gap = x->follows_outage =
-            store->has_had_hub && is_hub(x) && view.is_trusted && !view.is_successor;
         LIST_ADD(&store->exchanges, x);
     } else {
         free(x);
@@ -654,7 +568,7 @@ bool exchange_follow_rules(struct store *store)
     bool is_complete = true;
 
     for (struct partner *p = store->node->partners; p != NULL; p = p->next) {
-        if (p->link != NULL && (p->account == NULL || p->account == store->account))
+        if (p->link != NULL)
             is_complete &= open_exchange(p, store) != NULL;
     }
     return is_complete;
@@ -669,8 +583,8 @@ void exchange_free_all(struct store *store)
     }
 }
 
-/* Frees the exchange of a closed link. The partner's last messages may have reached only some nodes, or only a hub.
- * So this node announces what it has, and asks its hubs again. The other nodes take over an unfinished transfer. */
+/* Frees the exchange of a closed link. The partner's last messages may have reached only some nodes,
+ * so this node announces what it has. The other nodes take over an unfinished transfer. */
 static void close_exchange(struct exchange *x)
 {
     bool is_unfinished = x->must_ask || x->is_asked || x->may_lack_values;
@@ -678,19 +592,13 @@ static void close_exchange(struct exchange *x)
     struct store *store = x->store;
 
     store_write(store, home);
-    if (exchange_is_route(x) && x->rules_digest != store->rules_digest)
-        exchange_compare_later(store);
-    store->has_had_hub |= is_hub(x);
     if (is_unfinished)
         ask_all_nodes(store, true);
-    for (struct exchange *other = store->exchanges; other != NULL && exchange_is_route(x);
-         other = other->next) {
-        other->must_announce |= exchange_is_route(other) && other->announced < store->change;
+    for (struct exchange *other = store->exchanges; other != NULL; other = other->next) {
+        other->must_announce |= other->announced < store->change;
         other->wants_history |= is_unfinished && x->wants_history;
         if (is_unfinished)
             other->wanted_sequence_id = x->node_id | SEQUENCE_VALUES;
-        if (is_hub(other))
-            exchange_ask_later(other);
     }
     free_exchange(x);
     store_write_end(store, home);
@@ -714,22 +622,14 @@ void exchange_free_closed(struct values *node)
     }
 }
 
-/* Applies an event to one store that the link carries. <partner> is NULL for a server without a store. */
-static void follow_link(struct store *store, struct partner *partner, struct shard *home,
-                        enum link_event event)
+/* Begins the exchanges of a new partner, or begins them again after its permissions have changed. */
+static void greet_partner(struct values *node, struct partner *partner, bool has_new_permissions)
 {
-    struct exchange *x;
+    for (struct store *store = node->stores; store != NULL && partner->link != NULL;
+         store = store->next) {
+        struct exchange *x = open_exchange(partner, store);
 
-    if (partner == NULL || event == LINK_WAS_LIMITED) {
-        store_write(store, home);
-        if (partner == NULL)
-            exchange_compare_later(store);
-        else if ((x = find_exchange(partner, store)) != NULL)
-            exchange_ask_later(x);
-        store_write_end(store, home);
-    } else if (partner->link != NULL) {
-        store->needs_full_sync |= event == LINK_HAS_PERMISSIONS && partner->account == NULL;
-        x = open_exchange(partner, store);
+        store->needs_full_sync |= has_new_permissions;
         /* At once, so that a new node knows all accounts before it is admitted. */
         if (x != NULL)
             send_due_line(x, false);
@@ -744,41 +644,20 @@ void exchange_on_link(struct link *link, enum link_event event)
     struct values *node = module_state(view.shard, values_slot);
     struct partner *partner = *view.state;
 
-    if (event == LINK_OPENED && view.has_store) {
-        partner = *view.state = malloc(sizeof *partner);
-        if (partner == NULL) {
-            link_close(link, STATUS_OUT_OF_MEMORY);
-            return;
-        }
-        *partner = (struct partner){.link = link,
-                                    .home = view.shard,
-                                    .account = view.account,
-                                    .outward = view.is_upstream ? HOLDS_UP : HOLDS_DOWN};
+    if (event == LINK_OPENED && (partner = *view.state = malloc(sizeof *partner)) != NULL) {
+        *partner = (struct partner){.link = link, .home = view.shard};
         LIST_ADD(&node->partners, partner);
-        if (view.account == NULL)
-            node->stalled_ns = shard_view(view.shard).now_ns + STALL_NS;
+        node->stalled_ns = shard_view(view.shard).now_ns + STALL_NS;
     }
-    if (partner != NULL && event == LINK_CLOSED) {
+    if (partner == NULL) {
+        link_close(link, STATUS_OUT_OF_MEMORY);
+    } else if (event == LINK_CLOSED) {
         /* A link can close within any send, while a caller uses the partner. exchange_free_closed() frees it later. */
         partner->link = NULL;
         node->has_closed_partners = true;
-    } else if (partner != NULL && event == LINK_HAS_ROOM) {
+    } else if (event == LINK_HAS_ROOM) {
         transfer_send(partner);
-    } else if (partner != NULL || view.is_upstream) {
-        for (struct store *store = view.account == NULL ? node->stores : store_of(view.account);
-             store != NULL; store = view.account == NULL ? store->next : NULL)
-            follow_link(store, partner, view.shard, event);
+    } else {
+        greet_partner(node, partner, event == LINK_HAS_PERMISSIONS);
     }
-}
-
-void exchange_on_drop(struct link *link, const struct account *account, const struct stamp *stamp)
-{
-    const struct partner *partner = *store_link_view(link).state;
-    struct exchange *x = partner == NULL ? NULL : find_exchange(partner, store_of(account));
-
-    if (x == NULL)
-        return;
-    store_write(x->store, partner->home);
-    exchange_offer(x, stamp->time_ns);
-    store_write_end(x->store, partner->home);
 }

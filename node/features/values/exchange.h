@@ -1,7 +1,7 @@
-/* exchange: replication. Keeps a store equal to the store of the same account at another server.
+/* exchange: replication. Keeps a store equal to the store of the same account at another node.
  *
- * Live messages reach other servers like all messages. The exchange repairs what they have missed, for example
- * during a partition or before their start (anti-entropy). A *partner* is the server at the other end of a link, and
+ * Live messages reach other nodes like all messages. The exchange repairs what they have missed, for example
+ * during a partition or before their start (anti-entropy). A *partner* is the node at the other end of a route, and
  * an *exchange* is the state for one partner and one store. Both sides send these lines, all but LVAL after "LVSYNC
  * account":
  *
@@ -16,9 +16,6 @@
  * "HAVE reply". Most events only set a flag such as <must_ask>, and exchange_maintain() sends the line later,
  * because nothing may be sent under the store's lock.
  *
- * Local sequences differ from node to node, so their progress cannot be compared. "WANT all" asks for their last
- * values, too, and the receiver *compares* each with its own. A leaf connection carries no sequences at all. It
- * sends "WANT patterns", gets all matching last values, and is later *offered* those that it may have missed.
  * docs/internals/values.md has the details.
  *
  * Ownership  A partner owns its exchanges: one for each store that its link carries.
@@ -29,19 +26,13 @@
 
 #include "node/features/values/presence.h"
 
-#define IN_FLIGHT_NS CLOCK_NS_PER_SEC  /* a message may be on its way for so long */
-#define LAG_NS (10 * CLOCK_NS_PER_SEC) /* the route of a nats-server may be so far behind */
-
-/* The other side of a route or a leaf connection. */
 struct partner {
     struct partner *next;
     struct partner **back;
     struct link *link; /* NULL: it has closed */
     struct shard *home;
-    struct account *account;     /* of a leaf connection; NULL: the link is a route */
-    enum hold_direction outward; /* of the holds that it learns */
-    struct table exchanges;      /* by store */
-    struct exchange *oldest;     /* those with something to send, in the order of their turns */
+    struct table exchanges;  /* by store */
+    struct exchange *oldest; /* those with something to send, in the order of their turns */
     struct exchange *newest;
     /* An allocation has failed for a progress record or a hold. The partner sends these only once, so the link must
      * close. */
@@ -54,10 +45,9 @@ struct transfer {
     struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
     uint64_t until_ns;         /* later ones arrive live */
-    uint64_t probe_from_ns;    /* see needs_probe() */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
-    char *done; /* the arguments of DONE; NULL on a leaf connection */
+    char *done; /* the arguments of DONE */
 };
 
 /* The number of the check that follows the transfer to a joining node. That node gets no other check until it has
@@ -75,8 +65,6 @@ struct exchange {
     struct partner *partner;
     struct store *store;
     bool is_sending;
-    bool follows_outage;   /* this node has reconnected to a hub without a handover */
-    bool owes_gap;         /* readers have yet to learn of that */
     bool must_greet;       /* "HAVE first" is due */
     bool must_announce;    /* "HAVE more" is due */
     bool has_greeting;     /* the partner has greeted or replied since the last reset */
@@ -88,16 +76,12 @@ struct exchange {
     uint64_t announced_ns;
     struct hold_cursor holds;
     struct transfer transfer;
-    char *patterns;         /* that a leaf connection wants; NULL: it has not asked */
-    uint64_t missed_ns;     /* it may lack values from this time on; NEVER: none */
-    uint64_t offer_ns;      /* when the transfer of these values begins */
-    uint64_t probed_change; /* of the last tombstone that was looked at for a leaf connection */
 
     /* fetching from the partner */
     struct holder *holder;       /* the holds that the partner has announced, or NULL */
     bool must_ask;               /* WANT is due */
     bool wants_history;          /* ask for everything, even for what this node seems to have */
-    bool wants_values;           /* ask for the values of local sequences, too */
+    bool wants_skipped;          /* ask for the holes that this node has skipped, too */
     uint32_t wanted_sequence_id; /* ask for this sequence from its beginning; 0: none */
     /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the
      * transfer, and would not know it. */
@@ -109,8 +93,7 @@ struct exchange {
     /* With <is_asked>, the time of WANT or of the partner's last entry. Otherwise the earliest time for the next
      * WANT. */
     uint64_t ask_ns;
-    unsigned doublings; /* of the pause after a rate limit */
-    uint64_t taken;     /* entries since it was asked */
+    uint64_t taken; /* entries since it was asked */
 
     /* see confirm.h */
     uint64_t sent_check;          /* the number of this node's unanswered check; 0: none */
@@ -119,14 +102,8 @@ struct exchange {
     struct progress check_progress[CHECK_SEQUENCES];
 };
 
-static inline bool exchange_is_route(const struct exchange *x)
-{
-    return x->partner->account == NULL;
-}
-
 /* For struct store_callbacks. */
 void exchange_on_link(struct link *link, enum link_event event);
-void exchange_on_drop(struct link *link, const struct account *account, const struct stamp *stamp);
 enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words);
 enum status exchange_on_entry(struct link *link, struct bytes account, const struct event *entry);
 
@@ -159,9 +136,6 @@ void exchange_send_line(const struct exchange *x, struct buffer *line);
 
 /* The rest needs the lock. */
 
-/* Asks all nodes for the values of their local sequences: in a while, and once more after LAG_NS. */
-void exchange_compare_later(struct store *store);
-
 /* Whether this sequence is of this node, or of one that it has a route to. */
 bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
 
@@ -173,29 +147,18 @@ struct sequence *exchange_accept_progress(const struct exchange *x,
 /* Whether the other side stores and may send the same subjects. */
 bool exchange_is_equal(const struct exchange *x);
 
-/* Schedules a transfer of the values from <time_ns> on, which a leaf connection may have missed. Does nothing for a
- * route, or before the partner's WANT. */
-void exchange_offer(struct exchange *x, uint64_t time_ns);
-
-/* Schedules another WANT on a leaf connection, after values from there may have been lost, as to a rate limit. */
-void exchange_ask_later(struct exchange *x);
-
 /* --- entries and holds: transfer.c ------------------------------------------------------------ */
 
 /* Answers the words of WANT. */
 enum status transfer_on_want(struct exchange *x, struct bytes words);
 
-/* Begins the transfer that is due on a leaf connection. Returns whether <x> has anything to send. Needs the lock. */
-bool transfer_prepare(struct exchange *x);
+/* Returns whether <x> has anything to send. Needs the lock. */
+bool transfer_is_due(const struct exchange *x);
 
 /* Sends one portion of the exchanges that have something. */
 void transfer_send(struct partner *partner);
 
 void transfer_end(struct transfer *transfer);
-
-/* Gives readers a gap for history messages up to <version_ns> that were lost on a leaf connection: the readers of the
- * pinned subject, or all if none is pinned. Needs the lock. */
-void transfer_add_gap(const struct exchange *x, uint64_t version_ns);
 
 /* Handle LVAL and HOLD. */
 enum status transfer_on_entry(struct exchange *x, const struct event *entry);

@@ -8,7 +8,7 @@
 /* An end user may use this part of the room. Holds can outlive their values, so they need a share of their own. */
 #define SHARE_PART 8
 
-/* A node of a tree that is sorted by time, and then by change number. In the trees <changed>, all times are 0. */
+/* A node of a tree that is sorted by time, and then by change number. In the tree <changed>, all times are 0. */
 struct place {
     struct tree_node node; /* first */
     uint64_t time_ns;
@@ -18,18 +18,19 @@ struct place {
 /* The presence state of one subject. After its last holder has gone, it waits twice. First comes the grace time, at
  * whose end the value is dropped. Then it *lingers*, so that links can still read that the hold has ended. */
 struct held {
-    struct place changed[HOLD_DIRECTIONS]; /* first */
-    struct place due; /* the end of the present wait; it must directly follow <changed> */
+    struct place changed; /* first */
+    struct place due;     /* the end of the present wait */
     struct subject *subject;
     struct entry_set *share; /* of the end user whose value has begun it, or NULL */
-    uint32_t holders[HOLD_DIRECTIONS];
+    uint32_t holders;
+    uint32_t clients;   /* among these */
     enum value_end why; /* the last hold has ended */
     bool lingers;       /* its grace time is over */
 };
 
 struct holder {
-    struct holder *next;           /* among those that have left */
-    enum hold_direction direction; /* HOLDS_UP counts in both */
+    struct holder *next; /* among those that have left */
+    enum holder_kind kind;
     enum value_end why;
     uint32_t released;  /* for table_next(), after it has left */
     struct table holds; /* struct held */
@@ -37,10 +38,10 @@ struct holder {
 
 struct presence {
     struct holder *left; /* holders whose holds presence_maintain() has yet to end */
-    /* Subjects, in the order in which they got their first holder or lost their last. Links read this like a log. */
-    struct tree_node *changed[HOLD_DIRECTIONS];
-    struct tree_node *due;               /* subjects without holders, by the end of their wait */
-    uint64_t forgotten[HOLD_DIRECTIONS]; /* the latest change of a subject that was freed */
+    /* Subjects, in the order in which they got their first client or lost their last. Links read this like a log. */
+    struct tree_node *changed;
+    struct tree_node *due; /* subjects without holders, by the end of their wait */
+    uint64_t forgotten;    /* the latest change of a subject that was freed */
     uint64_t bytes;
     struct table shares;
 };
@@ -137,7 +138,7 @@ static struct held *get_held(struct store *store, struct subject *s)
     return s->held;
 }
 
-/* Drops the value. Then <h> lingers if it has ever had a holder and has not lingered yet. Otherwise it is freed. */
+/* Drops the value. Then <h> lingers if a client has held it and it has not lingered yet. Otherwise it is freed. */
 static void end_wait(struct store *store, struct held *h)
 {
     struct presence *p = store->presence;
@@ -146,14 +147,12 @@ static void end_wait(struct store *store, struct held *h)
     leave_place(&p->due, &h->due);
     if (grace_of(s) > 0 && subject_has_value(s))
         store_end(store, s->value, h->why);
-    if (!h->lingers && h->changed[HOLDS_DOWN].change != 0) {
+    if (!h->lingers && h->changed.change != 0) {
         begin_wait(store, h, true);
         return;
     }
-    for (int d = 0; d < HOLD_DIRECTIONS; d++) {
-        p->forgotten[d] = max_of(p->forgotten[d], h->changed[d].change);
-        leave_place(&p->changed[d], &h->changed[d]);
-    }
+    p->forgotten = max_of(p->forgotten, h->changed.change);
+    leave_place(&p->changed, &h->changed);
     p->bytes -= sizeof *h + s->len;
     if (h->share != NULL) {
         h->share->used.bytes -= sizeof *h + s->len;
@@ -166,7 +165,7 @@ static void end_wait(struct store *store, struct held *h)
 
 bool presence_is_held(const struct subject *s)
 {
-    return s != NULL && s->held != NULL && s->held->holders[HOLDS_DOWN] > 0;
+    return s != NULL && s->held != NULL && s->held->holders > 0;
 }
 
 /* --- holders ---------------------------------------------------------------------------------- */
@@ -185,21 +184,20 @@ static void count_hold(struct store *store, const struct holder *holder, struct 
     p->bytes = is_held ? p->bytes + HOLD_BYTES : p->bytes - HOLD_BYTES;
     if (h->share != NULL)
         h->share->used.bytes += is_held ? HOLD_BYTES : -(uint64_t)HOLD_BYTES;
-    for (unsigned d = holder->direction; d < HOLD_DIRECTIONS; d++) {
-        if (is_held ? h->holders[d]++ > 0 : --h->holders[d] > 0)
-            continue;
-        take_place(store, &p->changed[d], &h->changed[d], 0);
+    h->holders = is_held ? h->holders + 1 : h->holders - 1;
+    if (holder->kind == HOLDER_CLIENT && (is_held ? h->clients++ : --h->clients) == 0) {
+        take_place(store, &p->changed, &h->changed, 0);
         store_maintain_in(store, 0);
     }
     if (is_held)
         leave_place(&p->due, &h->due);
     else
         h->why = holder->why;
-    if (h->holders[HOLDS_DOWN] == 0)
+    if (h->holders == 0)
         begin_wait(store, h, false);
 }
 
-bool presence_hold(struct store *store, struct holder **holder, enum hold_direction direction,
+bool presence_hold(struct store *store, struct holder **holder, enum holder_kind kind,
                    struct subject *s)
 {
     uint32_t hash = bytes_hash(subject_name(s));
@@ -208,10 +206,10 @@ bool presence_hold(struct store *store, struct holder **holder, enum hold_direct
     if (h != NULL && *holder == NULL)
         *holder = calloc(1, sizeof **holder);
     if (h != NULL && *holder != NULL) {
-        (*holder)->direction = direction;
+        (*holder)->kind = kind;
         if (table_find(&(*holder)->holds, hash, is_same, h) != NULL)
             return true;
-        if (has_room(store, direction == HOLDS_UP ? h->share : NULL) &&
+        if (has_room(store, kind == HOLDER_CLIENT ? h->share : NULL) &&
             table_add(&(*holder)->holds, hash, h)) {
             count_hold(store, *holder, h, true);
             return true;
@@ -252,7 +250,7 @@ bool presence_note_message(struct store *store, struct subject *s, struct holder
         return true;
     }
     if (holder != NULL)
-        is_done = presence_hold(store, holder, HOLDS_UP, s);
+        is_done = presence_hold(store, holder, HOLDER_CLIENT, s);
     if (get_held(store, s) == NULL)
         store_end(store, s->value, VALUE_EVICTED); /* otherwise it would stay for ever */
     else if (!presence_is_held(s))
@@ -289,7 +287,7 @@ bool presence_maintain(struct store *store)
         store_maintain_in(store, due->time_ns - store->now_ns);
         return false;
     }
-    end_wait(store, (struct held *)(due - HOLD_DIRECTIONS));
+    end_wait(store, (struct held *)((char *)due - offsetof(struct held, due)));
     return true;
 }
 
@@ -305,28 +303,25 @@ void presence_free(struct store *store)
 
 /* --- for links -------------------------------------------------------------------------------- */
 
-bool presence_read(const struct store *store, enum hold_direction direction,
-                   struct hold_cursor *cursor, struct hold_change *change)
+bool presence_read(const struct store *store, struct hold_cursor *cursor,
+                   struct hold_change *change)
 {
     const struct place *next =
-        store->presence == NULL
-            ? NULL
-            : place_after(store->presence->changed[direction], cursor->announced);
+        store->presence == NULL ? NULL : place_after(store->presence->changed, cursor->announced);
     const struct held *h;
 
     if (next == NULL)
         return false;
-    h = (const struct held *)(next - direction);
+    h = (const struct held *)next;
     if (cursor->announced == 0)
         cursor->begun = store->change;
     cursor->announced = next->change;
-    *change = (struct hold_change){h->subject, h->holders[direction] > 0, h->why};
+    *change = (struct hold_change){h->subject, h->clients > 0, h->why};
     return true;
 }
 
-bool presence_has_outrun(const struct store *store, enum hold_direction direction,
-                         const struct hold_cursor *cursor)
+bool presence_has_outrun(const struct store *store, const struct hold_cursor *cursor)
 {
     return cursor->announced != 0 &&
-           store->presence->forgotten[direction] > max_of(cursor->announced, cursor->begun);
+           store->presence->forgotten > max_of(cursor->announced, cursor->begun);
 }

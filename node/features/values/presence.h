@@ -1,15 +1,12 @@
 /* presence: values that end with their clients, such as "ann is online".
  *
  * Under a rule with ends_with_client, a value lives while somebody *holds* its subject. A *holder* is a client or a
- * link. A client holds the subjects that it has published to. A link holds those that the other server has announced
+ * link. A client holds the subjects that it has published to. A link holds those that the other node has announced
  * with HOLD. When the last holder has been gone for the rule's grace time, each node drops the value for itself. If
  * a link announces the hold again, it also sends the value again.
  *
- * If two servers announced each other's holds back, a value would outlive its client for ever. So holds travel only
- * up to the hubs, across one route, and then down to the leaf nodes. Each subject has a count for each direction:
- *
- *     HOLDS_UP     holds of clients and leaf nodes; other nodes and hubs learn these
- *     HOLDS_DOWN   all holds; leaf nodes learn these
+ * A node announces only the holds of its own clients. If two nodes announced each other's holds back, a value would
+ * outlive its client for ever.
  *
  * Threads    All functions need the store's lock.
  * Limits     The holds of an account may take max_last_value_bytes, and an eighth of the node's memory. One end user
@@ -19,7 +16,7 @@
 
 #include "node/features/values/store.h"
 
-enum hold_direction { HOLDS_UP, HOLDS_DOWN, HOLD_DIRECTIONS };
+enum holder_kind { HOLDER_CLIENT, HOLDER_LINK };
 
 /* The holds of one connection in one store. Its pointer begins as NULL. */
 struct holder;
@@ -27,9 +24,9 @@ struct holder;
 /* Whether the limits allow another hold of <s>. A hold then fails only for an allocation. */
 bool presence_has_room(const struct store *store, const struct subject *s);
 
-/* Lets *holder hold <s>, and creates the holder if it is NULL. Holding twice counts once. <direction> is HOLDS_UP
- * for a client or a leaf node, and otherwise HOLDS_DOWN. False at a limit, or when out of memory. */
-bool presence_hold(struct store *store, struct holder **holder, enum hold_direction direction,
+/* Lets *holder hold <s>, and creates the holder if it is NULL. Holding twice counts once.
+ * False at a limit, or when out of memory. */
+bool presence_hold(struct store *store, struct holder **holder, enum holder_kind kind,
                    struct subject *s);
 
 /* Does nothing if <holder> is NULL, or does not hold the subject. */
@@ -57,7 +54,7 @@ struct hold_cursor {
     uint64_t begun;     /* the store's change number at its first read */
 };
 
-/* A subject that has got its first holder, or has lost its last one. */
+/* A subject that has got its first holder among the clients of this node, or has lost its last one. */
 struct hold_change {
     const struct subject *subject;
     bool is_held;
@@ -65,13 +62,12 @@ struct hold_change {
 };
 
 /* Reads the next change. False if there is none. */
-bool presence_read(const struct store *store, enum hold_direction direction,
-                   struct hold_cursor *cursor, struct hold_change *change);
+bool presence_read(const struct store *store, struct hold_cursor *cursor,
+                   struct hold_change *change);
 
 /* Whether a link is so slow that the end of a hold was forgotten before its cursor read it. The other server would
  * keep that hold for ever. So the caller must greet it again, which ends all holds of the link. */
-bool presence_has_outrun(const struct store *store, enum hold_direction direction,
-                         const struct hold_cursor *cursor);
+bool presence_has_outrun(const struct store *store, const struct hold_cursor *cursor);
 
 /* All holders must have left. */
 void presence_free(struct store *store);

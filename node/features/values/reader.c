@@ -14,16 +14,11 @@
 #define PING_NS CLOCK_NS_PER_SEC
 #define NO_GAP GAP_CAUSES
 
-/* The part of one store's history that a reader wants, such as the last 50 messages. */
-struct window {
+/* The part of the history that a reader wants, such as the last 50 messages: see client_limit_history(). */
+struct range {
     struct version_vector end; /* only for a snapshot */
     struct entry_key first;    /* the search for its beginning has gone back to here */
-    uint64_t missing; /* messages that this search has yet to find; UINT64_MAX: no search */
-};
-
-/* The limits of client_limit_history(), with one window for each cursor. */
-struct range {
-    struct window windows[READER_ACCOUNTS_MAX];
+    uint64_t missing;  /* messages that this search has yet to find; UINT64_MAX: no search */
     uint64_t asked_ns; /* later messages do not count for <missing> */
     char until[];      /* the event id at which a snapshot ends */
 };
@@ -56,27 +51,26 @@ static void send_gap(const struct reader *reader, enum gap_cause cause)
 
 static void end_range(struct reader *reader)
 {
-    for (int i = 0; i < READER_ACCOUNTS_MAX && reader->range != NULL; i++)
-        version_vector_clear(&reader->range->windows[i].end);
+    if (reader->range != NULL)
+        version_vector_clear(&reader->range->end);
     free(reader->range);
     reader->range = NULL;
 }
 
-static void free_cursors(struct reader *reader)
+static void leave_store(struct reader *reader)
 {
-    for (struct cursor *c; (c = reader->cursors) != NULL;) {
-        reader->cursors = c->sibling;
-        store_write(c->store, shard_of(reader));
-        c->store->reader_count--;
-        store_write_end(c->store, shard_of(reader));
-        version_vector_clear(&c->position);
-        search_drop(c->store, &c->search);
-        LIST_REMOVE(c);
-        account_unref(c->store->account);
-        free(c->id);
-        free(c);
-    }
-    reader->cursor_count = 0;
+    struct store *store = reader->store;
+
+    if (store == NULL)
+        return;
+    store_write(store, shard_of(reader));
+    store->reader_count--;
+    store_write_end(store, shard_of(reader));
+    version_vector_clear(&reader->position);
+    search_drop(store, &reader->search);
+    LIST_REMOVE(reader);
+    account_unref(store->account);
+    reader->store = NULL;
 }
 
 static uint32_t hash_of(const struct subscription *sub)
@@ -104,7 +98,7 @@ static void free_reader(struct reader *reader)
 {
     if (reader->state != READER_LIVE)
         QUEUE_REMOVE(&reader->owner->reader_queue, reader);
-    free_cursors(reader);
+    leave_store(reader);
     end_range(reader);
     free(reader->last_id);
     free(reader);
@@ -144,12 +138,12 @@ void reader_end_sid(struct client *client, struct bytes sid)
         end_reader(reader);
 }
 
-static void follow_client(const struct reader *reader)
+static void follow_client(struct reader *reader)
 {
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        LIST_REMOVE(c);
-        LIST_ADD(&c->store->readers[client_shard_index(reader->owner->client)], c);
-    }
+    if (reader->store == NULL)
+        return;
+    LIST_REMOVE(reader);
+    LIST_ADD(&reader->store->readers[client_shard_index(reader->owner->client)], reader);
 }
 
 void readers_follow_client(struct store_client *sc)
@@ -160,27 +154,6 @@ void readers_follow_client(struct store_client *sc)
         follow_client(sc->reader);
     for (uint32_t at = 0; (reader = table_next(&sc->readers, &at)) != NULL;)
         follow_client(reader);
-}
-
-static void send_gap_if_imported(const struct reader *reader)
-{
-    for (const struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (c->store->account != client_view(reader->owner->client).account) {
-            send_gap(reader, GAP_FORGOTTEN);
-            return;
-        }
-    }
-}
-
-void readers_note_new_imports(struct client *client)
-{
-    struct store_client *sc = store_client_of(client);
-    const struct reader *reader;
-
-    if (sc->reader != NULL)
-        send_gap_if_imported(sc->reader);
-    for (uint32_t at = 0; (reader = table_next(&sc->readers, &at)) != NULL;)
-        send_gap_if_imported(reader);
 }
 
 /* Without <sub>, it replaces the reader of the connection. NULL when out of memory. */
@@ -225,9 +198,8 @@ static bool set_range(struct reader *reader, uint64_t last, const char *until)
     reader->is_snapshot = until != NULL;
     reader->range->asked_ns = shard_view(shard_of(reader)).now_ns;
     memcpy(reader->range->until, text.data, text.len);
-    for (int i = 0; i < READER_ACCOUNTS_MAX; i++)
-        reader->range->windows[i] =
-            (struct window){.first = entry_key_behind(NEVER), .missing = last};
+    reader->range->first = entry_key_behind(NEVER);
+    reader->range->missing = last;
     return true;
 }
 
@@ -261,46 +233,23 @@ static void begin_sequence(struct store *store)
     sequences_note_messages(store, &stamp, 1);
 }
 
-static struct cursor *find_cursor(const struct reader *reader, const struct account *account)
+static void join_store(struct reader *reader, struct store *store)
 {
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (c->store->account == account)
-            return c;
-    }
-    return NULL;
-}
-
-/* A visitor for client_find_interest(): adds a cursor if the interest overlaps a rule with `keep` in a further
- * store. Returns true, which ends the search, if the reader then has too many accounts. */
-static bool add_cursor(const struct sub_interest *interest, void *arg)
-{
-    struct store *store = store_of(interest->account);
-    struct reader *reader = arg;
-    struct cursor *c;
-
-    if ((rules_overlapped(store, interest->pattern) & 1U << SEQUENCE_KEPT) == 0 ||
-        find_cursor(reader, interest->account) != NULL)
-        return false;
-    c = malloc(sizeof *c);
-    if (c == NULL) {
-        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
-        return false;
-    }
-    *c = (struct cursor){
-        .sibling = reader->cursors,
-        .store = store,
-        .reader = reader,
-        .index = reader->cursor_count,
-        .refresh_turn = (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS)};
-    reader->cursors = c;
+    reader->store = store;
+    reader->refresh_turn =
+        (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS);
     account_ref(store->account);
-    LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], c);
+    LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], reader);
     store_write(store, shard_of(reader));
     begin_sequence(store);
     if (store->reader_count++ == 0)
         dispatch_release_all(store);
     store_write_end(store, shard_of(reader));
-    return ++reader->cursor_count > READER_ACCOUNTS_MAX;
+}
+
+static bool overlaps_history(const struct sub_interest *interest, void *store)
+{
+    return (rules_overlapped(store, interest->pattern) & 1U << SEQUENCE_KEPT) != 0;
 }
 
 static bool count_interest(const struct sub_interest *interest, void *count)
@@ -321,13 +270,14 @@ static bool has_too_many_interests(const struct reader *reader)
 static void start_reader(struct reader *reader)
 {
     struct shard_view view = shard_view(shard_of(reader));
+    struct store *store = store_of(client_view(reader->owner->client).account);
     bool is_clustered =
         view.has_routes || view.options->seeds.count + view.options->lookupds.count > 0;
 
     reader->state = READER_SEEKING;
     reader->deadline_ns = view.now_ns + (is_clustered ? SEEKING_NS : 0);
-    if (!has_too_many_interests(reader))
-        find_interest(reader, add_cursor, reader);
+    if (!has_too_many_interests(reader) && find_interest(reader, overlaps_history, store))
+        join_store(reader, store);
 }
 
 void reader_start(struct client *client)
@@ -363,78 +313,66 @@ static bool has_hole(const struct store *store, uint64_t now_ns)
     return false;
 }
 
-/* Returns NULL if the reader wants all. */
-static struct window *window_of(const struct cursor *c)
+/* Sets the end of a snapshot: at the id <until>, or at the present if that is no id of this account. */
+static enum id_result seek_end(const struct reader *reader)
 {
-    return c->reader->range == NULL ? NULL : &c->reader->range->windows[c->index];
-}
-
-/* Sets the end of a snapshot's window: at the id <until>, or at the present if that is no id of this account. */
-static enum id_result seek_end(const struct cursor *c)
-{
-    const struct sequences *sequences = &c->store->sequences;
-    struct version_vector *end = &c->reader->range->windows[c->index].end;
+    const struct sequences *sequences = &reader->store->sequences;
+    struct version_vector *end = &reader->range->end;
     enum id_result result;
 
     if (!version_vector_align(end, sequences))
         return ID_IS_FOREIGN;
     for (uint32_t i = 0; i < sequences->count; i++)
         end->items[i].time_ns = sequences->items[i].released_ns;
-    result = event_id_read(c->store, bytes_of_str(c->reader->range->until), end);
+    result = event_id_read(reader->store, bytes_of_str(reader->range->until), end);
     return result == ID_IS_FOREIGN ? ID_IS_KNOWN : result;
 }
 
-/* Sets the cursor's position from the reader's last id. Needs the lock. Returns the cause of a gap, or NO_GAP. Sets
+/* Sets the reader's position from its last id. Needs the lock. Returns the cause of a gap, or NO_GAP. Sets
  * *waits if the cause may pass soon, as when the client comes from a node that is a few messages ahead of this one. */
-static enum gap_cause seek_cursor(struct cursor *c, uint64_t now_ns, bool *waits)
+static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool *waits)
 {
-    const struct store *store = c->store;
-    const char *id = c->reader->last_id;
-    enum id_result of_end = c->reader->is_snapshot ? seek_end(c) : ID_IS_KNOWN;
+    const struct store *store = reader->store;
+    const char *id = reader->last_id;
+    enum id_result of_end = reader->is_snapshot ? seek_end(reader) : ID_IS_KNOWN;
     enum id_result result = ID_IS_KNOWN;
 
-    version_vector_clear(&c->position);
+    version_vector_clear(&reader->position);
     /* Earlier removals do not concern a new reader, or one that gets a gap anyway. */
-    c->checked = store->change;
+    reader->checked = store->change;
     if (id == NULL && of_end == ID_IS_KNOWN) {
-        *waits = now_ns < c->reader->deadline_ns;
+        *waits = now_ns < reader->deadline_ns;
         return has_hole(store, now_ns) ? GAP_HOLE : NO_GAP;
     }
     if (id != NULL) {
-        result = version_vector_align(&c->position, &store->sequences)
-                     ? event_id_read(store, bytes_of_str(id), &c->position)
+        result = version_vector_align(&reader->position, &store->sequences)
+                     ? event_id_read(store, bytes_of_str(id), &reader->position)
                      : ID_IS_FOREIGN;
     }
     result = result == ID_IS_KNOWN ? of_end : result;
-    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < c->reader->deadline_ns);
+    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < reader->deadline_ns);
     if (result != ID_IS_KNOWN)
         return result == ID_WAS_TOO_LONG ? GAP_ID_TOO_LONG : GAP_UNKNOWN_ID;
-    if (c->position.default_ns < store->sequences.horizon_ns)
+    if (reader->position.default_ns < store->sequences.horizon_ns)
         return GAP_FORGOTTEN;
-    c->checked = 0;
+    reader->checked = 0;
     return NO_GAP;
 }
 
-/* Gives all cursors their positions, and sends at most one gap. Returns false if the reader has to try again later. */
+/* Gives the reader its position, or a gap. Returns false if it has to try again later. */
 static bool seek_reader(struct reader *reader)
 {
-    uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
-    enum gap_cause gap =
-        reader->cursor_count == 0 && reader->last_id != NULL ? GAP_UNKNOWN_ID : NO_GAP;
+    enum gap_cause gap = reader->last_id != NULL ? GAP_UNKNOWN_ID : NO_GAP;
+    bool waits = false;
 
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        enum gap_cause cause;
-        bool waits;
-
-        account_lock_read(&c->store->lock);
-        cause = seek_cursor(c, now_ns, &waits);
-        account_lock_read_end(&c->store->lock);
-        if (cause != NO_GAP && waits) {
-            version_vector_clear(
-                &c->position); /* all clients of a failed node may be waiting here */
-            return false;
-        }
-        gap = cause < gap ? cause : gap;
+    if (reader->store != NULL) {
+        account_lock_read(&reader->store->lock);
+        gap = find_position(reader, shard_view(shard_of(reader)).now_ns, &waits);
+        account_lock_read_end(&reader->store->lock);
+    }
+    if (gap != NO_GAP && waits) {
+        version_vector_clear(&reader->position); /* all clients of a failed node may wait here */
+        return false;
     }
     if (gap != NO_GAP)
         send_gap(reader, gap);
@@ -446,16 +384,13 @@ static bool seek_reader(struct reader *reader)
 
 /* --- behind ----------------------------------------------------------------------------------- */
 
-/* One refill from one store. */
+/* One refill. */
 struct portion {
-    struct cursor *cursor;
-    struct buffer reply; /* CATCH_UP_PREFIX, and the parts of the id for the other stores */
+    struct reader *reader;
     uint64_t visits;
     uint64_t now_ns;
     const struct subject *subject; /* the last one that lacks() has looked up */
     struct subscription *sub;      /* the subscription that receives this subject, or NULL */
-    struct bytes name;             /* the subject as the client knows it, perhaps in <room> */
-    char room[TRANSFORM_RESULT_MAX];
     struct scan scan;
 };
 
@@ -463,8 +398,7 @@ static bool add_interest_to_scan(const struct sub_interest *interest, void *arg)
 {
     struct portion *p = arg;
 
-    if (interest->account == p->cursor->store->account)
-        scan_add_pattern(&p->scan, interest->pattern);
+    scan_add_pattern(&p->scan, interest->pattern);
     return false;
 }
 
@@ -474,64 +408,63 @@ static bool interest_wants(const struct sub_interest *interest, void *arg)
     struct portion *p = arg;
 
     p->visits++;
-    if (interest->account != p->cursor->store->account ||
-        !subject_matches(interest->pattern, subject_name(p->subject)) ||
-        reader_find(p->cursor->reader->owner, interest->sub) != p->cursor->reader)
+    if (!subject_matches(interest->pattern, subject_name(p->subject)) ||
+        reader_find(p->reader->owner, interest->sub) != p->reader ||
+        !sub_interest_accepts(interest, subject_name(p->subject), &p->visits))
         return false;
-    p->name = sub_interest_subject(interest, subject_name(p->subject), p->room, &p->visits);
-    p->sub = p->name.len > 0 ? interest->sub : NULL;
-    return p->sub != NULL;
+    p->sub = interest->sub;
+    return true;
 }
 
 /* Whether the reader lacks this message, and would receive it. */
 static bool lacks(struct portion *p, const struct subject *s, uint32_t sequence_id,
                   uint64_t time_ns)
 {
-    if (time_ns <= version_vector_time(&p->cursor->position, sequence_id))
+    if (time_ns <= version_vector_time(&p->reader->position, sequence_id))
         return false;
     if (s != p->subject) {
         p->subject = s;
         p->sub = NULL;
-        find_interest(p->cursor->reader, interest_wants, p);
+        find_interest(p->reader, interest_wants, p);
     }
     p->scan.hits += p->sub != NULL;
     return p->sub != NULL;
 }
 
 /* Whether the reader has had each message that was removed, whatever its subject. */
-static bool is_past_all_tombstones(const struct cursor *c)
+static bool is_past_all_tombstones(const struct reader *reader)
 {
-    const struct sequences *sequences = &c->store->sequences;
+    const struct sequences *sequences = &reader->store->sequences;
 
     for (uint32_t i = 0; i < sequences->count; i++) {
         if (sequence_is_kept(sequences->items[i].id) &&
             max_of(sequences->items[i].tombstone_ns, sequences->tombstone_ns) >
-                c->position.items[i].time_ns)
+                reader->position.items[i].time_ns)
             return false;
     }
-    return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= c->position.default_ns;
+    return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= reader->position.default_ns;
 }
 
 /* Checks whether a message that the reader lacks was removed since the last check. The portion's visits may run out
- * first: NO_GAP is final only if the cursor's <checked> has reached the store's <change>. */
+ * first: NO_GAP is final only if the reader's <checked> has reached the store's <change>. */
 static enum gap_cause find_gap(struct portion *p)
 {
-    struct cursor *c = p->cursor;
-    const struct store *store = c->store;
+    struct reader *reader = p->reader;
+    const struct store *store = reader->store;
     struct search *search = p->scan.search;
     const struct tombstone *tombstone;
 
     for (uint32_t i = 0; i < store->sequences.count; i++) {
         const struct sequence *sequence = &store->sequences.items[i];
 
-        if (sequence_is_kept(sequence->id) && sequence->forgotten_change > c->checked &&
-            sequence->forgotten_ns > c->position.items[i].time_ns)
+        if (sequence_is_kept(sequence->id) && sequence->forgotten_change > reader->checked &&
+            sequence->forgotten_ns > reader->position.items[i].time_ns)
             return sequence->complete_ns < sequence->settled_ns ? GAP_HOLE : GAP_FORGOTTEN;
     }
-    if (is_past_all_tombstones(c))
-        c->checked = store->change;
+    if (is_past_all_tombstones(reader))
+        reader->checked = store->change;
     /* If a search has listed the reader's subjects, check only their tombstones. */
-    while (!p->scan.is_full_scan && c->checked < search->change &&
+    while (!p->scan.is_full_scan && reader->checked < search->change &&
            search->checked_count < search->count) {
         const struct subject *s;
 
@@ -540,22 +473,22 @@ static enum gap_cause find_gap(struct portion *p)
         s = scan_subject(&p->scan, search->checked_count++);
         for (tombstone = s == NULL ? NULL : s->tombstones; tombstone != NULL;
              tombstone = tombstone->next) {
-            if (tombstone->change > c->checked &&
+            if (tombstone->change > reader->checked &&
                 lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
                 return GAP_REMOVED;
         }
     }
     if (!p->scan.is_full_scan)
-        c->checked = max_of(c->checked, search->change);
+        reader->checked = max_of(reader->checked, search->change);
     /* Check all tombstones that no search covers. */
-    for (; (tombstone = tombstone_after(store, c->checked)) != NULL;
-         c->checked = tombstone->change) {
+    for (; (tombstone = tombstone_after(store, reader->checked)) != NULL;
+         reader->checked = tombstone->change) {
         if (++p->visits > VISITS_MAX)
             return NO_GAP;
         if (lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
             return GAP_REMOVED;
     }
-    c->checked = store->change;
+    reader->checked = store->change;
     return NO_GAP;
 }
 
@@ -564,24 +497,24 @@ static const struct version_vector *end_of(const struct portion *p)
 {
     if (scan_is_partial(&p->scan))
         return &p->scan.search->end;
-    return p->cursor->reader->is_snapshot ? &window_of(p->cursor)->end : NULL;
+    return p->reader->is_snapshot ? &p->reader->range->end : NULL;
 }
 
 /* Prepares the scan. A long search covers the messages that were released when it began. */
 static void open_scan(struct portion *p)
 {
-    struct cursor *c = p->cursor;
-    const struct sequences *sequences = &c->store->sequences;
+    struct reader *reader = p->reader;
+    const struct sequences *sequences = &reader->store->sequences;
     struct search *search;
 
-    scan_init(&p->scan, c->store, SCAN_HISTORY, c->is_full_scan ? NULL : &c->search);
-    find_interest(c->reader, add_interest_to_scan, p);
+    scan_init(&p->scan, reader->store, SCAN_HISTORY, reader->is_full_scan ? NULL : &reader->search);
+    find_interest(reader, add_interest_to_scan, p);
     scan_choose(&p->scan);
     search = p->scan.search;
     if (search == NULL || !search->is_long || search->end.items != NULL)
         return;
     if (!version_vector_align(&search->end, sequences)) {
-        search_drop(c->store, &p->scan.search);
+        search_drop(reader->store, &p->scan.search);
         return;
     }
     for (uint32_t i = 0; i < sequences->count; i++)
@@ -590,7 +523,7 @@ static void open_scan(struct portion *p)
 
 static bool wants_entry(struct portion *p, const struct entry *e)
 {
-    const struct sequence *sequence = sequences_find(&p->cursor->store->sequences, e->sequence_id);
+    const struct sequence *sequence = sequences_find(&p->reader->store->sequences, e->sequence_id);
 
     return e->is_kept && (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(p))) &&
            lacks(p, e->subject, e->sequence_id, e->time_ns);
@@ -600,57 +533,61 @@ static bool wants_entry(struct portion *p, const struct entry *e)
  * sequence with a higher id has only been read up to the nanosecond before. */
 static void advance(struct portion *p, struct entry_key key)
 {
-    struct cursor *c = p->cursor;
-    const struct sequences *sequences = &c->store->sequences;
+    struct reader *reader = p->reader;
+    const struct sequences *sequences = &reader->store->sequences;
 
     for (uint32_t i = 0; i < sequences->count; i++) {
         uint64_t time_ns = min_of(key.time_ns - (sequences->items[i].id > key.sequence_id),
                                   sequence_end_ns(&sequences->items[i], end_of(p)));
 
-        c->position.items[i].time_ns = max_of(c->position.items[i].time_ns, time_ns);
+        reader->position.items[i].time_ns = max_of(reader->position.items[i].time_ns, time_ns);
     }
-    c->position.default_ns =
-        max_of(c->position.default_ns, min_of(key.time_ns, sequences->horizon_ns));
+    reader->position.default_ns =
+        max_of(reader->position.default_ns, min_of(key.time_ns, sequences->horizon_ns));
 }
 
 /* For a reader that wants only the last N messages: counts back from the newest, and moves the position past the
  * earlier ones. Returns false if that needs another portion. */
 static bool find_beginning(struct portion *p)
 {
-    struct cursor *c = p->cursor;
-    struct window *w = window_of(c);
+    struct reader *reader = p->reader;
+    struct range *range = reader->range;
     const struct entry *e;
 
-    if (w == NULL || w->missing == UINT64_MAX)
+    if (range == NULL || range->missing == UINT64_MAX)
         return true;
-    scan_begin(&p->scan, w->first, SCAN_BACKWARD);
-    for (; (e = scan_next(&p->scan)) != NULL; w->first = entry_key_of(e)) {
-        bool is_old = (int64_t)(e->created_ns - c->reader->range->asked_ns) <= 0;
+    scan_begin(&p->scan, range->first, SCAN_BACKWARD);
+    for (; (e = scan_next(&p->scan)) != NULL; range->first = entry_key_of(e)) {
+        bool is_old = (int64_t)(e->created_ns - range->asked_ns) <= 0;
 
-        if (is_old && w->missing == 0)
+        if (is_old && range->missing == 0)
             break;
         if (++p->visits > VISITS_MAX)
             return false;
-        w->missing -= is_old && wants_entry(p, e);
+        range->missing -= is_old && wants_entry(p, e);
     }
     if (p->scan.is_paused)
         return false;
     /* With a lower sequence, the key comes just before the first message. */
     if (e != NULL)
-        advance(p, (struct entry_key){w->first.time_ns, w->first.sequence_id - 1, 0});
-    c->checked = c->store->change;
-    w->missing = UINT64_MAX;
+        advance(p, (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
+    reader->checked = reader->store->change;
+    range->missing = UINT64_MAX;
     return true;
 }
 
 static void send_entry(struct portion *p, const struct entry *e)
 {
-    struct buffer reply = p->reply;
+    char text[sizeof CATCH_UP_PREFIX - 1 + EVENT_ID_MAX];
+    struct buffer reply = buffer_over(text, sizeof text);
 
+    buffer_put_str(&reply, CATCH_UP_PREFIX);
     advance(p, entry_key_of(e));
-    event_id_write(p->cursor->store, &p->cursor->position, &reply);
+    event_id_write(p->reader->store, &p->reader->position, &reply);
     store_client_send_entry(
-        p->sub, (struct outgoing){.subject = p->name, .reply = buffer_bytes(&reply)}, e, p->now_ns,
+        p->sub,
+        (struct outgoing){.subject = subject_name(e->subject), .reply = buffer_bytes(&reply)}, e,
+        p->now_ns,
         (struct headers_field){entry_body(e).len == 0 ? LAST_VALUE_DELETED_HEADER : NULL,
                                bytes_of_str(LAST_VALUE_DELETED)});
 }
@@ -658,9 +595,9 @@ static void send_entry(struct portion *p, const struct entry *e)
 /* Sends history messages until the portion ends. Returns true if the reader has all that was released. */
 static bool send_entries(struct portion *p)
 {
-    struct cursor *c = p->cursor;
-    const struct sequences *sequences = &c->store->sequences;
-    uint64_t start_ns = version_vector_start(&c->position, sequences, true, end_of(p));
+    struct reader *reader = p->reader;
+    const struct sequences *sequences = &reader->store->sequences;
+    uint64_t start_ns = version_vector_start(&reader->position, sequences, true, end_of(p));
     const struct entry *e;
 
     scan_begin(&p->scan, entry_key_behind(start_ns), SCAN_FORWARD);
@@ -668,7 +605,7 @@ static bool send_entries(struct portion *p)
         if (wants_entry(p, e))
             send_entry(p, e);
         if ((++p->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
-            !client_has_room(c->reader->owner->client)) {
+            !client_has_room(reader->owner->client)) {
             advance(p, entry_key_of(e));
             return false;
         }
@@ -676,52 +613,26 @@ static bool send_entries(struct portion *p)
     advance(p, p->scan.is_paused ? p->scan.key : entry_key_behind(NEVER));
     if (scan_is_partial(&p->scan)) {
         /* A full scan reads what has arrived meanwhile. Further searches might never catch up. */
-        c->is_full_scan = !p->scan.is_paused;
+        reader->is_full_scan = !p->scan.is_paused;
         return false;
     }
-    c->released = c->store->released;
+    reader->released = reader->store->released;
     return true;
 }
 
-static void write_cursor_id(struct cursor *c, struct buffer *out)
-{
-    if (c->is_live) {
-        buffer_put_str(out, c->id == NULL ? "" : c->id);
-        return;
-    }
-    account_lock_read(&c->store->lock);
-    if (version_vector_align(&c->position, &c->store->sequences))
-        event_id_write(c->store, &c->position, out);
-    account_lock_read_end(&c->store->lock);
-}
-
-/* Appends the id of all cursors but one, which may be NULL. */
-static void write_id(struct reader *reader, const struct cursor *except, struct buffer *out)
-{
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (c != except)
-            write_cursor_id(c, out);
-    }
-}
-
-/* Sends one portion from one store. Returns true if the reader has all that the store has released. A gap must
+/* Sends one portion. Returns true if the reader has all that the store has released. A gap must
  * precede the messages after it, but cannot be sent under the lock. So a second round follows if the first finds a
  * gap. */
-static bool read_store(struct cursor *c)
+static bool read_store(struct reader *reader)
 {
-    char reply[sizeof CATCH_UP_PREFIX - 1 + EVENT_ID_MAX];
-    struct reader *reader = c->reader;
-    struct store *store = c->store;
+    struct store *store = reader->store;
     enum gap_cause gap = NO_GAP;
     bool is_done = false;
     struct portion p; /* too large to clear */
 
-    p.cursor = c;
-    p.reply = buffer_over(reply, sizeof reply);
+    p.reader = reader;
     p.visits = 0;
     p.now_ns = shard_view(shard_of(reader)).now_ns;
-    buffer_put_str(&p.reply, CATCH_UP_PREFIX);
-    write_id(reader, c, &p.reply);
     for (int round = 0; round == 0 || (round == 1 && gap != NO_GAP); round++) {
         bool is_aligned;
         bool has_begun;
@@ -729,13 +640,14 @@ static bool read_store(struct cursor *c)
         account_lock_read(&store->lock);
         p.subject = NULL;
         open_scan(&p);
-        is_aligned = version_vector_align(&c->position, &store->sequences);
+        is_aligned = version_vector_align(&reader->position, &store->sequences);
         if (round > 0) /* the gap stands for all removals so far */
-            c->checked = store->change;
+            reader->checked = store->change;
         has_begun = is_aligned && find_beginning(&p);
         gap = has_begun ? find_gap(&p) : NO_GAP;
-        is_done = has_begun && gap == NO_GAP && c->checked == store->change && send_entries(&p);
-        c->search = scan_end(&p.scan);
+        is_done =
+            has_begun && gap == NO_GAP && reader->checked == store->change && send_entries(&p);
+        reader->search = scan_end(&p.scan);
         account_lock_read_end(&store->lock);
         if (!is_aligned)
             client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
@@ -743,35 +655,10 @@ static bool read_store(struct cursor *c)
             send_gap(reader, gap);
     }
     shard_count_work(shard_of(reader), min_of(p.visits + p.scan.visits, VISITS_MAX));
-    if (is_done || c->is_full_scan)
-        search_drop(store, &c->search);
-    c->is_full_scan &= !is_done;
+    if (is_done || reader->is_full_scan)
+        search_drop(store, &reader->search);
+    reader->is_full_scan &= !is_done;
     return is_done;
-}
-
-static void remember_id(struct cursor *c, struct bytes id)
-{
-    char *copy = realloc(c->id, id.len + 1);
-
-    if (copy == NULL) {
-        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
-        return;
-    }
-    *(char *)mempcpy(copy, id.data, id.len) = '\0';
-    c->id = copy;
-}
-
-static void make_cursor_live(struct cursor *c)
-{
-    char text[EVENT_ID_MAX];
-    struct buffer id = buffer_over(text, sizeof text);
-
-    if (c->reader->cursor_count > 1) {
-        write_cursor_id(c, &id);
-        remember_id(c, buffer_bytes(&id));
-    }
-    version_vector_clear(&c->position);
-    c->is_live = true;
 }
 
 static void go_live(struct reader *reader)
@@ -779,9 +666,13 @@ static void go_live(struct reader *reader)
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
 
-    write_id(reader, NULL, &id);
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling)
-        make_cursor_live(c);
+    if (reader->store != NULL) {
+        account_lock_read(&reader->store->lock);
+        if (version_vector_align(&reader->position, &reader->store->sequences))
+            event_id_write(reader->store, &reader->position, &id);
+        account_lock_read_end(&reader->store->lock);
+    }
+    version_vector_clear(&reader->position);
     if (!reader->was_live || reader->needs_id)
         notify(reader, reader->was_live ? NOTICE_ID : NOTICE_LIVE, buffer_bytes(&id));
     QUEUE_REMOVE(&reader->owner->reader_queue, reader);
@@ -789,7 +680,7 @@ static void go_live(struct reader *reader)
     reader->was_live = true;
     reader->needs_id = false;
     end_range(reader);
-    if (reader->cursor_count == 0 || reader->is_snapshot)
+    if (reader->store == NULL || reader->is_snapshot)
         end_reader(reader);
 }
 
@@ -807,16 +698,14 @@ static uint64_t refill_reader(struct reader *reader)
         return NEVER;
     if (!client_has_room(reader->owner->client))
         return 0;
-    if (reader->cursor_count > READER_ACCOUNTS_MAX || has_too_many_interests(reader)) {
-        free_cursors(reader);
+    if (has_too_many_interests(reader)) {
+        leave_store(reader);
         send_gap(reader, GAP_ID_TOO_LONG);
     } else if (reader->state == READER_SEEKING && !seek_reader(reader)) {
         return SEEKING_PAUSE_NS;
     }
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        if (!c->is_live && !read_store(c))
-            return 0;
-    }
+    if (reader->store != NULL && !read_store(reader))
+        return 0;
     go_live(reader);
     return NEVER;
 }
@@ -844,61 +733,39 @@ uint64_t readers_refill(struct store_client *sc)
 
 /* --- live ------------------------------------------------------------------------------------- */
 
-bool reader_reads(struct client *client, const struct subscription *sub,
-                  const struct account *account)
+bool reader_reads(struct client *client, const struct subscription *sub)
 {
     const struct reader *reader = reader_find(store_client_of(client), sub);
 
-    return reader != NULL &&
-           (reader->state == READER_SUBSCRIBING || find_cursor(reader, account) != NULL);
+    return reader != NULL && (reader->state == READER_SUBSCRIBING || reader->store != NULL);
 }
 
 static void fall_behind(struct reader *reader, enum reader_state state)
 {
-    if (reader->state == READER_LIVE)
-        QUEUE_ADD(&reader->owner->reader_queue, reader);
+    QUEUE_ADD(&reader->owner->reader_queue, reader);
     reader->state = state;
     client_ask_for_refill(reader->owner->client);
-}
-
-/* Makes the reader resume from its cursors' ids, as after a reconnect. */
-static void seek_again(struct reader *reader)
-{
-    struct buffer id = {.max = SIZE_MAX / 2};
-
-    write_id(reader, NULL, &id);
-    reader->last_id = buffer_finish(&id);
-    if (reader->last_id == NULL)
-        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
-    for (struct cursor *c = reader->cursors; c != NULL; c = c->sibling) {
-        search_drop(c->store, &c->search);
-        c->is_live = false;
-    }
-    fall_behind(reader, READER_SEEKING);
 }
 
 bool reader_takes(struct client *client, const struct subscription *sub, struct reader_offer *offer)
 {
     struct reader *reader = reader_find(store_client_of(client), sub);
-    struct cursor *c = reader == NULL ? NULL : find_cursor(reader, offer->account);
 
-    if (c == NULL || !c->is_live || offer->number <= c->released)
+    if (reader == NULL || reader->state != READER_LIVE || offer->number <= reader->released)
         return false;
     if (offer->reply.len == 0) { /* a probe: see dispatch.h */
-        c->has_missed = true;
+        reader->has_missed = true;
         return false;
     }
-    if (reader->cursor_count > 1 && !offer->may_copy) {
-        seek_again(reader);
-        return false;
+    reader->released = offer->number;
+    /* slow_subscribers must not drop history messages. A slow client takes this batch, and then resumes from its id, as
+     * after a reconnect. */
+    if (offer->is_slow) {
+        reader->last_id = bytes_dup(bytes_after(offer->reply, sizeof CATCH_UP_PREFIX - 1));
+        if (reader->last_id == NULL)
+            client_close(client, STATUS_OUT_OF_MEMORY);
+        fall_behind(reader, READER_SEEKING);
     }
-    c->released = offer->number;
-    write_id(reader, c, &offer->id_suffix);
-    if (reader->cursor_count > 1 || offer->is_slow)
-        remember_id(c, bytes_after(offer->reply, sizeof CATCH_UP_PREFIX - 1));
-    /* slow_subscribers must not drop history messages. A slow client takes this batch, and then resumes from its id. */
-    if (offer->is_slow)
-        seek_again(reader);
     return true;
 }
 
@@ -916,36 +783,23 @@ static struct version_vector parse_rewind(struct bytes payload)
     return position;
 }
 
-static bool has_refresh_turn(const struct cursor *c, uint64_t turn)
+static bool has_refresh_turn(const struct reader *reader, uint64_t turn)
 {
-    return c->refresh_turn == turn ||
-           (c->refresh_turn % DISPATCH_CONNECTION_TURNS == turn % DISPATCH_CONNECTION_TURNS &&
-            c->reader->sub == NULL);
+    return reader->refresh_turn == turn ||
+           (reader->refresh_turn % DISPATCH_CONNECTION_TURNS == turn % DISPATCH_CONNECTION_TURNS &&
+            reader->sub == NULL);
 }
 
-static void refresh_id(struct cursor *c, const struct note *note)
-{
-    char text[EVENT_ID_MAX];
-    struct buffer id = buffer_over(text, sizeof text);
-
-    c->released = note->id;
-    if (c->reader->cursor_count > 1)
-        remember_id(c, note->message.payload);
-    buffer_put(&id, note->message.payload);
-    write_id(c->reader, c, &id);
-    notify(c->reader, NOTICE_ID, buffer_bytes(&id));
-}
-
-static void rewind_cursor(struct cursor *c, const struct version_vector *position)
+static void rewind_reader(struct reader *reader, const struct version_vector *position)
 {
     if (position->items == NULL)
-        client_close(c->reader->owner->client, STATUS_OUT_OF_MEMORY);
+        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
     else
-        c->position = version_vector_share(position);
-    c->checked = 0;
-    c->is_live = c->has_missed = false;
-    c->reader->needs_id = true;
-    fall_behind(c->reader, READER_BEHIND);
+        reader->position = version_vector_share(position);
+    reader->checked = 0;
+    reader->has_missed = false;
+    reader->needs_id = true;
+    fall_behind(reader, READER_BEHIND);
 }
 
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note)
@@ -955,17 +809,21 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
 
     if (note->kind == NOTE_REWIND)
         rewound = parse_rewind(note->message.payload);
-    for (struct cursor *c = store->readers[shard_view(shard).index], *next; c != NULL; c = next) {
-        bool is_concerned = note->kind == NOTE_ID ? has_refresh_turn(c, note->detail)
-                                                  : note->detail == REWIND_ALL || c->has_missed;
+    for (struct reader *reader = store->readers[shard_view(shard).index], *next; reader != NULL;
+         reader = next) {
+        bool is_concerned = note->kind == NOTE_ID
+                                ? has_refresh_turn(reader, note->detail)
+                                : note->detail == REWIND_ALL || reader->has_missed;
 
-        next = c->next;
-        if (!is_concerned || !c->is_live || note->id <= c->released)
+        next = reader->next;
+        if (!is_concerned || reader->state != READER_LIVE || note->id <= reader->released)
             continue;
-        if (note->kind == NOTE_ID)
-            refresh_id(c, note);
-        else
-            rewind_cursor(c, &rewound);
+        if (note->kind == NOTE_ID) {
+            reader->released = note->id;
+            notify(reader, NOTICE_ID, note->message.payload);
+        } else {
+            rewind_reader(reader, &rewound);
+        }
     }
     version_vector_clear(&rewound);
 }

@@ -2,47 +2,24 @@
  *
  * A *reader* covers either one subscription ($SYS.READ), or all other subscriptions of its connection
  * ($SYS.CATCH_UP, and HTTP). Each reader has its own event ids, so one that begins later does not disturb the rest.
- * It has a *cursor* in each store whose history subjects it may match: that of its account, and those from which it
- * imports. The cursor's *position* is the version vector of the messages that the reader has.
+ * Its *position* is the version vector of the messages that it has from the store of its account.
  *
  *     SUBSCRIBING --> SEEKING --> BEHIND --> LIVE
  *                        ^          ^---------+     a rewind (dispatch.h)
  *                        '--------------------'     the client reads too slowly
  *
  * A reader that is behind reads from the store in portions, up to what the home shard has released. Then it is live,
- * and takes the messages that the home shard releases for all readers. The ids of those messages cover only one
- * account. A reader with several cursors therefore remembers the last id of each, and gets its own copy of a message
- * with all of them. A rewind concerns one cursor, and the others stay live.
+ * and takes the messages that the home shard releases for all readers.
  *
- * Ownership  The store_client owns its readers. A reader without cursors is freed when it becomes live. A cursor has
- *            a reference to the account of its store.
+ * Ownership  The store_client owns its readers. A reader whose subjects have no history is freed when it becomes live.
  * Threads    The client's shard. The functions take the locks that they need. */
 #ifndef NATTER_NODE_FEATURES_VALUES_READER_H
 #define NATTER_NODE_FEATURES_VALUES_READER_H
 
 #include "node/features/values/store_client.h"
 
-/* A reader with more cursors or more interests (struct sub_interest) gets a gap, and then only ordinary messages. */
-#define READER_ACCOUNTS_MAX 8
+/* A reader with more subscriptions gets a gap, and then only ordinary messages. */
 #define READER_INTERESTS_MAX 1000
-
-struct cursor {
-    struct cursor *sibling; /* of the same reader */
-    struct store *store;
-    uint64_t released; /* the reader has the messages up to this release number */
-    struct reader *reader;
-    struct cursor *next; /* in the store's <readers> */
-    struct cursor **back;
-    struct search *search;          /* see scan.h */
-    uint64_t checked;               /* removals up to this change number were checked for a gap */
-    struct version_vector position; /* empty while it is live */
-    char *id; /* its part of the event id, while it is live and the reader has several cursors */
-    bool is_live;
-    bool has_missed;      /* it matches a message of the coming rewind */
-    bool is_full_scan;    /* it begins no further search until it has caught up */
-    uint8_t index;        /* among those of its reader */
-    uint8_t refresh_turn; /* see dispatch_refresh_ids() */
-};
 
 enum reader_state {
     READER_SUBSCRIBING, /* the client is still sending its subscriptions */
@@ -53,22 +30,30 @@ enum reader_state {
 
 struct reader {
     struct subscription *sub; /* NULL: it is that of the connection */
-    struct cursor *cursors;
+    struct store *store;      /* NULL: it has not started, or its subjects have no history */
+    uint64_t released;        /* it has the messages up to this release number */
     enum reader_state state;
-    uint8_t cursor_count;
-    bool is_snapshot; /* it wants only what is stored, and ends instead of becoming live */
-    bool has_values;  /* its subscriptions may match values outside a history */
-    bool was_reset;   /* it has had NOTICE_RESET */
-    bool was_live;    /* it has had NOTICE_LIVE */
-    bool needs_id;    /* it gets NOTICE_ID when it is live again */
+    bool has_missed;      /* it matches a message of the coming rewind */
+    bool is_full_scan;    /* it begins no further search until it has caught up */
+    uint8_t refresh_turn; /* see dispatch_refresh_ids() */
+    bool is_snapshot;     /* it wants only what is stored, and ends instead of becoming live */
+    bool has_values;      /* its subscriptions may match values outside a history */
+    bool was_reset;       /* it has had NOTICE_RESET */
+    bool was_live;        /* it has had NOTICE_LIVE */
+    bool needs_id;        /* it gets NOTICE_ID when it is live again */
     uint16_t sid_len;
     struct store_client *owner;
     struct reader *older; /* in the store_client's <reader_queue>, unless it is live */
     struct reader *newer;
-    uint64_t deadline_ns; /* when it stops waiting for the client's PING, or for a hole */
-    char *last_id;        /* the id to resume after, until it has a position; NULL: it is new */
-    struct range *range;  /* the part of the history that it wants, until it is live; or NULL */
-    char sid[];           /* for notices; empty unless the client speaks NATS */
+    struct reader *next; /* in the store's <readers> */
+    struct reader **back;
+    struct version_vector position; /* empty while it is live */
+    struct search *search;          /* see scan.h */
+    uint64_t checked;               /* removals up to this change number were checked for a gap */
+    uint64_t deadline_ns;           /* when it stops waiting for the client's PING, or for a hole */
+    char *last_id;       /* the id to resume after, until it has a position; NULL: it is new */
+    struct range *range; /* the part of the history that it wants, until it is live; or NULL */
+    char sid[];          /* for notices; empty unless the client speaks NATS */
 };
 
 /* For struct store_callbacks (api/store.h), which describes them. In this order, they are begin_reader(), read(),
@@ -78,8 +63,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
 bool reader_limit(struct client *client, uint64_t last, const char *until);
 void reader_start(struct client *client);
 void reader_end_sid(struct client *client, struct bytes sid);
-bool reader_reads(struct client *client, const struct subscription *sub,
-                  const struct account *account);
+bool reader_reads(struct client *client, const struct subscription *sub);
 bool reader_takes(struct client *client, const struct subscription *sub,
                   struct reader_offer *offer);
 
@@ -96,11 +80,8 @@ uint64_t readers_refill(struct store_client *sc);
 /* Ends the reader of exactly this subscription, if it has one; or all readers if <sub> is NULL. */
 void readers_forget(struct store_client *sc, const struct subscription *sub);
 
-/* Moves the client's cursors into the lists of its present shard. */
+/* Moves the client's readers into the lists of its present shard. */
 void readers_follow_client(struct store_client *sc);
-
-/* Sends a gap to each reader of an imported history, since its position has advanced while the import was missing. */
-void readers_note_new_imports(struct client *client);
 
 /* Handles NOTE_REWIND and NOTE_ID. */
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note);

@@ -11,9 +11,7 @@
  * - A snapshot reader (see struct reader) gets no live messages, which could make up for a value that was left out.
  *   It is served like a request, but without a reply subject or a status.
  *
- * A subscription has interest in its own account, and in each account from which it imports a matching stream
- * (struct sub_interest). It gets one replay for each interest that overlaps a rule. docs/reference/protocol.md says
- * what clients see. */
+ * docs/reference/protocol.md says what clients see. */
 #include "node/config/permissions.h"
 #include "node/features/values/reader.h"
 #include "node/features/values/scan.h"
@@ -39,14 +37,13 @@ struct request {
     char text[];        /* the bytes of <pattern> and <reply> */
 };
 
-/* The values that one subscription has yet to get from one store. */
+/* The values that one subscription has yet to get. */
 struct replay {
     struct replay *older; /* in the client's <replay_queue> */
     struct replay *newer;
     struct subscription *sub;
-    struct store *store;     /* the replay has a reference to its account */
+    struct store *store;
     struct request *request; /* NULL: it is for a new subscription, whose live messages follow */
-    uint64_t interest_id;    /* see sub_interest_id(); 0: the client's own account */
     uint64_t number_max;     /* the update number at its start; later updates arrive live */
     uint64_t until_ns;       /* the newest time in the store at its first portion; 0 before that */
     struct entry_key after;  /* the last entry that it has looked at */
@@ -93,7 +90,6 @@ static bool add_replay(const struct replay *model)
         return false;
     }
     *r = *model;
-    account_ref(r->store->account);
     QUEUE_ADD(&sc->replay_queue, r);
     if (r->request != NULL)
         sc->request_count++;
@@ -126,7 +122,6 @@ static void remove_replay(struct store_client *sc, struct replay *r)
         sc->request_count--;
     sc->replay_bytes -= (uint32_t)bytes_of_replay(r);
     search_drop(r->store, &r->search);
-    account_unref(r->store->account);
     free(r->request);
     free(r);
 }
@@ -150,53 +145,43 @@ void replay_forget(struct store_client *sc, const struct subscription *sub)
 
 /* --- a new subscription ----------------------------------------------------------------------- */
 
-struct replay_start {
-    uint64_t number; /* the update number that all replays of the subscription share; 0: none yet */
-    bool is_repeated;
-};
-
-/* A visitor for client_find_interest(): adds a replay if the account may store something for this interest. Returns
- * true, which ends the search, when out of memory. */
-static bool begin_for_interest(const struct sub_interest *interest, void *arg)
+/* A visitor for client_find_interest(), which copies the interest. */
+static bool copy_interest(const struct sub_interest *interest, void *copy)
 {
-    struct replay_start *b = arg;
-    struct store *store = store_of(interest->account);
-    unsigned kinds = rules_overlapped(store, interest->pattern) &
-                     ~(interest->takes_retained ? 0 : 1U << SEQUENCE_RETAINED);
-    struct reader *reader =
-        reader_find(store_client_of(subscription_view(interest->sub).client), interest->sub);
-    struct replay model = {
-        .sub = interest->sub, .store = store, .interest_id = sub_interest_id(interest)};
-
-    if (store == NULL || kinds == 0)
-        return false;
-    if (reader != NULL && reader->state == READER_SUBSCRIBING &&
-        (kinds & 1U << SEQUENCE_VALUES) != 0)
-        reader->has_values = true;
-    if (reader != NULL && reader->is_snapshot)
-        return !add_request(model, interest->pattern, bytes_of("", 0));
-    /* The subscription is already in the account's interest table, so all updates with higher numbers reach it live.
-     * The replay covers the lower numbers. A new subscription must drop those if they are still on their way from
-     * another shard, or it would get them twice. */
-    if (b->number == 0)
-        b->number = ++store->node->number;
-    model.number_max = b->number;
-    return !subscription_pause(interest->sub, b->is_repeated ? 0 : b->number) ||
-           !add_replay(&model);
+    *(struct sub_interest *)copy = *interest;
+    return true;
 }
 
 bool replay_begin(struct subscription *sub, bool is_repeated)
 {
     struct client *client = subscription_view(sub).client;
     struct store_client *sc = store_client_of(client);
+    struct reader *reader = reader_find(sc, sub);
+    struct replay model = {.sub = sub, .store = store_of(client_view(client).account)};
+    struct sub_interest interest;
+    unsigned kinds;
 
     /* A repeated subscription starts over. Each unfinished replay has paused it once. */
     for (struct replay *r; sc != NULL && (r = find_replay(sc, sub)) != NULL;) {
         remove_replay(sc, r);
         subscription_resume(sub);
     }
-    return !client_find_interest(client, sub, begin_for_interest,
-                                 &(struct replay_start){.is_repeated = is_repeated});
+    if (model.store == NULL || !client_find_interest(client, sub, copy_interest, &interest))
+        return true;
+    kinds = rules_overlapped(model.store, interest.pattern) &
+            ~(interest.takes_retained ? 0 : 1U << SEQUENCE_RETAINED);
+    if (kinds == 0)
+        return true;
+    if (reader != NULL && reader->state == READER_SUBSCRIBING &&
+        (kinds & 1U << SEQUENCE_VALUES) != 0)
+        reader->has_values = true;
+    if (reader != NULL && reader->is_snapshot)
+        return add_request(model, interest.pattern, bytes_of("", 0));
+    /* The subscription is already in the account's interest table, so all updates with higher numbers reach it live.
+     * The replay covers the lower numbers. A new subscription must drop those if they are still on their way from
+     * another shard, or it would get them twice. */
+    model.number_max = ++model.store->node->number;
+    return subscription_pause(sub, is_repeated ? 0 : model.number_max) && add_replay(&model);
 }
 
 /* Counts one unit of work. Returns false if the portion must end: it has worked enough, or the outbox is full. */
@@ -224,8 +209,7 @@ static bool is_visible(const struct portion *portion, const struct subject *s)
  * messages, so the replay must leave these out. */
 static bool gets_history(const struct portion *portion)
 {
-    return reader_reads(portion->owner->client, portion->interest.sub,
-                        portion->replay->store->account) &&
+    return reader_reads(portion->owner->client, portion->interest.sub) &&
            !reader_find(portion->owner, portion->interest.sub)->was_live;
 }
 
@@ -247,22 +231,20 @@ static bool send_value(struct portion *portion, const struct subject *s)
 {
     const struct request *request = portion->replay->request;
     bool is_answer = request != NULL && request->reply.len > 0;
-    char room[TRANSFORM_RESULT_MAX];
-    struct bytes name;
 
     if (!is_visible(portion, s) || !subject_matches(portion->interest.pattern, subject_name(s)))
         return false;
     portion->matches++;
     if (!is_answer && s->value->is_kept && s->rule->keep > 0 && gets_history(portion))
         return false;
-    name = sub_interest_subject(&portion->interest, subject_name(s), room, &portion->visits);
-    if (name.len > 0) {
-        store_client_send_entry(
-            portion->interest.sub, (struct outgoing){.subject = is_answer ? request->reply : name},
-            s->value, portion->now_ns,
-            (struct headers_field){is_answer ? LAST_VALUE_SUBJECT_HEADER : NULL, name});
-    }
-    return name.len > 0;
+    if (!sub_interest_accepts(&portion->interest, subject_name(s), &portion->visits))
+        return false;
+    store_client_send_entry(
+        portion->interest.sub,
+        (struct outgoing){.subject = is_answer ? request->reply : subject_name(s)}, s->value,
+        portion->now_ns,
+        (struct headers_field){is_answer ? LAST_VALUE_SUBJECT_HEADER : NULL, subject_name(s)});
+    return true;
 }
 
 /* Sends the next values to a new subscription. Needs the lock. Returns true if the replay is complete. */
@@ -372,16 +354,6 @@ static bool send_by_subject(struct portion *portion)
 
 /* --- portions --------------------------------------------------------------------------------- */
 
-/* A visitor for client_find_interest(). It leaves the interest that it finds in the portion. */
-static bool is_interest_of_replay(const struct sub_interest *interest, void *arg)
-{
-    struct portion *portion = arg;
-
-    portion->interest = *interest;
-    return interest->account == portion->replay->store->account &&
-           sub_interest_id(interest) == portion->replay->interest_id;
-}
-
 void replay_refill(struct store_client *sc)
 {
     struct shard *shard = client_view(sc->client).shard;
@@ -390,8 +362,8 @@ void replay_refill(struct store_client *sc)
     for (struct replay *r;
          (r = portion.replay = sc->replay_queue.oldest) != NULL && count_visit(&portion);
          portion.visits += VISITS_PER_REPLAY) {
-        /* Look the interest up each time: a reload may have removed its import, which ends the replay. */
-        bool is_done = !client_find_interest(sc->client, r->sub, is_interest_of_replay, &portion);
+        /* The replay ends if the subscription has had its maximum. */
+        bool is_done = !client_find_interest(sc->client, r->sub, copy_interest, &portion.interest);
 
         account_lock_read(&r->store->lock);
         is_done =

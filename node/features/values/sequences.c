@@ -92,11 +92,6 @@ void sequences_free(struct store *store)
 
 /* --- stamps ----------------------------------------------------------------------------------- */
 
-bool sequences_are_ahead(const struct store *store)
-{
-    return store->sequences.clock_ns > store->wall_ns + AHEAD_NS_MAX;
-}
-
 void sequences_follow_clock(struct store *store, const char *server_id, uint64_t elapsed_ns)
 {
     struct sequences *sequences = &store->sequences;
@@ -107,16 +102,18 @@ void sequences_follow_clock(struct store *store, const char *server_id, uint64_t
         uint64_t seed = bytes_digest(bytes_of_str(store->name), store->wall_ns);
 
         sequences->node_id =
-            (uint32_t)max_of(bytes_digest(bytes_of_str(server_id), seed) & SEQUENCE_NODE_MASK, 8);
+            (uint32_t)max_of(bytes_digest(bytes_of_str(server_id), seed) & SEQUENCE_NODE_MASK,
+                             SEQUENCE_KIND_MASK + 1);
     }
     /* A clock that is far ahead must not stand still until the wall clock arrives: in a partition, the later of two
      * messages would then not get the later time. At half speed it does, and the wall clock still catches up. */
-    if (sequences_are_ahead(store))
+    if (sequences->clock_ns > store->wall_ns + AHEAD_NS_MAX)
         sequences->clock_ns += elapsed_ns / 2;
     sequences->clock_ns = max_of(sequences->clock_ns, store->wall_ns);
 }
 
-void sequences_stamp(struct store *store, uint32_t kind, uint32_t count, struct stamp *stamp)
+void sequences_stamp(struct store *store, enum sequence_kind kind, uint32_t count,
+                     struct stamp *stamp)
 {
     struct sequences *sequences = &store->sequences;
     const struct sequence *sequence = sequences_get(store, sequences->node_id | kind);

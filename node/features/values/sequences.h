@@ -16,8 +16,7 @@
  * none has the messages.
  *
  * A node begins new sequences when it restarts. It has one for each kind of message, so a lost price never stops the
- * readers of a chat. A message from a hub or a nats-server has no single publishing node, since each node gets its
- * own copy. It joins a *local* sequence at each node, which no other node tracks.
+ * readers of a chat.
  *
  * Threads    All functions with a store or its sequences need the store's lock.
  * Limits     SEQUENCES_MAX. Then the store forgets the sequence that has been quiet longest. The last time of that
@@ -32,16 +31,20 @@
 struct store;
 struct tree_node;
 
-/* The id of a sequence has 29 bits that identify the publishing node, the bit SEQUENCE_LOCAL, and two bits for the
- * kind. */
+/* The id of a sequence has 30 bits that identify the publishing node, and two bits for the kind. */
 enum sequence_kind { SEQUENCE_VALUES = 1, SEQUENCE_KEPT = 2, SEQUENCE_RETAINED = 3 };
 #define SEQUENCE_KIND_MASK UINT32_C(3)
-#define SEQUENCE_LOCAL UINT32_C(4)
-#define SEQUENCE_NODE_MASK (~UINT32_C(7))
+#define SEQUENCE_NODE_MASK (~SEQUENCE_KIND_MASK)
 
 static inline bool sequence_is_kept(uint32_t id)
 {
     return (id & SEQUENCE_KIND_MASK) == SEQUENCE_KEPT;
+}
+
+/* Whether another node can have made this stamp. */
+static inline bool stamp_is_valid(const struct stamp *stamp)
+{
+    return stamp->sequence_id != 0 && stamp->version_ns != 0 && stamp->version_ns <= stamp->time_ns;
 }
 
 /* The messages after one time, up to another. */
@@ -111,15 +114,13 @@ struct sequence *sequences_get(struct store *store, uint32_t id);
 /* Adds the sequence if it is missing, and this time is later than the horizon. False when out of memory. */
 bool sequences_reserve(struct store *store, uint32_t id, uint64_t time_ns);
 
-/* Whether the times of this cluster are far ahead of the wall clock, because the clock of a node is or was wrong. */
-bool sequences_are_ahead(const struct store *store);
-
 /* Sets the clock, which never goes back, and the node's part of ids. <elapsed_ns> have passed since the last call. */
 void sequences_follow_clock(struct store *store, const char *server_id, uint64_t elapsed_ns);
 
-/* Fills in the stamp of the first of <count> messages that this node publishes. <kind> is an enum sequence_kind,
- * perhaps with SEQUENCE_LOCAL. Keeps stamp->version_ns unless it is 0. Call sequences_note_messages() afterwards. */
-void sequences_stamp(struct store *store, uint32_t kind, uint32_t count, struct stamp *stamp);
+/* Fills in the stamp of the first of <count> messages that this node publishes.
+ * Keeps stamp->version_ns unless it is 0. Call sequences_note_messages() afterwards. */
+void sequences_stamp(struct store *store, enum sequence_kind kind, uint32_t count,
+                     struct stamp *stamp);
 
 /* Notes that a sequence has a message with this time, and advances the clock to it. Closes no hole. Returns the
  * sequence, or NULL if the time is not after the horizon or memory runs out. */

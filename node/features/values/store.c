@@ -466,7 +466,7 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
     return rule;
 }
 
-/* Bodies break a tie, since stamps differ between clusters. */
+/* Bodies break a tie, so that all nodes choose the same value. */
 int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body)
 {
     const struct entry *value = s == NULL ? NULL : s->value;
@@ -529,7 +529,7 @@ static struct entry *new_entry(const struct store *store, const struct addition 
                             .end_user = is_bare ? 0 : a->stamp.end_user,
                             .size = (uint32_t)(headers.len + body.len),
                             .header_len = headers.len & (UINT32_MAX >> 3),
-                            .may_have_replaced = store->pinned->value != NULL || a->link_cid != 0,
+                            .may_have_replaced = store->pinned->value != NULL || a->is_fetched,
                             .expiry_s = read_expiry_s(headers),
                             .is_kept = is_kept,
                             .is_rollup = is_kept && asks_for_rollup(headers)};
@@ -610,17 +610,15 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         return;
     e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_kept)
                                                                : NULL;
-    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->link_cid != 0);
+    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->is_fetched);
     if (a->refusal != NULL) {
         free(e);
         refuse_addition(store, rule, a);
         return;
     }
     a->is_new = true;
-    if (a->has_won) {
-        s->link_cid = a->link_cid;
+    if (a->has_won)
         s->publisher_cid = a->publisher_cid;
-    }
     entry_add(store, e, a->has_won);
     if (is_kept)
         roll_up(store, e);

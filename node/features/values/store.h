@@ -40,9 +40,8 @@
 #define TICK_NS (100 * CLOCK_NS_PER_MS) /* the interval of maintenance while a store changes */
 #define NEVER UINT64_MAX
 
-/* A time that is further ahead of the wall clock shows a wrong clock. Times from a leaf node have a lower limit. */
+/* A time that is further ahead of the wall clock shows a wrong clock. */
 #define AHEAD_NS_MAX (300 * CLOCK_NS_PER_SEC)
-#define LEAF_AHEAD_NS_MAX (60 * CLOCK_NS_PER_SEC)
 
 extern const unsigned values_slot;
 
@@ -59,7 +58,7 @@ struct entry {
     struct tree_node nodes[ORDERS]; /* first */
     struct subject *subject;
     uint64_t time_ns; /* its sequence number, which also orders each history */
-    /* The highest version is the value. It equals <time_ns>, except for wills and for values that were stamped anew. */
+    /* The highest version is the value. It equals <time_ns>, except for wills. */
     uint64_t version_ns;
     uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
     uint64_t end_user;   /* the digest of the end user whose share it uses, or 0 */
@@ -91,8 +90,6 @@ struct tombstone {
     uint64_t time_ns;    /* of the latest removed message */
     uint64_t updated_ns; /* for its own expiry, on the monotonic clock */
     uint32_t sequence_id;
-    /* The low half of the cid of the link that has reported that message, if it never arrived; otherwise 0. */
-    uint32_t link_cid;
 };
 
 /* A subject exists while it has an entry, a tombstone or presence state, or is pinned. */
@@ -106,8 +103,8 @@ struct subject {
     uint64_t number;              /* the update number of <value> */
     _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
     uint32_t kept_count;
-    uint32_t link_cid;      /* the low half of the cid of the link that <value> was fetched from */
-    uint32_t publisher_cid; /* the same for its publisher at this node; both may be 0 */
+    uint32_t
+        publisher_cid; /* the low half of the cid of the client that has published <value> here, or 0 */
     uint16_t len;
     char name[];
 };
@@ -150,7 +147,7 @@ enum gap_cause {
     GAP_HOLE,        /* this node lacks messages */
     GAP_UNKNOWN_ID,  /* its event id is invalid, or names messages that this node lacks */
     GAP_FORGOTTEN,   /* the store no longer knows whether it has missed a message */
-    GAP_ID_TOO_LONG, /* it has too many sequences, accounts or subscriptions */
+    GAP_ID_TOO_LONG, /* it has too many sequences or subscriptions */
     GAP_CAUSES
 };
 
@@ -244,21 +241,17 @@ struct store {
     uint32_t refreshes_left;
     uint32_t refresh_turn;
     uint32_t reader_count;
-    struct cursor *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
+    struct reader *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
 
     /* see exchange.h; the home shard's */
     struct exchange *exchanges;
     /* The highest rank_as_source() of a ready node whose transfer has ended. */
     unsigned supplied_rank;
-    uint64_t announce_ns; /* when the next node gets "HAVE more" */
-    uint64_t compare_ns;  /* when to compare the values of local sequences; 0: that is not due */
-    bool compares_again;  /* after LAG_NS */
-    uint64_t offered_ns; /* the earliest value that leaf connections may have missed; NEVER: none */
+    uint64_t announce_ns;     /* when the next node gets "HAVE more" */
     uint32_t announced_count; /* the number of sequences that all nodes have heard of */
     /* Rules or permissions have differed, so a sequence may count as complete although this node has not stored all
      * its messages. Nodes with equal rules are then asked for everything. */
     bool needs_full_sync;
-    bool has_had_hub; /* a connection to a hub has closed */
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
     _Atomic uint64_t problem_ns;
@@ -348,12 +341,6 @@ static inline struct bytes entry_body(const struct entry *e)
 static inline bool subject_has_value(const struct subject *s)
 {
     return s != NULL && s->value != NULL && entry_body(s->value).len > 0;
-}
-
-/* Whether other nodes have other versions for this message, as for one from a nats-server. Accepts NULL. */
-static inline bool entry_has_local_version(const struct entry *e)
-{
-    return e != NULL && (e->sequence_id & SEQUENCE_LOCAL) != 0 && e->version_ns == e->time_ns;
 }
 
 /* The clocks of shards differ a little. */
@@ -457,8 +444,8 @@ struct addition {
     struct event message;
     struct stamp stamp;
     uint64_t age_ns;
-    uint32_t link_cid; /* these two: see struct subject */
-    uint32_t publisher_cid;
+    bool is_fetched;        /* from the store of another node */
+    uint32_t publisher_cid; /* see struct subject */
     /* results */
     bool has_won;        /* it is the subject's value, perhaps since an earlier call */
     bool is_new;         /* it was added now */

@@ -84,8 +84,7 @@ size_t store_client_bytes(const struct client *client)
 
     for (const struct reader *r = sc->reader_queue.oldest; r != NULL; r = r->newer) {
         bytes += r->last_id == NULL ? 0 : strlen(r->last_id);
-        for (const struct cursor *c = r->cursors; c != NULL; c = c->sibling)
-            bytes += version_vector_bytes(&c->position);
+        bytes += version_vector_bytes(&r->position);
     }
     for (const struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling)
         bytes += sizeof *pub;

@@ -108,9 +108,7 @@ enum freshness arrivals_check(struct shard *shard, struct account *account, stru
  * that the readers of this subject get a gap. */
 void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bool is_refetched);
 
-/* Whether the node may use a time or version that came from <link>. A version from a leaf connection is refused if
- * either side is far ahead of the wall clock, since the two sides' versions then say nothing about order. Logs and
- * reports a wrong clock. Needs the lock. */
+/* Whether the node may use a time that came from <link>. Logs and reports a wrong clock. Needs the lock. */
 bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_ns);
 
 /* --- last values: replay.c -------------------------------------------------------------------- */

@@ -35,7 +35,6 @@ static struct store *new_store(struct values *node, struct account *account)
     store->account = account;
     store->name = view.name;
     store->lock.callbacks = view.lock->callbacks;
-    store->offered_ns = NEVER;
     LIST_ADD(&node->stores, store);
     node->settings->has_stores = true;
     view.states[values_slot] = store;
@@ -310,7 +309,7 @@ static const struct figure {
     FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
     FIGURE(kept, "history_messages", "gauge", "Messages in the histories of subjects with keep."),
     FIGURE(fetched, "last_values_fetched_total", "counter",
-           "Stored messages replicated from the store of another server."),
+           "Stored messages replicated from the store of another node."),
 };
 
 #define FIGURES (sizeof figures / sizeof figures[0])
@@ -423,7 +422,6 @@ static const struct store_callbacks callbacks = {
     .hold = arrivals_hold,
     .start_reader = reader_start,
     .end_reader = reader_end_sid,
-    .note_new_imports = readers_note_new_imports,
     .is_reader = reader_reads,
     .reader_takes = reader_takes,
     .refill = store_client_refill,
@@ -434,7 +432,6 @@ static const struct store_callbacks callbacks = {
     .is_overtaken = arrivals_is_overtaken,
     .await = confirm_await,
     .on_link = exchange_on_link,
-    .on_drop = exchange_on_drop,
     .on_line = exchange_on_line,
     .on_entry = exchange_on_entry,
 };

@@ -392,28 +392,3 @@ Test(real_time, late_joiners_get_stored_values_and_then_every_message_once)
     cr_expect_gt(stored, WAVES * JOINERS * SUBJECTS / 2, "%d stored messages", stored);
     stop();
 }
-
-Test(real_time, leaf_node_gets_the_values_that_its_hub_had_before)
-{
-    unsigned port = node_free_port();
-    struct wire reader;
-    struct node *leaf;
-    char config[200];
-
-    snprintf(config, sizeof config, "last_value: \"p.>\"\nleafnodes { listen: \"127.0.0.1:%u\" }",
-             port);
-    start(config);
-    cr_assert(publish(SUBJECTS, 1, SUBJECTS, 50000));
-    snprintf(
-        config, sizeof config,
-        "last_value: \"p.>\"\nleafnodes { remotes: [ { url: \"nats-leaf://127.0.0.1:%u\" } ] }",
-        port);
-    leaf = node_start(config);
-    cr_assert(wire_join(&reader, node_port(leaf), CONNECT));
-    wire_send_text(&reader, "SUB p.> 1\r\n");
-    for (unsigned seen = 0; seen != (1U << SUBJECTS) - 1;)
-        seen |= 1U << await_price(&reader).subject;
-    wire_close(&reader);
-    cr_expect(node_stop(leaf));
-    stop();
-}

@@ -17,12 +17,11 @@ const { tokenEntry, tokenOf } = require('../../support/js/tokens.js');
 const SOURCE = fs.readFileSync(require.resolve('../../../node/protocols/http/js_client/natter.js'), 'utf8');
 const CONFIG = `
     accounts {
-        WEB { users: [ { user: web, password: x } ], imports: [ { stream: { account: SHOP, subject: "orders.*" } } ]
-              last_value: [ { subject: "room.*", keep: 10000 }, "price.*", { subject: "burst", keep: 10 }
+        WEB { users: [ { user: web, password: x } ]
+              last_value: [ { subject: "orders.*", keep: 10000 }
+                            { subject: "room.*", keep: 10000 }, "price.*", { subject: "burst", keep: 10 }
                             { subject: "online.*", ends_with_client: true, grace: "30s" }
                             { subject: "brief.*", ends_with_client: true, grace: "100ms" } ] }
-        SHOP { users: [ { user: shop, password: x } ], exports: [ { stream: "orders.*" } ]
-               last_value: [ { subject: "orders.*", keep: 10000 } ] }
     }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
         subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>" ]
@@ -96,7 +95,7 @@ class Site {
     // Publishes all payloads in one batch, and returns the id of the last one.
     async publish(subject, ...payloads) {
         const response = await fetch(`http://127.0.0.1:${this.nodes.at(-1).websocketPort}/publish`, {
-            method: 'POST', headers: basic(subject.startsWith('orders') ? 'shop' : 'web'),
+            method: 'POST', headers: basic('web'),
             body: payloads.map((data) => `${JSON.stringify({ subject, data })}\n`).join(''),
         });
         assert.ok(response.ok);
@@ -280,7 +279,7 @@ describe('natter.js', { concurrency: 3 }, () => {
         assert.deepEqual([subs.map(({ got }) => got), site.upgrades], [[[], [], ['refused']], 3]);
     });
 
-    it('joins and leaves under traffic: its first kept subject, an imported one, and overlapping ones', async (t) => {
+    it('joins and leaves under traffic: its first kept subject, one of another rule, and overlapping ones', async (t) => {
         const site = await Site.start(t, 2);
         const natter = await site.connect();
         const subs = await subscribeAll(natter, 'plain.a');

@@ -439,36 +439,3 @@ Test(interest, route_permissions_limit_imports_and_exports)
     expect_route_permissions(0, 1);
     mixed_end();
 }
-
-/* The nats-server would send an error if it received an unknown operation. */
-Test(interest, last_values_of_a_nats_server_reach_a_node_that_joins_later)
-{
-    struct cluster_place places[3];
-    struct cluster *cluster;
-    natsConnection *publisher, *early;
-    natsSubscription *sub;
-
-    mixed_kinds("natter nats natter", places);
-    places[0].lines = places[2].lines = "last_value: \"prices.>\"\n";
-    cluster = mixed_plan(places, 3);
-    if (cluster_is_reference(cluster, 0))
-        cr_skip_test("nats-server has no last values");
-    cluster_start(cluster, 0);
-    cluster_start(cluster, 1);
-    publisher = mixed_client(1);
-    early = mixed_client(0);
-    sub = mixed_subscribe(early, "prices.>");
-    mixed_settle(early, publisher);
-    OK(natsConnection_PublishString(publisher, "prices.tea", "2.10"));
-    OK(natsConnection_PublishString(publisher, "prices.coffee", "3.20"));
-    mixed_expect(sub, "prices.tea 2.10");
-    mixed_expect(sub, "prices.coffee 3.20");
-
-    cluster_start(cluster, 2);
-    cr_assert(node_logs(cluster_node(cluster, 2), "last_values.received account=$G count=2"));
-    sub = mixed_subscribe(mixed_client(2), "prices.>");
-    mixed_expect(sub, "prices.tea 2.10");
-    mixed_expect(sub, "prices.coffee 3.20");
-    cr_expect_eq(node_log_count(cluster_node(cluster, 2), "route.error"), 0);
-    mixed_end();
-}

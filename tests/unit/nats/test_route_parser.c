@@ -328,10 +328,6 @@ Test(route_parser, last_values_have_words_and_a_payload)
     expect_events("LVAL acc foo 0 2\r\nhi\r\n", "BAD_ARGUMENTS");
     expect_events("LVAL acc foo 7 5 3 2\r\nhi\r\n", "BAD_ARGUMENTS");
     expect_events("LVER 1 5 9 4 5 0\r\n", "version (1 5 9 4 5 0)");
-    expect_leaf_events("LVER 1 5\r\n", "version (1 5)");
-    expect_leaf_events("LVSYNC - WANT >\r\n", "sync - (WANT >)");
-    expect_leaf_events("LVAL - foo message 7 6 0 0 0 0 2\r\nhi\r\n",
-                       "value - foo (message 7 6 0 0 0) [hi]");
 }
 
 Test(route_parser, unknown_operation_is_rejected_early)

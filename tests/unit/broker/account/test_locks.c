@@ -103,7 +103,7 @@ Test(locks, subscription_to_an_import_locks_the_exporter_by_itself)
 
     forget_taken();
     say(c, "SUB news.1 1\r\nUNSUB 1 5\r\nUNSUB 1\r\n");
-    cr_expect_str_eq(taken, "IEe"); /* the last one for its stored values */
+    cr_expect_str_eq(taken, "IE");
 }
 
 Test(locks, change_of_an_importing_client_locks_its_exporters_too)

@@ -322,13 +322,13 @@ Test(many_subjects, each_follow_their_own_rule_for_slow_subscribers_on_another_s
 
 Test(many_subjects, are_stored_only_if_their_own_subject_has_last_values)
 {
-    struct fake_route *b = node_with("b", "");
     const char *text;
 
     configure("last_value: [ \"s.333\", \"*.4\" ]");
     subscribed(join(2), "SUB s.* 7\r\n");
     say(join(1), each("PUB", "s.1 s.333 s.2", ""));
-    fake_route_say(b, each("RMSG $G", "s.1 s.4 s.2", ""));
+    fake_leafs_begin();
+    fake_leaf_say(fake_leaf_joins("west"), each("LMSG", "s.1 s.4 s.2", ""));
     text = heard(subscribed(join(0), "SUB s.* 7\r\n"));
     cr_expect_eq(count_of(text, "MSG "), 2);
     cr_expect_eq(count_of(text, "MSG s.333 ") + count_of(text, "MSG s.4 "), 2);

@@ -6,8 +6,7 @@
     "MOD new_module ANY words\r\n"                                                                 \
     "MOD redis NEW words\r\n"                                                                      \
     "MOD mqtt NEW words\r\n"                                                                       \
-    "MOD work_queues $G - - NEW 0 0 words\r\n"                                                     \
-    "LVSYNC $G NEW words\r\n"
+    "MOD work_queues $G - - NEW 0 0 words\r\n"
 
 static void with_last_values(void)
 {
@@ -28,7 +27,7 @@ static struct fake_route *later_server(const char *fields)
 
 static void expect_only_unknown_operation_closes(struct fake_route *n)
 {
-    fake_route_say(n, NEW_VERBS);
+    fake_route_say(n, NEW_VERBS "LVSYNC $G NEW words\r\n");
     cr_assert_eq(fake_route_status(n), STATUS_OK);
     fake_route_say(n, "NEW words\r\n");
     cr_expect_neq(fake_route_status(n), STATUS_OK);
@@ -38,7 +37,8 @@ Test(later_versions, node_with_new_fields_and_verbs_exchanges_stored_messages)
 {
     struct fake_route *b = answer_greeting(later_server(VERSIONS NEW_FIELDS), "");
 
-    fake_route_say(b, NEW_VERBS "MMSG $G a new_module words 0 2\r\nhi\r\n");
+    fake_route_say(b, NEW_VERBS "LVSYNC $G NEW words\r\n"
+                                "MMSG $G a new_module words 0 2\r\nhi\r\n");
     cr_assert_eq(fake_route_status(b), STATUS_OK);
     say(join(0), "PUB p.a 1\r\n1\r\n");
     cr_expect_eq(count_of(fetch(b, ""), "LVAL $G p.a "), 1);

@@ -268,21 +268,20 @@ Test(catch_up, new_reader_gets_a_gap_while_its_node_has_a_hole)
     cr_assert(strstr(events_after(resume("c.*"), 3.1), "gap ") != NULL);
 }
 
-Test(catch_up, messages_of_a_nats_server_have_ids_for_this_node_only)
+Test(catch_up, message_of_a_nats_server_arrives_only_live_and_without_an_id)
 {
-    struct fake_route *z;
+    struct fake_route *b;
+    struct client *c;
 
     begin(CHAT);
-    arrive(keeping_node(), 1, '1');
-    z = fake_route_dials_in("z");
-    fake_route_say(z, "RMSG $G c.a 1\r\n2\r\n");
-    cr_assert_str_eq(visit("c.*"), "1 2 live ");
-    fake_route_say(z, "RMSG $G c.a 1\r\n3\r\n");
-    cr_assert_str_eq(visit("c.*"), "3 live ");
-    set_id(1);
-    cr_assert_str_eq(visit("c.*"), "2 3 live ");
-    set_id_in_sequence(OF_B | SEQUENCE_LOCAL, 1);
-    cr_assert_str_eq(visit("c.*"), "gap 1 live ");
+    b = keeping_node();
+    arrive(b, 1, '1');
+    c = resume("c.*");
+    cr_assert_str_eq(events(c), "1 live ");
+    fake_route_say(fake_route_dials_in("z"), "RMSG $G c.a 1\r\nx\r\n");
+    cr_assert_str_eq(strstr(heard(c), "MSG "), "MSG c.a 1 1\r\nx\r\n");
+    arrive(b, 2, '2');
+    cr_assert_str_eq(visit("c.*"), "2 live ");
 }
 
 Test(catch_up, forged_and_foreign_ids_give_one_gap)
@@ -325,69 +324,25 @@ Test(catch_up, id_stays_short_while_nodes_come_and_go)
     cr_assert_str_eq(visit("c.*"), "live ");
 }
 
-Test(catch_up, one_id_covers_imports_and_permissions_apply)
-{
-    struct client *own;
-
-    begin("accounts { A { " CHAT
-          "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"
-          "B { " CHAT "imports: [ {stream: {account: A, subject: \"c.>\"}, prefix: a} ]\n"
-          "users: [ {user: cy, password: x}\n"
-          "{user: bob, password: x, permissions: {subscribe: {deny: \"a.c.secret\"}}} ] } }");
-    own = join_as(0, "cy");
-    publish("c.a", "1");
-    cr_assert_str_eq(visit(">"), "reset 1 live ");
-    publish("c.secret", "2");
-    publish("c.a", "3");
-    say(own, "PUB c.a 1\r\n4\r\n");
-    cr_assert_str_eq(visit(">"), "reset 3 4 live ");
-    cr_assert_str_eq(visit(">"), "reset live ");
-}
-
-#define IMPORTING(subject)                                                                         \
-    "accounts { A { " CHAT                                                                         \
-    "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"                      \
-    "B { imports: [ {stream: {account: A, subject: " subject                                       \
-    "}} ], users: [ {user: bob, password: x} ] } }"
-
-Test(catch_up, import_that_returns_causes_a_gap)
+Test(catch_up, reader_gets_imported_messages_only_live_and_without_an_id)
 {
     struct client *c;
 
-    begin(IMPORTING("c.a"));
-    c = resume("c.a");
-    cr_assert_str_eq(events(c), "live ");
-    configure(IMPORTING("c.a"));
+    begin(
+        "accounts { A { " CHAT
+        "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"
+        "B { " CHAT "imports: [ {stream: {account: A, subject: \"c.>\"}, prefix: a} ]\n"
+        "users: [ {user: cy, password: x}\n"
+        "{user: bob, password: x, permissions: {subscribe: {deny: [a.c.secret, c.secret]}}} ] } }");
+    say(join_as(1, "ann"), "SUB " CATCH_UP_SUBJECT " 0\r\nSUB c.* 1\r\nPING\r\n");
     publish("c.a", "1");
-    configure(IMPORTING("c.other"));
-    publish("c.a", "2");
-    configure(IMPORTING("c.a"));
-    publish("c.a", "3");
-    cr_assert_str_eq(events(c), "1 gap 3 ");
-}
-
-Test(catch_up, reader_of_two_accounts_gets_a_burst_beyond_keep_and_resumes_after_it)
-{
-    struct client *own;
-    struct client *c;
-
-    begin("accounts { A { " CHAT
-          "exports: [ {stream: \"c.>\"} ], users: [ {user: ann, password: x} ] }\n"
-          "B { " CHAT "imports: [ {stream: {account: A, subject: \"c.>\"}, prefix: a} ]\n"
-          "users: [ {user: bob, password: x} ] } }");
-    own = join_as(0, "bob");
     c = resume(">");
     cr_assert_str_eq(events(c), "reset live ");
-    publish("c.a", "12345");
-    say(own, "PUB c.a 1\r\n6\r\n");
-    cr_assert_gt(fixture.shards[1]->refills.bytes, 0, "its copies count towards the allowance");
-    cr_assert_str_eq(events(c), "1 2 3 4 5 6 ");
-    cr_assert_eq(fixture.shards[1]->refills.bytes, 0);
-    cr_assert_str_eq(visit(">"), "reset live ");
-
-    fixture.shards[1]->refills.bytes_max = 0; /* so it has to read from the store */
-    publish("c.a", "abcd");
-    cr_assert_str_eq(events_after(c, 0.2), "gap b c d ");
+    publish("c.secret", "2");
+    publish("c.a", "3");
+    cr_assert_str_eq(heard(c), "MSG a.c.a 1 1\r\n3\r\n");
+    say(join_as(0, "cy"), "PUB c.secret 1\r\n4\r\nPUB c.a 1\r\n5\r\n");
+    cr_assert_str_eq(visit(">"), "reset 5 live ");
 }
 
 Test(catch_up, fetched_messages_rewind_only_the_readers_of_their_subjects)
@@ -490,7 +445,7 @@ Test(catch_up, reader_holds_no_version_vector_while_its_node_is_behind)
     set_id(2);
     c = resume("c.*");
     cr_assert_eq(store_client_of(c)->reader->state, READER_SEEKING);
-    cr_assert_null(store_client_of(c)->reader->cursors->position.items);
+    cr_assert_null(store_client_of(c)->reader->position.items);
 }
 
 Test(catch_up, reader_is_told_again_of_messages_that_it_loses_after_a_gap)
@@ -586,7 +541,7 @@ Test(catch_up, burst_of_history_messages_counts_towards_the_end_of_a_step)
     cr_assert_geq(step_visits(&feed->peer.shard->step) - visits, 20 * STEP_VISITS_PER_OPERATION);
 }
 
-Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)
+Test(catch_up, idle_reader_needs_at_most_320_bytes)
 {
     struct client *c;
 
@@ -594,7 +549,7 @@ Test(catch_up, idle_reader_of_one_account_needs_at_most_320_bytes)
     publish("c.a", "a");
     c = resume("c.>");
     cr_expect_str_eq(events(c), "a live ");
-    cr_expect_leq(store_client_bytes(c) + sizeof(struct reader) + sizeof(struct cursor), 320);
+    cr_expect_leq(store_client_bytes(c) + sizeof(struct reader), 320);
 }
 
 Test(catch_up, reset_begins_a_complete_list_of_values)

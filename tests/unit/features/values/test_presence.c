@@ -199,28 +199,30 @@ Test(presence, notice_from_another_shard_does_not_follow_a_later_value)
     cr_expect_str_eq(heard_within(1), "MSG p.a 1 1\r\nx\r\n");
 }
 
-Test(presence, notice_follows_imports_and_permissions)
+Test(presence, notice_follows_permissions_and_no_import)
 {
-    struct client *allowed;
+    struct client *importer;
     struct client *denied;
     struct client *c;
 
     cluster_open(2);
-    configure(
-        "accounts { A { users: [{user: ann, password: x}], exports: [{stream: \"p.>\"}]\n" RULE(
-            "") "}\nB { imports: [{stream: {account: A, subject: \"p.>\"}, prefix: a}], users: [\n"
-                "{user: bob, password: x}, {user: eve, password: x,\n"
-                "permissions: {subscribe: {deny: \"a.p.a\"}}}] } }");
-    allowed = join_as(1, "bob");
+    configure("accounts { A { exports: [{stream: \"p.>\"}], users: [{user: ann, password: x}\n"
+              "{user: eve, password: x, permissions: {subscribe: {deny: p.a}}}]\n" RULE(
+                  "") "}\n"
+                      "B { imports: [{stream: {account: A, subject: \"p.>\"}}]\n"
+                      "users: [{user: bob, password: x}] } }");
+    watcher = join_as(1, "ann");
+    importer = join_as(1, "bob");
     denied = join_as(1, "eve");
-    say(allowed, "SUB a.> 1\r\n");
-    say(denied, "SUB a.> 1\r\n");
+    say(watcher, "SUB p.> 1\r\n");
+    say(importer, "SUB p.> 1\r\n");
+    say(denied, "SUB p.> 1\r\n");
     c = join_as(0, "ann");
     say(c, PUBLISH);
-    heard(allowed);
+    heard(watcher);
     leave(c);
-    watcher = allowed;
-    cr_expect_str_eq(heard_within(6), notice("a.p.a", "client_gone"));
+    cr_expect_str_eq(heard_within(6), notice("p.a", "client_gone"));
+    cr_expect_str_eq(messages_of(importer), "MSG p.a 1 1\r\nx\r\n");
     cr_expect_str_eq(messages_of(denied), "");
 }
 
@@ -298,14 +300,15 @@ Test(presence, hold_is_followed_by_its_value)
     cr_expect_not_null(strstr(fake_route_heard(node("b")), "HOLD p.a yes\r\nLVAL $G p.a message "));
 }
 
-Test(presence, value_from_a_nats_server_lasts_while_it_is_repeated)
+Test(presence, value_from_a_leaf_node_lasts_while_it_is_repeated)
 {
-    struct fake_route *b;
+    struct leaf *leaf;
 
     begin_watching(RULE(""));
-    b = fake_route_dials_in("b");
+    fake_leafs_begin();
+    leaf = fake_leaf_joins("west");
     for (int i = 0; i < 3; i++) {
-        fake_route_say(b, "RMSG $G p.a 1\r\nx\r\n");
+        fake_leaf_say(leaf, "LMSG p.a 1\r\nx\r\n");
         cr_expect_str_eq(heard_within(4), "MSG p.a 1 1\r\nx\r\n");
     }
     cr_expect_str_eq(heard_within(2), notice("p.a", "expired"));
@@ -317,8 +320,10 @@ Test(presence, greeting_ends_only_the_holds_that_are_not_repeated)
 
     begin_watching(RULE(""));
     b = node("b");
-    fake_route_say(b, "RMSG $G p.a 1\r\nx\r\nRMSG $G p.b 1\r\nx\r\n"
-                      "LVSYNC $G HOLD p.a yes\r\nLVSYNC $G HOLD p.b yes\r\n");
+    fake_route_sayf(b,
+                    "%sRMSG $G p.a 1\r\nx\r\nRMSG $G p.b 1\r\nx\r\n"
+                    "LVSYNC $G HOLD p.a yes\r\nLVSYNC $G HOLD p.b yes\r\n",
+                    lver(in(0), 2));
     heard_within(1);
     fake_route_say(b, "LVSYNC $G HAVE first 1 8\r\nLVSYNC $G HOLD p.a yes\r\n");
     cr_expect_str_eq(heard_within(20), notice("p.b", "node_lost"));

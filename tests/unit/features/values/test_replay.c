@@ -118,8 +118,11 @@ Test(replay, messages_of_other_nodes_are_stored_but_traces_are_not)
     struct fake_route *b;
 
     begin(PRICES);
-    b = fake_route_dials_in("b");
-    fake_route_say(b, "RMSG $G p.a 1\r\n1\r\n");
+    b = fake_route_connects("b");
+    b->version = NATTER_VERSION;
+    b->more = ",\"value_versions\":true";
+    fake_route_introduces_itself(b);
+    fake_route_say(b, "LVER 1 5 9 0 5 0\r\nRMSG $G p.a 1\r\n1\r\n");
     say(feed,
         "HPUB p.a 55 56\r\nNATS/1.0\r\nNats-Trace-Dest: t\r\nNats-Trace-Only: true\r\n\r\n2\r\n");
     heard(reader);
@@ -303,33 +306,16 @@ Test(replay, search_goes_on_if_nothing_is_found_for_long_and_in_another_shard)
     cr_expect_str_eq(heard(reader), STORED("p.a.b", "1"));
 }
 
-#define IMPORTING(imports)                                                                         \
-    "accounts { A { users: [ {user: ann, password: x} ], exports: [ {stream: \"p.>\"} ], " PRICES  \
-    "}\nB { users: [ {user: bob, password: x} ], imports: [ " imports " ] } }"
-#define IMPORT(subject, prefix)                                                                    \
-    "{stream: {account: A, subject: \"" subject "\"}, prefix: " prefix "}"
-
-Test(replay, other_accounts_get_only_what_they_import)
+Test(replay, stream_import_delivers_only_live_messages)
 {
-    begin(IMPORTING(IMPORT("p.*", "x")));
+    begin("accounts { A { users: [ {user: ann, password: x} ], exports: [ {stream: \"p.>\"} "
+          "], " PRICES "}\nB { users: [ {user: bob, password: x} ]\n"
+          "imports: [ {stream: {account: A, subject: \"p.>\"}} ] } }");
     publish("p.a", "1");
-    publish("p.a.private", "2");
     say(reader, "SUB > 1\r\n");
-    cr_expect_str_eq(heard(reader), STORED("x.p.a", "1"));
+    publish("p.b", "2");
+    cr_expect_str_eq(heard(reader), "MSG p.b 1 1\r\n2\r\n");
     cr_expect_eq(count_of(request("p.a"), "NATS/1.0 404 "), 1);
-}
-
-Test(replay, reload_ends_it_only_for_imports_that_are_gone)
-{
-    const char *text;
-
-    begin(IMPORTING(IMPORT("p.*", "x") "," IMPORT("p.>", "y")));
-    publish_many();
-    say(reader, "SUB > 1\r\n");
-    configure(IMPORTING(IMPORT("p.>", "y")));
-    text = heard_to_the_end();
-    cr_expect_eq(count_of(text, "HMSG y.p."), MANY);
-    cr_expect_lt(count_of(text, "HMSG x.p."), MANY / 2);
 }
 
 Test(replay, request_returns_one_value_or_all_that_match)

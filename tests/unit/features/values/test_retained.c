@@ -74,7 +74,8 @@ Test(retained, mqtt_5_learns_that_the_store_is_full)
 Test(retained, node_fetches_values_that_have_grown_beyond_the_limit)
 {
     for (int i = 0; i < 2; i++)
-        fake_route_sayf(b, "LVAL $G %d retained %llu 0 0 0 0 0 50\r\n%050d\r\n", i, in(i), 0);
+        fake_route_sayf(b, "LVAL $G %d retained %llu 0 %u %llu 0 0 50\r\n%050d\r\n", i, in(i),
+                        sequence_of("b", SEQUENCE_RETAINED), in(i), 0);
     cr_expect_eq(probe_figures(&fixture.broker.global).values, 2);
 }
 

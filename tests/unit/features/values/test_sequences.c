@@ -317,22 +317,15 @@ Test(sequences, node_whose_clock_was_behind_has_each_message_once)
     cr_expect_str_eq(history(), "1 x ");
 }
 
-Test(sequences, node_whose_clock_was_ahead_keeps_the_order_and_takes_values_of_other_clusters)
+Test(sequences, node_whose_clock_was_ahead_keeps_the_order)
 {
-    struct leaf *leaf;
-
     begin_with_b(CHAT(""));
     say(join(0), "PUB c.a 1\r\n1\r\n");
     correct_clock(-600);
     say(join(0), "PUB c.a 1\r\n2\r\n");
     cr_expect_str_eq(history(), "1 2 ");
-    leaf = fake_leaf_connects();
-    fake_leaf_say(leaf, "CONNECT {\"name\":\"west\"" VERSIONS "}\r\n");
-    fake_leaf_say(leaf, text_of("%sLMSG c.a 1\r\n3\r\n", lver(in(0), 1)));
+    fake_leaf_say(fake_leaf_joins("west"), "LMSG c.a 1\r\n3\r\n");
     cr_expect_str_eq(value_of("c.a"), "3");
-    pass(2);
-    fake_leaf_say(leaf, lval("c.a", in(0), "4"));
-    cr_expect_str_eq(value_of("c.a"), "4");
 }
 
 /* --- confirmations ---------------------------------------------------------------------------- */

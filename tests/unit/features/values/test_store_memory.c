@@ -242,13 +242,21 @@ static void begin_retaining(void)
     b = met_node("b");
 }
 
+static void retain_one(const char *account, int topic, int size)
+{
+    static long long count;
+
+    fake_route_sayf(b, "%sRMSG %s r.%03d | _sys_.* %d\r\n%*d\r\n", lver(in(++count), 1), account,
+                    topic, size, size, topic);
+}
+
 /* Each message takes 1,000 bytes, or 1% of the memory for stores. */
 static void retain(const char *account, int count)
 {
     int size = 1000 - ENTRY_BYTES - SUBJECT_BYTES - (int)strlen("r.000");
 
     for (int i = 0; i < count; i++)
-        fake_route_sayf(b, "RMSG %s r.%03d | _sys_.* %d\r\n%*d\r\n", account, i, size, size, i);
+        retain_one(account, i, size);
     settle();
 }
 
@@ -294,7 +302,7 @@ Test(store_memory, new_retained_topics_are_refused_before_they_fill_the_memory)
     retain("$G", 120);
     cr_expect_eq(figures().refused, 45);
     cr_expect_eq(figures().evicted, 0);
-    fake_route_sayf(b, "RMSG $G r.000 | _sys_.* 2000\r\n%2000d\r\n", 0);
+    retain_one("$G", 0, 2000);
     expect_room_for_history();
     cr_expect_eq(count_retained("$G"), 75);
     cr_expect_eq(strlen(value_of("r.000")), 2000, "a known topic may grow");

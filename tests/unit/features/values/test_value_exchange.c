@@ -18,7 +18,7 @@ Test(value_exchange, other_servers_never_receive_these_lines)
 
     begin(1, PRICES);
     leaf = fake_leaf_joins("west");
-    fake_leaf_say(leaf, "LS+ p.>\r\nLVSYNC - HAVE first 1 0\r\n");
+    fake_leaf_say(leaf, "LS+ p.>\r\n");
     for (int i = 0; i < 4; i++) {
         struct fake_route *n = fake_route_connects(text_of("%c", 'a' + i));
 
@@ -93,8 +93,8 @@ Test(value_exchange, messages_of_one_line_keep_their_versions_when_they_arrive_a
     fake_route_say(b, "RMSG $G p.a 1\r\n2\r\n");
     cr_expect_str_eq(value_of("p.a"), "2");
     cr_expect_eq(version_of("p.a"), in(-8));
-    fake_route_sayf(b, "%sRMSG $G q 1\r\n1\r\nRMSG $G p.a 1\r\n3\r\n", lver(1, 1));
-    cr_expect_str_eq(value_of("p.a"), "3");
+    fake_route_sayf(b, "%sRMSG $G q 1\r\n1\r\nRMSG $G p.a 1\r\n3\r\n", lver(in(0), 1));
+    cr_expect_str_eq(value_of("p.a"), "", "the stamp was only for q");
 }
 
 Test(value_exchange, message_wins_against_all_that_its_node_has_seen)
@@ -109,7 +109,7 @@ Test(value_exchange, message_wins_against_all_that_its_node_has_seen)
     cr_expect_gt(version_of("p.a"), in(200 * SECOND));
 }
 
-Test(value_exchange, version_at_the_end_of_the_range_is_replaced_by_a_guess)
+Test(value_exchange, version_at_the_end_of_the_range_is_refused)
 {
     struct fake_route *b;
 
@@ -117,10 +117,10 @@ Test(value_exchange, version_at_the_end_of_the_range_is_replaced_by_a_guess)
     b = met_node("b");
     fake_route_say(b, entry("p.a", STAMP_NS_MAX, "1"));
     fake_route_sayf(b, "%sRMSG $G p.b 1\r\n2\r\n", lver(STAMP_NS_MAX - 1, 1));
-    cr_expect_str_eq(value_of("p.a"), "1");
-    cr_expect_str_eq(value_of("p.b"), "2");
+    cr_expect_eq(probe_figures(&fixture.broker.global).values, 0);
+    say(join(0), "PUB p.a 1\r\n3\r\n");
+    cr_expect_str_eq(value_of("p.a"), "3");
     cr_expect_lt(version_of("p.a"), in(SECOND));
-    cr_expect_lt(version_of("p.b"), in(SECOND));
 }
 
 Test(value_exchange, wrong_clock_is_logged_with_its_node)
@@ -214,7 +214,7 @@ Test(value_exchange, expired_value_that_has_replaced_another_leaves_a_deletion)
     probe_check(&fixture.broker.global);
     b = met_node("b");
     cr_expect_eq(count_of(fetch(b, ""), "LVAL $G p.a "), 1);
-    fake_route_say(b, lval("p.a", opened_ns, "open"));
+    fake_route_say(b, entry("p.a", opened_ns, "open"));
     cr_expect_str_eq(value_of("p.a"), "");
     cr_expect_eq(version_of("p.new"), 0);
 }
@@ -243,9 +243,12 @@ Test(value_exchange, values_with_the_same_version_win_in_either_order)
     begin(1, PRICES);
     b = met_node("b");
     for (int i = 0; i < 2; i++) {
-        fake_route_say(b, lval("p.a", in(0), i == 0 ? "1" : "2"));
-        fake_route_say(b, lval("p.b", in(0), i == 0 ? "2" : "1"));
+        unsigned sequence = sequence_of(i == 0 ? "b" : "c", SEQUENCE_VALUES);
+
+        fake_route_say(b, entry_in(sequence, "p.a", in(0), i == 0 ? "1" : "2"));
+        fake_route_say(b, entry_in(sequence, "p.b", in(0), i == 0 ? "2" : "1"));
     }
+    cr_expect_str_neq(value_of("p.a"), "");
     cr_expect_str_eq(value_of("p.a"), value_of("p.b"));
 }
 
@@ -280,33 +283,6 @@ Test(value_exchange, values_come_from_one_node_after_another_and_known_ones_are_
     cr_expect_eq(count_of(fake_route_heard(c), text_of("WANT all 0%s\r\n", vector)), 1);
     cr_expect_eq(count_of(fetch(c, vector), "LVAL"), 0);
     cr_expect_eq(count_of(fetch(c, ""), "LVAL"), 1);
-}
-
-Test(value_exchange, value_of_a_nats_server_is_compared_a_while_after_it_has_left)
-{
-    struct fake_route *b, *stock;
-
-    begin(1, PRICES);
-    stock = fake_route_dials_in("c");
-    fake_route_say(stock, "RMSG $G p.a 1\r\n1\r\n");
-    pass(3);
-    b = met_node("b");
-    cr_expect_eq(number_after(fetch(b, ""), "LVAL $G p.a message ", 2), 0, "it has no sequence");
-    fake_route_leaves(stock);
-    pass(2.1);
-    cr_expect_eq(count_of(fake_route_heard(b), "WANT all"), 1);
-}
-
-Test(value_exchange, last_message_of_a_connected_nats_server_wins_against_a_late_copy)
-{
-    struct fake_route *b, *stock;
-
-    begin(1, PRICES);
-    stock = fake_route_dials_in("c");
-    b = met_node("b");
-    fake_route_say(stock, "RMSG $G p.a 4\r\nlast\r\n");
-    fake_route_say(b, lval("p.a", in(SECOND), "late"));
-    cr_expect_str_eq(value_of("p.a"), "last");
 }
 
 Test(value_exchange, many_values_follow_the_output_and_leave_room_for_messages)
@@ -622,7 +598,7 @@ Test(value_exchange, device_that_has_never_wanted_retained_messages_gets_only_li
     cr_expect_str_eq(device_hears(now), WITH_STORED);
 }
 
-Test(value_exchange, importing_account_gets_a_value_that_wins)
+Test(value_exchange, importing_account_gets_no_fetched_value)
 {
     struct fake_route *b;
     struct client *c;
@@ -634,8 +610,10 @@ Test(value_exchange, importing_account_gets_a_value_that_wins)
     b = new_node("b");
     fake_route_say(b, "LVSYNC A HAVE reply 1 8\r\n");
     settle();
-    fake_route_sayf(b, "LVAL A p.x message %llu 0 0 0 0 0 1\r\n1\r\n", in(0));
-    cr_expect_eq(count_of(heard(c), "MSG a.p.x 1 "), 1);
+    fake_route_sayf(b, "LVAL A p.x message %llu 0 9 %llu 0 0 1\r\n1\r\n", in(0), in(0));
+    cr_assert_str_eq(probe_value(accounts_find(&fixture.broker.accounts, bytes_of_str("A")), "p.x"),
+                     "1");
+    cr_expect_str_eq(bodies(c), "");
 }
 
 /* --- freed accounts --------------------------------------------------------------------------- */
@@ -682,6 +660,41 @@ Test(value_exchange, node_that_had_no_rules_learns_of_all_holds_again)
     cr_assert_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
     have(b, "first", "");
     cr_expect_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
+}
+
+#define PRESENCE "last_value: [ {subject: \"p.>\", ends_with_client: true} ]\n"
+#define PUBLISH_BOTH "PUB p.open 1\r\n1\r\nPUB p.secret 1\r\n1\r\n"
+
+Test(value_exchange, other_node_learns_only_the_holds_that_this_one_exports)
+{
+    struct fake_route *b;
+    const char *text;
+
+    begin(1, PRESENCE "of_nodes { export { deny: p.secret } }");
+    b = met_node("b");
+    say(join(0), PUBLISH_BOTH);
+    settle();
+    text = fake_route_heard(b);
+    cr_expect_eq(count_of(text, " HOLD p.open yes\r\n"), 1, "%s", text);
+    cr_expect_eq(count_of(text, " HOLD p.secret"), 0, "%s", text);
+}
+
+Test(value_exchange, other_node_holds_only_values_that_this_one_imports)
+{
+    struct client *c;
+
+    begin(1, PRESENCE "of_nodes { import { deny: p.secret } }");
+    c = join(0);
+    say(c, PUBLISH_BOTH);
+    fake_route_say(met_node("b"), "LVSYNC $G HOLD p.open yes\r\nLVSYNC $G HOLD p.secret yes\r\n");
+    leave(c);
+    cr_assert_str_eq(value_of("p.secret"), "1");
+    for (int i = 0; i < 20; i++) {
+        pass(0.5);
+        settle();
+    }
+    cr_expect_str_eq(value_of("p.open"), "1");
+    cr_expect_str_neq(value_of("p.secret"), "1");
 }
 
 /* Otherwise a user who may not publish to p.gold could set its value at other nodes. */

@@ -116,13 +116,6 @@ static inline struct fake_route *met_node(const char *name)
     return n;
 }
 
-/* A value without a sequence, which the node compares with its own. */
-static inline const char *lval(const char *subject, unsigned long long version_ns, const char *body)
-{
-    return text_of("LVAL $G %s message %llu 0 0 0 0 0 %zu\r\n%s\r\n", subject, version_ns,
-                   strlen(body), body);
-}
-
 static inline const char *entry_in(unsigned sequence, const char *subject,
                                    unsigned long long time_ns, const char *body)
 {
@@ -136,7 +129,7 @@ static inline const char *entry(const char *subject, unsigned long long time_ns,
     return entry_in(sequence_of("b", SEQUENCE_VALUES), subject, time_ns, body);
 }
 
-/* The stamp of such values. A leaf connection ignores all but count and version. */
+/* The stamp of such values. */
 static inline const char *lver(unsigned long long time_ns, int count)
 {
     return text_of("LVER %d %llu %u 0 %llu 0\r\n", count, time_ns,
