@@ -7,6 +7,9 @@ const path = require('node:path');
 
 const CHART = path.join(__dirname, '../../deploy/helm/natter');
 
+// For requests: the callers' timeout minus the longest job, in rows/jobs.js.
+const MAX_WAITS = { short: '19s', long: '20s', minute: '15s', posted: '30s' };
+
 // Returns the value in brackets that begins where <pattern> ends in a guide. The chart copies it without a change.
 function fromGuide(name, pattern) {
     const text = fs.readFileSync(path.join(__dirname, '../../docs/guides', name), 'utf8').replace(/ +# .*/g, '');
@@ -49,7 +52,7 @@ const makeValues = () => ({
             }],
         },
         last_value: fromGuide('browsers.md', /last_value: (?=\[)/),
-        work_queues: ['short', 'long', 'minute', 'posted'].map((kind) => ({ subject: `shop.jobs.${kind}`, group: 'workers' })),
+        work_queues: Object.entries(MAX_WAITS).map(([kind, wait]) => ({ subject: `shop.jobs.${kind}`, group: 'workers', max_wait: wait })),
     },
 });
 

@@ -65,7 +65,7 @@ static const char configuration[] =
     "    users: [ {user: watcher, password: x}, {user: ali, password: x, permissions: $rights} ]\n"
     "    last_value: [ \"price.>\", {subject: \"chat.>\", keep: 3},\n"
     "                  {subject: \"here.>\", ends_with_client: true, grace: 1s} ]\n"
-    "    work_queues: [ {subject: \"jobs.>\", group: workers} ]\n"
+    "    work_queues: [ {subject: \"jobs.>\", group: workers, max_wait: 30s} ]\n"
     "    mappings: { \"old.*\": \"price.$1\" }\n"
     "    exports: [ {stream: \"chat.>\"}, {service: \"ask.*\"} ] }\n"
     "  WEB {\n"

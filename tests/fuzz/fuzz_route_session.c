@@ -165,9 +165,9 @@ static void run_step(struct bytes text)
         connect_node(0);
         nodes[0]->version = NATTER_VERSION;
         fake_route_introduces_itself(nodes[0]);
-        configure(
-            "work_queues: [ {subject: \"foo.*\", group: q, max_in_flight: 2, max_work: 3s, "
-            "max_wait: 5s, max_pending: 2000, dead_letter: dead}, {subject: dead, group: p} ]");
+        configure("work_queues: [ {subject: \"foo.*\", group: q, max_in_flight: 2, max_work: 3s, "
+                  "max_wait: 5s, max_pending: 2000, dead_letter: dead}, {subject: dead, group: p, "
+                  "max_wait: 30s} ]");
     } else if (what != '\0' && strchr("KIJXYZ", what) != NULL) {
         run_lane_step(what, rest);
     } else if (what == 'D') {

@@ -4,6 +4,7 @@
 #include "tests/sim/pick.h"
 
 #include <assert.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -59,6 +60,7 @@ static struct oracle {
     uint64_t excused_until_ns;
     /* the phase */
     unsigned promises;
+    unsigned first_in_order; /* see job_oracle_demand_order() */
     unsigned first;
     struct counts before;
     bool has_killed;
@@ -235,7 +237,7 @@ static void receive_job(struct sim_client *c, const struct sim_received *m)
         sim_fail("job %d has no usable reply subject", number_of(job));
     if (count_held(c, JOB_MAX_WORK_NS - SLACK_NS) >= o.max_in_flight)
         sim_fail("c%u gets job %d, but has no room", c->index, number_of(job));
-    if ((o.promises & JOBS_IN_ORDER) != 0 && !o.has_restricted &&
+    if ((unsigned)number_of(job) >= o.first_in_order && !o.has_restricted &&
         worker->last[job->node] > (unsigned)number_of(job))
         sim_fail("c%u gets job %d after job %u", c->index, number_of(job), worker->last[job->node]);
     worker->last[job->node] = (unsigned)number_of(job);
@@ -362,6 +364,11 @@ static void receive_answer(struct sim_client *c, const struct sim_received *m)
     job->is_answered = true;
 }
 
+void job_oracle_demand_order(void)
+{
+    o.first_in_order = o.count;
+}
+
 void job_oracle_publish(struct sim_node *node, size_t size)
 {
     struct watched_node *at = &o.nodes[node->host.index];
@@ -480,6 +487,7 @@ void job_oracle_begin(unsigned promises)
     o.before = (struct counts){0};
     o.before = count_phase();
     o.promises = promises;
+    o.first_in_order = UINT_MAX;
     o.first = o.count;
     o.has_killed = false;
     o.has_restricted = false;

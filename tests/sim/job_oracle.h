@@ -44,11 +44,10 @@ struct job_worker {
 
 /* The promises of a phase, besides those above. */
 enum {
-    JOBS_IN_ORDER = 1,     /* each worker gets the jobs of a publisher in order */
-    JOBS_NONE_LOST = 2,    /* each job reaches a worker */
-    JOBS_ALL_FINISHED = 4, /* no job times out or loses its worker */
-    JOBS_ALL_ANSWERED = 8, /* each response arrives, and each loss before a hand-over is reported */
-    JOBS_DEAD_LETTERS = 16 /* each job that reaches no worker becomes a dead letter */
+    JOBS_NONE_LOST = 1,    /* each job reaches a worker */
+    JOBS_ALL_FINISHED = 2, /* no job times out or loses its worker */
+    JOBS_ALL_ANSWERED = 4, /* each response arrives, and each loss before a hand-over is reported */
+    JOBS_DEAD_LETTERS = 8  /* each job that reaches no worker becomes a dead letter */
 };
 
 void job_oracle_init(struct sim *sim, unsigned max_in_flight);
@@ -56,6 +55,9 @@ void job_oracle_fini(struct workload_report *report); /* before sim_free() */
 
 /* Begins a phase with these promises. */
 void job_oracle_begin(unsigned promises);
+
+/* Until the phase ends, each worker must get the further jobs of a publisher in order. No worker may leave. */
+void job_oracle_demand_order(void);
 
 /* Publishes a job of about <size> bytes at a node that is up. Some jobs are requests. */
 void job_oracle_publish(struct sim_node *node, size_t size);

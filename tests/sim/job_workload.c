@@ -125,7 +125,8 @@ static void finish_jobs(struct run *run)
 
 static void run_calm(struct run *run)
 {
-    job_oracle_begin(NO_LOSS | JOBS_IN_ORDER);
+    job_oracle_begin(NO_LOSS);
+    job_oracle_demand_order();
     for (unsigned i = 0; i < 4; i++)
         publish(run, sim_between(run->sim, 1, 500) * SIM_MS_NS);
 }
@@ -150,6 +151,7 @@ static void change_workers(struct run *run, bool may_fail)
     }
 }
 
+/* A job on its way to a worker that leaves returns to the queue, so later jobs can overtake it. */
 static void run_shifts(struct run *run)
 {
     job_oracle_begin(NO_LOSS);
@@ -168,9 +170,15 @@ static void run_away(struct run *run)
     job_oracle_begin(NO_LOSS);
     publish(run, 100 * SIM_MS_NS);
     dismiss_workers(NULL);
-    publish(run, 5 * SIM_SECOND_NS);
+    publish(run, SIM_SECOND_NS);
+    job_oracle_demand_order();
+    publish(run, 4 * SIM_SECOND_NS);
     job_oracle_run(SIM_SECOND_NS);
     job_oracle_balance();
+    for (unsigned i = 0; i < 3; i++) {
+        job_worker_begin(job_oracle_worker(i), sim_pick_node(run->sim, HOST_UP), WORKER_FOR_ALL);
+        publish(run, SIM_SECOND_NS);
+    }
 }
 
 static void run_overflow(struct run *run)

@@ -6,7 +6,7 @@
  *     calm       Nothing changes. Jobs keep their order.
  *     shifts     Workers come, move to other shards, and leave in order. No job is lost.
  *     failures   Workers also hang, or disconnect in the middle of a job.
- *     away       All workers are away for five seconds. No job is lost.
+ *     away       All workers are away for five seconds, and return one by one. No job is lost or overtaken.
  *     overflow   They stay away until the queue is full and jobs expire. These become dead letters.
  *     restart    All nodes drain and restart, one or two at a time, with or without workers. One node may lack the
  *                rule. No job is lost.

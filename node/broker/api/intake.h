@@ -17,7 +17,7 @@
 #define INTAKES_MAX 64 /* that match one subject */
 
 /* The longest time that a feature may keep a message. Imported services wait that much longer for a response. */
-#define INTAKE_WAIT_MINUTES_MAX 100
+#define INTAKE_WAIT_MINUTES_MAX 10
 
 /* The feature owns the struct and its texts. Open intakes of one group must not overlap. */
 struct intake {

@@ -1,11 +1,6 @@
 /* jobs: the waiting jobs of a queue. This file creates jobs, keeps them sorted by age, applies the limits, and reports
  * lost jobs. New jobs come from the broker through jobs_take(), and workers.c takes them out. queue.h describes the
- * functions, which run on the home shard.
- *
- * Jobs are served oldest first, except for the backlog. Suppose that most workers are down for 20 s, and requesters
- * give up after 2 s. When the workers return, nobody waits for most of the queued requests. If those were served first,
- * the new requests would time out as well. So once a new request has arrived, other jobs may overtake the old requests.
- * The backlog still gets one of every BACKLOG_SHARE jobs, since some of its requesters may be waiting. */
+ * functions, which run on the home shard. */
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
@@ -32,10 +27,6 @@
 
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
 #define UNWANTED_NS (5 * CLOCK_NS_PER_SEC)
-
-#define BEHIND_NS (500 * CLOCK_NS_PER_MS) /* a queue is behind once a job waits so long */
-#define BACKLOG_SHARE 10                  /* the backlog gets at least one of so many turns */
-#define PASSING_CHOICES_MAX 128           /* a worker looks at so many jobs behind the backlog */
 
 static size_t bytes_of_job(const struct job *job)
 {
@@ -119,84 +110,6 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
     return copy;
 }
 
-/* --- the backlog ------------------------------------------------------------------------------ */
-
-static bool is_backlog(const struct work_queue *q, const struct job *job)
-{
-    return job->arrived_ns < q->backlog_until_ns && job->reply_len > 0 && job->ttl_ns == UINT64_MAX;
-}
-
-/* Workers return one by one after an outage, so each new worker extends an existing backlog. The wait is measured
- * from <owned_since_ns> at the earliest, because a new owner needs a moment to learn of the workers. */
-void jobs_note_new_worker(struct work_queue *q)
-{
-    const struct job *oldest = q->waiting.oldest;
-
-    if (oldest == NULL ||
-        queue_now_ns(q) < max_of(oldest->arrived_ns, q->owned_since_ns) + BEHIND_NS)
-        return;
-    q->backlog_until_ns = q->waiting.newest->arrived_ns + 1;
-}
-
-void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns)
-{
-    if (job->worker_id == 0 && job->refused == 0)
-        delay_ns += job_age_ns(job, queue_now_ns(q));
-    if ((job->flags & JOB_OVERTAKEN) != 0)
-        q->passed_ns = max_of(q->passed_ns, job->arrived_ns);
-    else if (delay_ns < BEHIND_NS)
-        return;
-    q->backlog_until_ns = max_of(q->backlog_until_ns, job->arrived_ns + 1);
-}
-
-/* Returns the oldest job that is not in the backlog, or NULL. */
-static struct job *skip_backlog(struct work_queue *q)
-{
-    struct job *job = q->past_backlog != NULL ? q->past_backlog : q->waiting.oldest;
-
-    for (; job != NULL && is_backlog(q, job); job = job->newer)
-        q->past_backlog = job;
-    return job;
-}
-
-struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job)
-{
-    struct work_queue *q = w->queue;
-    struct job *other;
-
-    if (!is_backlog(q, job) || q->last_request_ns < q->backlog_until_ns)
-        return job;
-    other = ++q->passes < BACKLOG_SHARE ? skip_backlog(q) : NULL;
-    for (int i = 0; other != NULL && i < PASSING_CHOICES_MAX; i++, other = other->newer) {
-        if (!is_backlog(q, other) && worker_accepts(w, other)) {
-            q->passed_ns = queue_now_ns(q);
-            return other;
-        }
-    }
-    q->passes = 0;
-    return job;
-}
-
-bool job_is_overtaken(const struct work_queue *q, const struct job *job)
-{
-    return is_backlog(q, job) && q->passed_ns >= job->arrived_ns;
-}
-
-/* The backlog moves at least at its share of the usual speed, so no request expires merely because it was overtaken. */
-uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
-{
-    return job->arrived_ns +
-           (uint64_t)q->rule.max_wait_ns * (job_is_overtaken(q, job) ? BACKLOG_SHARE : 1);
-}
-
-struct job *jobs_next_to_expire(struct work_queue *q)
-{
-    struct job *oldest = q->waiting.oldest;
-    struct job *other = skip_backlog(q);
-
-    return other != NULL && job_expiry_ns(q, other) < job_expiry_ns(q, oldest) ? other : oldest;
-}
-
 /* --- the order -------------------------------------------------------------------------------- */
 
 /* Inserts a job that is older than the newest one, such as a job from a former owner. These tend to come as a sorted
@@ -215,9 +128,6 @@ static void insert_early(struct work_queue *q, struct job *job)
     *(later->older == NULL ? &q->waiting.oldest : &later->older->newer) = job;
     later->older = job;
     q->inserted = job;
-    if (q->past_backlog != NULL && job->arrived_ns < q->past_backlog->arrived_ns &&
-        !is_backlog(q, job))
-        q->past_backlog = job;
     for (struct job_worker *w = q->has_marks ? q->workers : NULL; w != NULL; w = w->next)
         w->cursor = NULL;
     q->has_marks = false;
@@ -229,8 +139,6 @@ void job_insert(struct work_queue *q, struct job *job)
         QUEUE_ADD(&q->waiting, job);
     else
         insert_early(q, job);
-    if (job->reply_len > 0)
-        q->last_request_ns = max_of(q->last_request_ns, job->arrived_ns);
     q->awaited_count += job->sender.id != 0;
     q->stats.depth++;
     q->stats.bytes += bytes_of_job(job);
@@ -245,8 +153,6 @@ void job_unlink(struct work_queue *q, struct job *job)
     job->is_marked = false;
     if (q->inserted == job)
         q->inserted = job->older;
-    if (q->past_backlog == job)
-        q->past_backlog = job->older;
     if (q->reviewed == job)
         q->reviewed = job->newer;
     QUEUE_REMOVE(&q->waiting, job);

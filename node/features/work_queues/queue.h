@@ -17,8 +17,7 @@ enum {
     JOB_CONFIRMED = 1,
     JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
     JOB_HAS_INBOX = 4, /* the node that has sent it knows a subscriber of its reply subject */
-    JOB_OVERTAKEN = 8, /* at the node that has sent it: see job_is_overtaken() */
-    JOB_EXPORTED = 16  /* see job_leave_to_exporter() */
+    JOB_EXPORTED = 8   /* see job_leave_to_exporter() */
 };
 
 /* A client of this node, or another node, that waits until the owner has a job. */
@@ -149,8 +148,6 @@ struct queue_node {
     uint64_t report_ns;   /* when to send GOT for these */
     uint64_t peers;       /* from its last PEERS line */
     uint64_t told_peers;  /* what it knows of ours */
-    uint64_t clock_offset_ns; /* see transit_delay_ns() */
-    uint64_t last_job_ns;     /* when that was updated; 0: never */
 };
 
 struct work_queue {
@@ -194,14 +191,6 @@ struct work_queue {
     uint32_t traced_count;           /* jobs with a trace */
     bool has_marks;                  /* a worker may have a cursor */
     bool has_refusals;               /* a job may have <refused> */
-
-    /* The backlog: see jobs_note_new_worker(). */
-    uint64_t owned_since_ns;
-    uint64_t backlog_until_ns; /* requests that arrived before this time are the backlog */
-    uint64_t last_request_ns;  /* when the newest request has arrived */
-    uint64_t passed_ns;        /* when a job has last overtaken the backlog */
-    unsigned passes;           /* jobs that have overtaken since the backlog was last served */
-    struct job *past_backlog;  /* all older jobs belong to it; NULL: unknown */
 
     struct table by_sub; /* locked: the workers of this node */
     /* Locked: the local workers that workers_take_changes() must enlist, update or dismiss. */
@@ -332,23 +321,11 @@ void job_unlink(struct work_queue *q, struct job *job);
 /* Only counts a lost job, and publishes nothing. */
 struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject);
 
-/* Call it before a worker is enlisted. If the queue is behind, the waiting requests without a time to live
- * become the backlog. Their callers may have given up, so other jobs can pass them. */
-void jobs_note_new_worker(struct work_queue *q);
-
-/* Call it for a job from another node. If it took much longer than usual, or has waited at another owner, the requests
- * up to it become the backlog. That owner may have been on the other side of a partition, without any workers. */
-void jobs_note_transit(struct work_queue *q, const struct job *job, uint64_t delay_ns);
-
-/* <job> is the oldest job that the worker accepts. Returns that job, or a newer one that overtakes the backlog. */
-struct job *jobs_pass_backlog(const struct job_worker *w, struct job *job);
-
-/* Whether a newer job has passed this one in the backlog. It may then wait longer, also at a later owner. */
-bool job_is_overtaken(const struct work_queue *q, const struct job *job);
-
-/* Returns the waiting job that max_wait ends first, or NULL; and the time of that end. */
-struct job *jobs_next_to_expire(struct work_queue *q);
-uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job);
+/* Returns the time at which max_wait ends for a waiting job. */
+static inline uint64_t job_expiry_ns(const struct work_queue *q, const struct job *job)
+{
+    return job->arrived_ns + (uint64_t)q->rule.max_wait_ns;
+}
 
 /* Counts a message that is in no queue as lost, and tells its requester. This function, job_lose() and job_release()
  * publish, so do not call them while a batch is being delivered. */

@@ -164,8 +164,7 @@ static enum status send_job(const struct work_queue *q, struct link *link,
     put_number(&line, job->refused);
     put_number(&line, job->arrived_ns);
     put_number(&line, job_age_ns(job, queue_now_ns(q)));
-    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0) |
-                          (job_is_overtaken(q, job) ? JOB_OVERTAKEN : 0));
+    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0));
     return link_send_message(link, work_queues_slot, q->intake.account, buffer_bytes(&line), &e);
 }
 
@@ -281,7 +280,6 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
     forget_refusals(q);
     q->owner = owner;
     q->is_owned_elsewhere = owner != NULL;
-    q->owned_since_ns = queue_now_ns(q);
 }
 
 /* Locks the account for writing, and invalidates the broker's cached lists of receivers (plans). The caller unlocks.
@@ -658,9 +656,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return on_credit(q, *at, numbers, words);
     if (bytes_equal_str(verb, "PEERS")) {
         (*at)->peers = numbers[0];
-        if (q->has_refusals) /* its workers may reach more requesters now */
-            jobs_note_new_worker(q);
-        forget_refusals(q);
+        forget_refusals(q); /* its workers may reach more requesters now */
     }
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
@@ -689,22 +685,6 @@ static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
     from->last_stamp = numbers[FIELD_STAMP];
     from->last_arrived_ns = arrived_ns;
     return arrived_ns;
-}
-
-/* Returns how much longer than usual a job was in transit, for example because this node hung. The usual difference
- * between the two clocks is the smallest one so far. It slowly rises, since clocks drift. */
-static uint64_t transit_delay_ns(const struct work_queue *q, struct queue_node *from,
-                                 const uint64_t numbers[FIELD_COUNT])
-{
-    uint64_t now_ns = queue_now_ns(q);
-    uint64_t offset_ns =
-        now_ns - numbers[FIELD_STAMP] - numbers[FIELD_AGE]; /* it may wrap around */
-
-    from->clock_offset_ns += (now_ns - from->last_job_ns) / 100;
-    if (from->last_job_ns == 0 || (int64_t)(offset_ns - from->clock_offset_ns) < 0)
-        from->clock_offset_ns = offset_ns;
-    from->last_job_ns = now_ns;
-    return offset_ns - from->clock_offset_ns;
 }
 
 /* Whether the sender of the job knew a subscriber of its reply subject, and this node does not. */
@@ -788,7 +768,6 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
     job->flags = (uint8_t)numbers[FIELD_FLAGS];
     job->refused = numbers[FIELD_REFUSED];
     q->has_refusals |= job->refused != 0;
-    jobs_note_transit(q, job, from == NULL ? 0 : transit_delay_ns(q, from, numbers));
     queue_mark_dirty(q);
     if (job->worker_id == 0 || (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
                                 q->owner->cid == link_view(link).cid)) {

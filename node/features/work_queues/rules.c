@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
-#define WAIT_MINUTES_MAX (INTAKE_WAIT_MINUTES_MAX / 10) /* a backlog waits ten times as long */
 #define WAIT_LIMIT "10m; for longer waits, store the jobs"
 #define MINUTE_NS (60 * (int64_t)CLOCK_NS_PER_SEC)
 
@@ -69,7 +68,7 @@ static void read_members(struct auth_reading *r, const struct conf_value *entry,
         else if (auth_is_key(value, "max_work"))
             rule->max_work_ns = read_time(r, value, 24 * 60, "24h");
         else if (auth_is_key(value, "max_wait"))
-            rule->max_wait_ns = read_time(r, value, WAIT_MINUTES_MAX, WAIT_LIMIT);
+            rule->max_wait_ns = read_time(r, value, INTAKE_WAIT_MINUTES_MAX, WAIT_LIMIT);
         else
             auth_error_at_field(r, value, FIELDS);
     }
@@ -121,10 +120,8 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
 
     for (const struct conf_value *entry = is_list ? list->first : list; entry != NULL;
          entry = is_list ? entry->next : NULL) {
-        struct work_queue_rule rule = {.max_in_flight = 1,
-                                       .max_work_ns = MINUTE_NS,
-                                       .max_wait_ns = MINUTE_NS / 2,
-                                       .max_pending = 8 << 20};
+        struct work_queue_rule rule = {
+            .max_in_flight = 1, .max_work_ns = MINUTE_NS, .max_pending = 8 << 20};
         unsigned errors = r->errors;
 
         if (entry->kind == CONF_MAP)
@@ -133,6 +130,12 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
             continue;
         if (rule.subject == NULL || rule.group == NULL)
             auth_report(r, entry->place, "work_queues: an entry needs a subject and a group");
+        else if (rule.max_wait_ns == 0)
+            auth_report(
+                r, entry->place,
+                "work_queues: an entry needs max_wait, the time that a job may stay queued. "
+                "For requests, use the callers' timeout minus the duration of a job, such as 1s. "
+                "For background jobs, use a separate entry with up to 10m");
         else
             add_rule(r, entry->place, &rule, account);
     }

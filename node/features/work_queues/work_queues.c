@@ -317,8 +317,8 @@ static void end_old_jobs(struct work_queue *q)
     while ((job = q->flying.oldest) != NULL &&
            job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && queue_has_time(q))
         time_out(q, job);
-    for (bool is_first = true; (job = jobs_next_to_expire(q)) != NULL &&
-                               job_expiry_ns(q, job) <= now_ns && queue_has_time(q);
+    for (bool is_first = true;
+         (job = q->waiting.oldest) != NULL && job_expiry_ns(q, job) <= now_ns && queue_has_time(q);
          is_first = false) {
         if (is_first && q->owner == NULL && !workers_match(q, job))
             warn_without_worker(q, job);
@@ -395,7 +395,7 @@ static void serve_queue(struct work_queue *q)
     if (q->retire_ns != 0)
         queue_wake_at(q, q->retire_ns);
     if (q->waiting.oldest != NULL)
-        queue_wake_at(q, job_expiry_ns(q, jobs_next_to_expire(q)));
+        queue_wake_at(q, job_expiry_ns(q, q->waiting.oldest));
     if (q->flying.oldest != NULL)
         queue_wake_at(q, q->flying.oldest->sent_ns + (uint64_t)q->rule.max_work_ns);
 }
@@ -530,7 +530,7 @@ static const char *find_trouble(struct work_queue *q)
 
     if (q->unserved_since_ns != UINT64_MAX && now_ns >= q->unserved_since_ns + UNSERVED_NS)
         return "has had jobs for over 30 s without any worker. Start a worker in this group.";
-    if (q->waiting.oldest != NULL && job_expiry_ns(q, jobs_next_to_expire(q)) <= soon_ns)
+    if (q->waiting.oldest != NULL && job_expiry_ns(q, q->waiting.oldest) <= soon_ns)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
     if (now_ns < q->doubt_until_ns)
         return "has perhaps lost jobs in transit to a lost node. 'natter queues' counts them.";
@@ -585,7 +585,8 @@ static const struct option option_rows[] = {
      .default_label = "none",
      .is_reloadable = true,
      .help = "Work queues of the account $G, which hold jobs until a worker has capacity: a list "
-             "of blocks with subject, group, max_in_flight, max_work, max_wait, max_pending and "
+             "of blocks with subject, group, max_wait, and optionally max_in_flight, max_work, "
+             "max_pending and "
              "dead_letter. See [the guide](../guides/work-queues.md)"},
     {0}};
 

@@ -137,7 +137,6 @@ bool worker_enlist(struct job_worker *w)
     if ((w->next_sibling = w->client->workers) != NULL)
         w->next_sibling->sibling_back = &w->next_sibling;
     w->client->workers = w;
-    jobs_note_new_worker(w->queue);
     LIST_ADD(&w->queue->workers, w);
     w->queue->stats.workers += w->node == NULL;
     worker_wake(w);
@@ -800,7 +799,6 @@ static bool give_job(struct job_worker *w)
 
     if (job == NULL)
         return false;
-    job = jobs_pass_backlog(w, job);
     if (w->node != NULL)
         return queue_owner_send(q, w->node, w, job);
     job_unlink(q, job);

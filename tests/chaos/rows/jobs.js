@@ -1,6 +1,6 @@
 'use strict';
-// jobs: work queues with default rules. Pods send requests, and a backend posts jobs by HTTP. The workers are pods with
-// nats.js and nats.go. Two of the three callers are in another namespace, for which the workers have a grant.
+// jobs: work queues that set only max_wait. Pods send requests, and a backend posts jobs by HTTP. The workers are pods
+// with nats.js and nats.go. Two of the three callers are in another namespace, for which the workers have a grant.
 
 const readline = require('node:readline');
 const { pause, spawnChild, until } = require('../../support/harness');

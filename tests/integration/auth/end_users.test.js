@@ -368,7 +368,7 @@ it('hides the logins of an auth callout from end users', async (t) => {
 });
 
 it('does not let an end user answer the job of a user with the same name', async (t) => {
-    const node = await startMember(t, guideConfig().replace('WEB {', '$& work_queues: [ { subject: jobs, group: all } ],'));
+    const node = await startMember(t, guideConfig().replace('WEB {', '$& work_queues: [ { subject: jobs, group: all, max_wait: 10m } ],'));
     const worker = await backend(node, 'SUB jobs all 1\r\n');
     const caller = await backend(node, 'SUB _INBOX.a 1\r\nPUB jobs _INBOX.a 0\r\n\r\n');
     await worker.hears(/MSG jobs 1 \S+ /);

@@ -60,7 +60,7 @@ for (const confirmation of Object.keys(ways)) {
 const rules = {
     stored: ['last_value: [ "price.*" ]', ''],
     keyed: ['queue_groups: [ { subject: "price.*", group: g, key_token: 2 } ]', 'g'],
-    job: [`work_queues: [ { subject: "price.*", group: g, max_in_flight: ${COUNT}, max_work: 10m } ]`, 'g'],
+    job: [`work_queues: [ { subject: "price.*", group: g, max_in_flight: ${COUNT}, max_work: 10m, max_wait: 10m } ]`, 'g'],
 };
 
 for (const [kind, [rule, group]] of Object.entries(rules)) {

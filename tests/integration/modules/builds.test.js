@@ -39,7 +39,7 @@ it('a node without modules passes the conversations', async () => {
 });
 
 it('it refuses the options of each module, and says how to get it', async () => {
-    const rule = 'work_queues: [ { subject: jobs, group: workers } ]';
+    const rule = 'work_queues: [ { subject: jobs, group: workers, max_wait: 30s } ]';
     const examples = {
         redis: ['redis { port: 6379 }'],
         mqtt: ['mqtt { port: 1883 }', 'websocket { port: 8080, no_tls: true, mqtt: true }'],

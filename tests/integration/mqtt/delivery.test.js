@@ -221,7 +221,7 @@ describe('the options of MQTT 5', () => {
 
 describe('shared subscriptions', () => {
     it('are no workers of a work queue', async (t) => {
-        const node = await mqttNode(t, 'work_queues: [ { subject: jobs, group: g, max_in_flight: 1 } ]');
+        const node = await mqttNode(t, 'work_queues: [ { subject: jobs, group: g, max_in_flight: 1, max_wait: 10m } ]');
         const device = await node.device();
         await device.subscribe('$share/g/jobs');
         await (await node.nats()).say(pub('jobs', '1') + pub('jobs', '2', 'reply'));

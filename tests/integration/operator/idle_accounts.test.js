@@ -49,7 +49,7 @@ it('rules keep no empty account in a cluster, and a node that has freed one gets
     const operator = await Operator.create();
     const shop = await operator.account('shop');
     const user = await shop.user('ann');
-    const text = 'account_idle_time: "5ms"\nlast_value: price\nwork_queues: { subject: job, group: w }';
+    const text = 'account_idle_time: "5ms"\nlast_value: price\nwork_queues: { subject: job, group: w, max_wait: 30s }';
     const options = { resolver: 'MEMORY', preload: [operator.system, shop], text, isEmpty: true };
     const first = await operatorServer(t, operator, { ...options, routes: [] });
     const second = await operatorServer(t, operator, { ...options, routes: [first] });

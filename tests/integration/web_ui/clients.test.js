@@ -264,7 +264,7 @@ test('a user who is limited to an account gets its services, work queues, subjec
         const daemon = await small.daemon({ http: 'users: [ { user: store, password: sesame, accounts: [STORE] } ]' });
         const node = await small.node({ config: `accounts { STORE { users: [ { user: store, password: sesame } ],
             work_queues: [ { subject: "jobs.>", group: workers, max_wait: 10m, max_work: 10m } ] }
-            OTHER { work_queues: [ { subject: secret, group: workers } ] } }` });
+            OTHER { work_queues: [ { subject: secret, group: workers, max_wait: 30s } ] } }` });
         const client = await connect({ servers: node.url, user: 'store', pass: 'sesame', name: 'stock-1', reconnect: false });
         (await client.services.add({ name: 'stock', version: '1.4.0' })).addEndpoint('level', () => {});
         client.subscribe('jobs.>', { queue: 'workers', callback: () => {} });

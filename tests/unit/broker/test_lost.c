@@ -316,7 +316,7 @@ static struct expected node_stops(void)
 
 static struct expected work_queue_full(void)
 {
-    configure("work_queues: {subject: foo, group: w, max_pending: 2500}");
+    configure("work_queues: {subject: foo, group: w, max_pending: 2500, max_wait: 30s}");
     publish(5, 1000);
     return (struct expected){"$G", 3};
 }
@@ -331,7 +331,7 @@ static struct expected job_expired(void)
 
 static struct expected requester_gone(void)
 {
-    configure("work_queues: {subject: foo, group: w}");
+    configure("work_queues: {subject: foo, group: w, max_wait: 30s}");
     say(join(0), "PUB foo _INBOX.a 0\r\n\r\n");
     pass(6);
     return (struct expected){"$G", 1};
@@ -341,7 +341,7 @@ static struct expected worker_gone(void)
 {
     struct client *c = join(1);
 
-    configure("work_queues: {subject: foo, group: w}");
+    configure("work_queues: {subject: foo, group: w, max_wait: 30s}");
     say(c, "SUB foo w 1\r\n");
     publish(2, 10);
     heard(c);

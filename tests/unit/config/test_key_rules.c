@@ -40,7 +40,7 @@ Test(key_rules, invalid_entries_are_rejected)
     char text[200];
 
     cr_expect_null(build_auth("queue_groups: { subject: \"a.*\", group: w, key_token: 2 }\n"
-                              "work_queues: { subject: a.b, group: w }"));
+                              "work_queues: { subject: a.b, group: w, max_wait: 30s }"));
     cr_expect_not_null(strstr(complaints, "in both"), "%s", complaints);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         snprintf(text, sizeof text, "queue_groups: [ %s ]", rows[i][0]);

@@ -196,7 +196,8 @@ Test(settings_operator, top_level_rules_serve_each_account_but_the_system_accoun
     struct auth_account account = {.name = test_key("A")};
     struct auth_account system = {.name = AUTH_SYSTEM_ACCOUNT};
 
-    read_trust(in_memory("last_value: [a], work_queues: [ { subject: b, group: g } ]"));
+    read_trust(
+        in_memory("last_value: [a], work_queues: [ { subject: b, group: g, max_wait: 30s } ]"));
     operator_share_rules(settings->options->auth, &account);
     operator_share_rules(settings->options->auth, &system);
     cr_expect(account.last_value.rule_count == 1 && account.of_modules[work_queues_slot] != NULL);

@@ -4,4 +4,4 @@ serviceAccounts:
   grants:
     web/front: {publish: [billing.ask], services: [www]}
 config:
-  work_queues: [{subject: billing.jobs, group: workers}]
+  work_queues: [{subject: billing.jobs, group: workers, max_wait: 30s}]

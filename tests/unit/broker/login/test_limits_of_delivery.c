@@ -16,7 +16,7 @@ static const struct {
 } ways[WAYS] = {
     [LIVE] = {"live message", "", false},
     [STORED] = {"stored value", "last_value: \"t.>\"", true},
-    [JOB] = {"job", "work_queues: [ {subject: \"t.*\", group: w} ]", true},
+    [JOB] = {"job", "work_queues: [ {subject: \"t.*\", group: w, max_wait: 30s} ]", true},
     [WILL] = {"will", "", false},
     [PRESENCE] = {"notice", "last_value: [ {subject: \"t.>\", ends_with_client: true} ]", false},
 };

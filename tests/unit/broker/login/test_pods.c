@@ -144,9 +144,10 @@ static struct client *expired_worker(struct client **requester)
 {
     struct client *worker;
 
-    configure(text_of("work_queues: [ {subject: jobs, group: q, max_work: 1h} ]\nauthorization { "
-                      "tokens: [ %s ] }",
-                      issuer_with(POD)));
+    configure(text_of(
+        "work_queues: [ {subject: jobs, group: q, max_work: 1h, max_wait: 30s} ]\nauthorization { "
+        "tokens: [ %s ] }",
+        issuer_with(POD)));
     worker = show(token_until(fixture.now_ns / 1000000000 + 10));
     *requester = end_user("bob", "");
     say(worker, "SUB jobs q 1\r\n");

@@ -99,8 +99,8 @@ Test(idle_accounts, clients_interest_holds_and_the_configuration_keep_an_account
 
 Test(idle_accounts, account_that_has_lost_its_rules_is_freed_and_others_keep_their_values)
 {
-    const char *rules =
-        "{ last_value: { subject: a, keep: 5 }, work_queues: { subject: j, group: w } }";
+    const char *rules = "{ last_value: { subject: a, keep: 5 }, work_queues: { subject: j, group: "
+                        "w, max_wait: 30s } }";
     struct client *c;
 
     configure(text_of("accounts { first %s, shop %s, last %s }", rules, rules, rules));

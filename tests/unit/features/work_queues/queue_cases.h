@@ -11,7 +11,9 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#define RULE(more) "work_queues: [ {subject: \"jobs.>\", group: w, " more "} ]\n"
+#define RULE_WITH_WAIT(max_wait, more)                                                             \
+    "work_queues: [ {subject: \"jobs.>\", group: w, max_wait: " max_wait ", " more "} ]\n"
+#define RULE(more) RULE_WITH_WAIT("30s", more)
 #define JOB(subject, text) "PUB jobs." subject " 1\r\n" text "\r\n"
 #define REQUEST(text) "PUB jobs.a in 1\r\n" text "\r\n"
 

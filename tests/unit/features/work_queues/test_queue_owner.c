@@ -248,7 +248,7 @@ static void send_request(struct fake_route *from, uint64_t sent_ms, char text)
                     (unsigned long long)(sent_ms * CLOCK_NS_PER_MS), text);
 }
 
-Test(shared_queue, requests_that_were_stuck_in_transit_are_overtaken)
+Test(shared_queue, requests_that_were_stuck_in_transit_keep_their_order)
 {
     struct fake_route *b;
     struct client *c;
@@ -262,69 +262,47 @@ Test(shared_queue, requests_that_were_stuck_in_transit_are_overtaken)
     send_request(b, 3900, '3');
     send_request(b, 4000, '4');
     for (unsigned i = 0; i < 4; i++) {
-        cr_assert_eq(jobs_of(c)[0], "1342"[i]);
+        cr_assert_eq(jobs_of(c)[0], "1234"[i]);
         respond(c, i);
     }
 }
 
-Test(shared_queue, requests_from_the_other_side_of_a_partition_are_overtaken)
+/* The requests of 20 s arrive together, and the owner cannot tell how long they were in transit. */
+Test(shared_queue, requests_from_a_hang_of_the_owner_delay_others_for_at_most_max_wait)
 {
     struct fake_route *b;
     struct client *c;
 
-    begin_with(RULE(""));
+    begin_with(RULE_WITH_WAIT("1s", ""));
     c = worker_on(0, "jobs.>");
+    b = node_with_rule("b", "2 0");
+    for (unsigned ms = 1000; ms < 21000; ms += 100)
+        send_request(b, ms, '1');
+    cr_assert_str_eq(jobs_of(c), "1");
+    wait_for(1.1);
+    send_request(b, 22100, '2');
+    respond(c, 0);
+    cr_expect_str_eq(jobs_of(c), "2");
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 199);
+}
+
+Test(shared_queue, requests_from_the_other_side_of_a_partition_expire_by_their_age)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin_with(RULE_WITH_WAIT("3s", ""));
+    c = worker_on(0, "jobs.>");
+    wait_for(30);
     b = node_with_rule("b", "2 0");
     send_request(b, 20000, '1');
     fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 0 20000000000 1 in 0 1\r\n2\r\n");
     send_request(b, 20000, '3');
-    for (unsigned i = 0; i < 3; i++) {
-        cr_assert_eq(jobs_of(c)[0], "132"[i]);
+    for (unsigned i = 0; i < 2; i++) {
+        cr_assert_eq(jobs_of(c)[0], "13"[i]);
         respond(c, i);
     }
-}
-
-Test(shared_queue, requests_from_behind_a_broken_link_are_overtaken)
-{
-    struct fake_route *b;
-
-    begin_with(RULE(""));
-    b = node_with_rule("b", "2 2");
-    fake_route_say(b, WQ "CREDIT 7 0 5 0 jobs.a\r\n");
-    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 1 0 0 0 in 0 1\r\n1\r\n");
-    wait_for(1);
-    fake_route_say(b, WQ "PEERS 2 0\r\n");
-    send_request(b, 1000, '2');
-    fake_route_say(b, WQ "CREDIT 7 1 5 0 jobs.a\r\n");
-    expect_part(fake_route_heard(b), " in 0 1\r\n2\r\n");
-}
-
-Test(shared_queue, former_owner_marks_the_requests_that_were_overtaken)
-{
-    struct fake_route *b;
-    struct client *c;
-
-    begin_with(RULE(""));
-    b = node_with_rule("b", "2 0");
-    send_request(b, 1000, '1');
-    send_request(b, 1000, '2');
-    wait_for(3);
-    c = worker_on(0, "jobs.>");
-    send_request(b, 4000, '3');
-    jobs_of(c);
-    respond(c, 0);
-    drain();
-    expect_part(fake_route_heard(b), " 13 in 0 1\r\n2\r\n");
-}
-
-Test(shared_queue, overtaken_request_keeps_its_longer_wait_at_the_next_owner)
-{
-    begin_with(RULE(""));
-    wait_for(60);
-    fake_route_say(node_with_rule("b", "2 0"),
-                   "MMSG $G jobs.a work_queues w 0 0 0 5 50000000000 9 in 0 1\r\n1\r\n");
-    wait_for(1);
-    cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "1");
+    cr_expect_eq(lost(LOSS_JOB_EXPIRED), 1);
 }
 
 Test(shared_queue, node_that_has_hung_sends_no_job_into_a_route_that_may_be_dead)
@@ -344,7 +322,7 @@ Test(shared_queue, jobs_from_another_node_keep_their_age_and_order)
 {
     struct fake_route *b;
 
-    begin_with(RULE("max_in_flight: 9, max_wait: 2s"));
+    begin_with(RULE_WITH_WAIT("2s", "max_in_flight: 9"));
     pass(5);
     b = node_with_rule("b", "1 0");
     say(publisher, JOB("a", "4"));

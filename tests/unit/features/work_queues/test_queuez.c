@@ -2,7 +2,7 @@
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/monitor/get_endpoint.h"
 
-#define RULE "work_queues: [ {subject: \"jobs.>\", group: workers} ]"
+#define RULE "work_queues: [ {subject: \"jobs.>\", group: workers, max_wait: 30s} ]"
 #define LABELS "{account=\"SHOP\",subject=\"jobs.>\",group=\"workers\"} "
 
 /* The worker has one job, and two have waited for 1.5 seconds. */

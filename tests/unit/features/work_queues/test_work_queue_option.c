@@ -17,6 +17,14 @@ Test(work_queue_option, m_means_minutes_and_the_rest_has_defaults)
               rule->dead_letter == NULL);
 }
 
+Test(work_queue_option, missing_max_wait_is_an_error_that_explains_how_to_choose_it)
+{
+    cr_expect_null(build_auth("work_queues: { subject: a, group: w }"));
+    cr_expect_not_null(strstr(complaints, "needs max_wait"), "%s", complaints);
+    cr_expect_not_null(strstr(complaints, "the callers' timeout"), "%s", complaints);
+    cr_expect_not_null(strstr(complaints, "a separate entry with up to 10m"), "%s", complaints);
+}
+
 Test(work_queue_option, wildcard_of_rabbitmq_is_an_error)
 {
     cr_expect_null(build_auth("work_queues: { subject: \"a.#\", group: w }"));
@@ -36,10 +44,13 @@ Test(work_queue_option, invalid_entries_are_rejected)
         {"{ subject: \"a..b\", group: w }", "subject is not valid"},
         {"{ subject: a, group: \"w w\" }", "group is not valid"},
         {"{ subject: a, group: w, max_wait: 11m }", "up to 10m"},
+        {"{ subject: a, group: w, max_wait: 0s }", "up to 10m"},
         {"{ subject: a, group: w, max_in_flight: 0 }", "from 1"},
         {"{ subject: a, group: w, dead_letter: \"b.*\" }", "dead_letter is not valid"},
-        {"{ subject: \"a.>\", group: w, dead_letter: a.dead }", "its own entry"},
-        {"{ subject: \"a.*\", group: w }, { subject: \"*.b\", group: w }", "must not overlap"},
+        {"{ subject: \"a.>\", group: w, max_wait: 1s, dead_letter: a.dead }", "its own entry"},
+        {"{ subject: \"a.*\", group: w, max_wait: 1s }, { subject: \"*.b\", group: w, max_wait: 1s "
+         "}",
+         "must not overlap"},
         {"{ subject: a, group: w, credit: 1 }",
          "unknown field \"credit\"; expected subject, group"},
         {"{ subject: a, group: w, max_pending: \"8mb\" }", "without quotes"},

@@ -215,9 +215,8 @@ Test(work_queue, request_from_another_account_waits_and_is_answered)
     struct client *c;
 
     configure("accounts { A { users: [ {user: ann, password: x} ], exports: [ {service: "
-              "\"jobs.>\"} ]\n" RULE_WITH_WAIT(
-                  "5m", "") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
-                            "{service: {account: A, subject: \"jobs.>\"}} ] } }");
+              "\"jobs.>\"} ]\n" RULE_WITH_WAIT("5m", "") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
+                                  "{service: {account: A, subject: \"jobs.>\"}} ] } }");
     publisher = join_as(1, "bob");
     c = join_as(2, "ann");
     say(publisher, "SUB in 9\r\n" REQUEST("1"));
@@ -300,7 +299,7 @@ Test(work_queue, requester_and_dead_letters_learn_of_full_and_expired)
 {
     struct client *dead = join(2);
 
-    begin_with(RULE("max_wait: 2s, max_pending: 300, dead_letter: dead"));
+    begin_with(RULE_WITH_WAIT("2s", "max_pending: 300, dead_letter: dead"));
     say(dead, "SUB dead 1\r\n");
     say(publisher, REQUEST("1") REQUEST("2"));
     expect_part(heard(publisher), "503\r\nNats-Job-Lost: work_queue_full\r\n");
@@ -328,7 +327,7 @@ Test(work_queue, queue_stops_growing_while_the_memory_is_full)
 
 Test(work_queue, log_says_when_no_worker_has_subscribed_to_an_expired_job)
 {
-    begin_with(RULE("max_wait: 1s"));
+    begin_with(RULE_WITH_WAIT("1s", ""));
     worker_on(0, "jobs.a");
     fixture_keep_log();
     say(publisher, JOB("a", "1") JOB("a", "2"));
@@ -580,7 +579,7 @@ Test(work_queue, worker_that_must_move_gets_jobs_for_30_seconds_and_goes_when_it
 
 Test(work_queue, undrain_cancels_the_move_of_a_worker)
 {
-    begin_with(RULE("max_wait: 1m"));
+    begin_with(RULE_WITH_WAIT("1m", ""));
     for (unsigned shard = 0; shard < 2; shard++) {
         struct client *c = worker_on(shard, "jobs.>");
 
@@ -652,7 +651,7 @@ Test(work_queue, leaf_node_learns_of_the_queue_and_sends_it_jobs)
     begin_with(RULE(""));
     leaf = fake_leaf_joins("west");
     say(join(0), "");
-    configure("work_queues: {subject: \"jobs.*\", group: w}");
+    configure("work_queues: {subject: \"jobs.*\", group: w, max_wait: 30s}");
     say(join(0), "");
     text = fake_leaf_heard(leaf);
     expect_part(text, "LS+ jobs.* w 1\r\n");

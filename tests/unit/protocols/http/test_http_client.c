@@ -100,7 +100,7 @@ Test(http, reply_to_a_job_does_not_get_the_status_of_an_earlier_loss)
 {
     struct client *c;
 
-    configure("work_queues: {subject: jobs, group: w}");
+    configure("work_queues: {subject: jobs, group: w, max_wait: 30s}");
     fixture.port_kind = PORT_HTTP;
     c = join_saying(1, NULL);
     say(c, POST("/publish/_GR_.a", "") POST("/publish/$JOB.1", ""));
