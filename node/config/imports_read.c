@@ -254,24 +254,22 @@ static bool lists_importer(const struct export *export, const void *name)
     return false;
 }
 
-/* The messages of an imported stream stay in the exporting account, so only that account can store them. */
+/* The messages of an imported stream are delivered live, so the importer's rule would never store them. */
 static void check_last_values(struct reading *reading, struct conf_place place,
                               const struct auth_account *account)
 {
     const struct last_value_option *option = &account->last_value;
     const struct import_list *streams = &account->imports->of[IMPORT_STREAM];
     const struct import *import = &streams->items[streams->count - 1];
-    struct bytes there = subject_transform_source(import->inward);
 
     for (size_t i = 0; i < option->rule_count; i++) {
         if (!subject_overlap(bytes_of_str(option->rules[i].pattern),
                              subject_transform_source(import->outward)))
             continue;
         auth_report(reading->r, place,
-                    "last_value: \"%.60s\" of %.40s matches an imported stream. Narrow it, and add "
-                    "\"%.*s\" to last_value of %.40s: importers get its stored messages",
-                    option->rules[i].pattern, account->name, there.len < 60 ? (int)there.len : 60,
-                    there.data, import->account);
+                    "last_value: \"%.60s\" of %.40s matches an imported stream, whose messages are "
+                    "not stored. Narrow it, or let %.40s publish through a service import",
+                    option->rules[i].pattern, account->name, import->account);
     }
 }
 
