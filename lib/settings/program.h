@@ -164,7 +164,6 @@ struct settings_program {
     const struct block_alias *block_aliases; /* ends with a NULL alias; or NULL */
     const struct unsupported_option *unsupported;
     size_t unsupported_count;
-    bool unsupported_were_removed; /* they are former options of this program, not of nats-server */
     const struct command_flag *commands;
     size_t command_count;
     size_t options_size; /* sizeof(struct options) */

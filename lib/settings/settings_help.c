@@ -254,10 +254,6 @@ static void write_commands(const struct settings_program *program, FILE *out)
 
 static void write_unsupported_heading(const struct settings_program *program, FILE *out)
 {
-    if (program->unsupported_were_removed) {
-        fputs("\n## Removed options\n\n", out);
-        return;
-    }
     fprintf(out,
             "\n"
             "## Options of nats-server that %s does not have\n\n"
@@ -270,6 +266,8 @@ static void write_unsupported_heading(const struct settings_program *program, FI
 
 static void write_unsupported(const struct settings_program *program, FILE *out)
 {
+    if (program->unsupported_count == 0)
+        return;
     write_unsupported_heading(program, out);
     fputs("| options | flags | effect | reason, or what to do instead |\n|---|---|---|---|\n", out);
     for (size_t i = 0; i < program->unsupported_count; i++) {

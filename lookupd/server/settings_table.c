@@ -210,23 +210,6 @@ static const struct option options_table[] = {
     LOG_FILE_OPTIONS(SECTION_LOG),
 };
 
-static const struct unsupported_option removed_table[] = {
-    {"gate", "gate", "<host:port>", .feature = "the gate any more",
-     .instead = "connect clients to the nodes, through the DNS name nodes.natter, a load balancer "
-                "or a list of seed nodes. gate.advertise, gate.balance and gate.balance_after are "
-                "now client_advertise, balance and balance_after. If the nodes use TLS, set "
-                "relay_requires_tls"},
-    {NULL, "gate_advertise", "<host:port>", .feature = "the gate any more",
-     .instead = "use --client_advertise with an address that leads to the nodes"},
-    {NULL, "gate_balance gate_balance_after", NULL, .feature = "the gate any more",
-     .instead = "use --balance and --balance_after"},
-    {"websocket.listen websocket.host websocket.net websocket.port websocket.no_tls "
-     "websocket.same_origin websocket.allowed_origins websocket.allowed_origin "
-     "websocket.allow_origins websocket.allow_origin websocket.origins websocket.origin",
-     NULL, NULL, .feature = "the WebSocket gate any more",
-     .instead = "set this option on the nodes, and connect clients to their WebSocket port"},
-};
-
 static const struct command_flag command_table[] = {
     CONFIG_COMMANDS,
     {"sl signal", "<signal>[=<pid>]", COMMAND_SIGNAL, NULL,
@@ -374,9 +357,6 @@ const struct settings_program lookupd_program = {
     .section_count = SECTION_COUNT,
     .options = options_table,
     .option_count = ROWS(options_table),
-    .unsupported = removed_table,
-    .unsupported_count = ROWS(removed_table),
-    .unsupported_were_removed = true,
     .commands = command_table,
     .command_count = ROWS(command_table),
     .options_size = sizeof(struct options),

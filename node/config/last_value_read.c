@@ -78,8 +78,6 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                 auth_read_limit(r, value, &rule.max_bytes);
             else if (auth_is_key(value, "max_bytes_per_end_user"))
                 auth_read_limit(r, value, &rule.max_bytes_per_end_user);
-            else if (auth_is_key(value, "max_bytes_per_person"))
-                auth_report(r, value->place, "this option was renamed to max_bytes_per_end_user");
             else if (auth_is_key(value, "grace"))
                 read_grace(r, value, &rule.grace_ns);
             else if (!auth_is_key(value, "subject"))

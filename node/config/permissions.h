@@ -101,8 +101,7 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
 
 /* The inbox of an HTTP request is "_INBOX.<128 random bits>._http". Nobody can guess it, so it is safe to let
- * responders publish to "_INBOX.*._http". The random token comes second because older nodes let end users subscribe
- * below any second token that they know. */
+ * responders publish to "_INBOX.*._http". */
 #define HTTP_INBOX_SUFFIX "._http"
 
 /* Whether <subject> is such an inbox, and <p>, which may be NULL, belongs to a token. Only the node may then subscribe

@@ -56,12 +56,7 @@ describe("values", () => {
       if (set !== "existing-secrets") assert.match(attempt(set), /existingSecret: name a Secret with the keys/, set);
     }
   });
-  it("of the removed gate are refused with their replacement", () => {
-    assert.match(refusal("--set", "lookupd.config.gate.balance=true"), /gate was removed.* Service shop-natter\. Use client_advertise, balance/);
-    assert.match(refusal("--set", "lookupd.config.websocket.same_origin=true"), /same_origin: the gate was removed.* Use config\.websocket/);
-    assert.match(refusal("--set", "merge.Service/gate.spec.type=NodePort"), /gate was removed.* Use Service\/node/);
-    assert.doesNotMatch(JSON.stringify(render("default", "--set", "lookupd.config.gate=null")), /\bgate\b|\\ngate|port":4162/i);
-  });
+
   it("for an Ingress do not turn TLS off silently", () => {
     const values = "accessSecret=users,websocket.enabled=true,websocket.host=a.example.org,tls.clients.enabled=true,tls.clients.secretName=a";
     assert.match(refusal("--set", values), /Set config\.websocket\.no_tls/);
@@ -553,8 +548,7 @@ describe("merge and patch", () => {
   const refused = (patch) => refusal(...withValues(stringify({ patch })));
 
   it("change every object of the chart", () => {
-    const names = JSON.parse(readFileSync(join(chart, "values.schema.json"), "utf8")).definitions.object.enum
-      .filter((name) => name !== "Service/gate"); // listed only so that the chart can explain its removal
+    const names = JSON.parse(readFileSync(join(chart, "values.schema.json"), "utf8")).definitions.object.enum;
     const merge = Object.fromEntries(names.map((name) => [name, { metadata: { annotations: { name } } }]));
     const found = new Set();
     const rare = { websocket: { parentRefs: [{ name: "public" }] }, tls: { cluster: { enabled: true, allowNonTLS: true, secretName: "cluster" } } };

@@ -65,27 +65,7 @@ http.port: other ports are not supported
 name: it is the name of the pod
 {{- end }}
 
-{{/* Refuses the values of the gate, which earlier versions had. The schema still lists Service/gate, so that users
-     get this error. */}}
-{{- define "natter.checkRemoved" -}}
-{{- $advice := printf "the gate was removed, and clients connect to the Service %s" (include "natter.name" .) -}}
-{{- if .Values.lookupd.config.gate -}}
-{{- fail (printf "lookupd.config.gate: %s. Use client_advertise, balance and balance_after in lookupd.config, and set lookupd.config.gate to null" $advice) -}}
-{{- end -}}
-{{- range $key, $value := omit (.Values.lookupd.config.websocket | default dict) "advertise" -}}
-{{- if not (kindIs "invalid" $value) -}}
-{{- fail (printf "lookupd.config.websocket.%s: %s. Use config.websocket" $key $advice) -}}
-{{- end -}}
-{{- end -}}
-{{- range list "merge" "patch" -}}
-{{- if get (get $.Values .) "Service/gate" -}}
-{{- fail (printf "%s.Service/gate: %s. Use Service/node" . $advice) -}}
-{{- end -}}
-{{- end -}}
-{{- end }}
-
 {{- define "natter.check" -}}
-{{- include "natter.checkRemoved" . -}}
 {{- include "natter.checkOptions" (dict "value" "config" "options" (omit .Values.config "authorization" "accounts") "reserved" (include "natter.reservedNodeOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "lookupd.config" "options" .Values.lookupd.config "reserved" (include "natter.reservedLookupdOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "leafnodes" "options" .Values.leafnodes "reserved" dict) -}}

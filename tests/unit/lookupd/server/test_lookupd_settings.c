@@ -162,18 +162,6 @@ Test(lookupd_settings, blocks_that_differ_in_case_are_merged)
                                "n.conf:1 and drops \"authorization\" of line 1; write one block\n");
 }
 
-Test(lookupd_settings, removed_options_name_their_replacement)
-{
-    cr_expect_not_null(strstr(error_in("gate { port: 4162 }"), "nodes.natter"));
-    cr_expect_not_null(strstr(error_in("gate { balance: true }"), "set relay_requires_tls"));
-    cr_expect_not_null(strstr(error_in("websocket { port: 8080 }"), "on the nodes"));
-    cr_expect_null(flags("--gate_advertise", "a", NULL));
-    cr_expect_not_null(strstr(err_text, "--client_advertise"), "%s", err_text);
-    cr_expect_null(flags("--gate_balance_after=5", NULL));
-    cr_expect_not_null(strstr(err_text, "--balance_after"), "%s", err_text);
-    cr_expect_not_null(config("gate { port: 0 }"), "it was switched off: %s", err_text);
-}
-
 Test(lookupd_settings, advertised_websocket_address_needs_a_port)
 {
     cr_expect_not_null(config("websocket { advertise: \"a:443\" }"), "%s", err_text);
