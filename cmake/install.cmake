@@ -1,4 +1,4 @@
-# What `cmake --install` installs. docs/guides/linux-service.md shows how to use it.
+# What `cmake --install` installs. docs/guides/install.md shows how to use it.
 #
 #     cmake --install build/release --prefix /usr/local
 #     cmake --install build/release --component node        # only natter-node; also lookupd and cli

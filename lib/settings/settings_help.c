@@ -193,7 +193,7 @@ static void write_option_row(const struct settings_program *program, FILE *out,
     write_flag_names(out, option->flags);
     fprintf(out, " | %s | %s | %s | %s%s.%s |\n", expected, by_default,
             option->is_reloadable ? "yes" : "restart",
-            option->is_unstable ? "**[Unstable](compatibility.md).** " : "", option->help,
+            option->is_unstable ? "**[Unstable](status.md#compatibility).** " : "", option->help,
             option->zero_is_default ? " 0 means the default." : "");
 }
 

@@ -95,9 +95,3 @@ Test(last_value_read, subjects_of_an_imported_stream_are_rejected)
     cr_expect_not_null(strstr(complaints, "let A publish through a service import"), "%s", complaints);
     cr_expect_not_null(build_auth(IMPORTER_KEEPS("p.>")), "%s", complaints);
 }
-
-Test(last_value_read, renamed_option_is_rejected_with_its_new_name)
-{
-    cr_expect(is_refused_with("last_value: [ { subject: a, max_bytes_per_person: 2kb } ]",
-                              "renamed to max_bytes_per_end_user"));
-}

@@ -1,4 +1,4 @@
-/* Later versions may send these additions without asking: see docs/reference/compatibility.md. */
+/* Later versions may send these additions without asking: see docs/reference/status.md#compatibility. */
 #include "tests/unit/features/values/value_lines.h"
 
 #define NEW_FIELDS ",\"new_flag\":true,\"new_block\":{\"list\":[1.5,null,\"x\"]}"

@@ -32,7 +32,7 @@ Test(server_session, operations_between_nodes_are_ignored)
     cr_expect_str_eq(hears(a), "PONG\r\n");
 }
 
-/* See docs/reference/compatibility.md. */
+/* See docs/reference/status.md#compatibility. */
 Test(server_session, later_version_may_send_new_fields_and_verbs_but_no_new_operation)
 {
     struct server *a = server_registers_with(
