@@ -469,9 +469,10 @@ static const struct option options_table[] = {
      .help = "Drop and count the messages for a node when this much data is waiting to be sent to "
              "it. At least max_payload"},
     {"cluster.lanes", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_CHOICE, FIELD(cluster_lanes),
-     .choices = "auto always never", .default_number = LANES_AUTO, .is_reloadable = true,
+     .choices = "auto always never", .default_number = LANES_NEVER, .is_reloadable = true,
      .help = "When a shard opens a lane, its own connection to another node: under heavy traffic "
-             "(auto), with the first message (always), or never"},
+             "(auto), with the first message (always), or never. Lanes can reorder the messages of "
+             "different connections"},
     SERVER_PING_OPTIONS("cluster.", SECTION_CLUSTER, cluster_ping_interval_ns, cluster_ping_max),
     {"zone", NULL, "zone", "<name>", SECTION_CLUSTER, OPTION_TEXT, FIELD(zone),
      .default_label = "none",

@@ -7,7 +7,7 @@ process.env.NATTER_SHARDS = '4';
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
-const { dial, listen, startMember, until } = require('../../support/harness');
+const { clusterBlock, dial, listen, startMember, startNode, until } = require('../../support/harness');
 
 const COUNT = 3000;
 const POOL = 4;
@@ -72,6 +72,28 @@ for (const [kind, [rule, group]] of Object.entries(rules)) {
         await assertInOrder(subscriber);
     });
 }
+
+it('opens no lane under load, until the nodes enable lanes', async (t) => {
+    const start = (routes) =>
+        startNode((node, lanes = '') => clusterBlock(node, routes, lanes), undefined, { killAfter: t });
+    const far = await start([]);
+    const subscriber = await open(t, far.port, `${QUIET}SUB price.* 1\r\n`);
+    subscriber.removeAllListeners('data').resume();
+    const near = await start([far.routePort]);
+    const pool = [];
+    while (pool.length < POOL) pool.push(await open(t, near.port, QUIET));
+    const burst = `${pub('x'.repeat(10_000)).repeat(50)}PING\r\n`;
+    const routeAfterBurst = async () => {
+        for (const socket of pool) Object.assign(socket, { text: '' }).write(burst);
+        for (const socket of pool) await socket.hears(/PONG/);
+        return (await near.page('routez')).routes[0];
+    };
+    await until(async () => (await routeAfterBurst())?.out_msgs > 0);
+    // A node measures its load four times per second.
+    for (const end = Date.now() + 2000; Date.now() < end;) assert.equal((await routeAfterBurst()).lanes, 0);
+    for (const node of [far, near]) await node.reloadAndWait('lanes: auto');
+    await until(async () => (await routeAfterBurst()).lanes > 0);
+});
 
 // Otherwise the next message of a publisher would take the route, and overtake those on its lane.
 it('ends the lanes when a reload adds such a rule', async (t) => {

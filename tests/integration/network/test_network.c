@@ -313,7 +313,7 @@ Test(network, burst_over_slow_line_keeps_the_route)
     enum { BYTES_PER_SECOND = 700000, SIZE = 50000, COUNT = 70, BURST_MS = 30000 };
     static const char config[] = "server_name: n%d\ncluster { name: test, listen: "
                                  "\"10.99.0.%d:6222\", ping_interval: \"700ms\"\n"
-                                 "routes: [ %s ] }\n";
+                                 "lanes: auto, routes: [ %s ] }\n";
     static char payload[SIZE];
     char text[512];
 
