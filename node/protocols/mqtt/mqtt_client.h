@@ -103,7 +103,7 @@ bool mqtt_keep_will(struct mqtt_client *m, const struct mqtt_connect *connect);
 void mqtt_will_note_input(struct mqtt_client *m);
 
 /* Call it before publishing a retained message, and call client_backdate() with 0 afterwards. A message that has lain
- * unread while the node hung is backdated if it is a status, or if its device may have given up the connection. Then it
+ * unread while the node hung is backdated if it is a status, or if its connection is older than the hang. Then it
  * cannot replace a newer message that the device has published through another node. */
 void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic);
 

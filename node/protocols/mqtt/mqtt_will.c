@@ -135,14 +135,12 @@ void mqtt_will_note_retained(struct mqtt_client *m, struct bytes topic)
     uint64_t sent_ns = shard_view(shard).now_ns - age_ns;
     bool is_status =
         m->will != NULL && bytes_equal(topic, bytes_of(m->will->text, m->will->topic_len));
-    /* A device that gets no PINGRESP may give up after half of its keep-alive. The hang has begun at most one pulse
-     * after <sent_ns>. */
-    bool may_have_left = age_ns > m->keep_alive_s * CLOCK_NS_PER_SEC / 2 &&
-                         session_view(m->client).connected_ns <= sent_ns + PULSE_NS;
+    /* The hang has begun at most one pulse after <sent_ns>. */
+    bool is_old_connection = session_view(m->client).connected_ns <= sent_ns + PULSE_NS;
 
     if (is_status)
         m->will->has_status = true;
-    if (may_have_left || (is_status && age_ns > 0 && m->will->alive_ns <= sent_ns + PULSE_NS))
+    if (age_ns > 0 && (is_old_connection || (is_status && m->will->alive_ns <= sent_ns + PULSE_NS)))
         client_backdate(m->client, sent_ns);
 }
 

@@ -81,21 +81,19 @@ describe('wills in a cluster', { concurrency: true }, () => {
     it('a retained message that has lain at a hung node does not replace a newer one', async (t) => {
         const { first, second, cable } = await twoNodes(t);
         const set = (device, topic, payload) => { device.publish(topic, payload, { retain }); return device.sync(); };
-        const [old, patient] = await Promise.all([4, 600].map((keepAlive) => mqtt.connect(first.mqttPort, { keepAlive })));
+        const old = await mqtt.connect(first.mqttPort, { keepAlive: 600 }); // a device can move long before that ends
         first.signal('SIGSTOP');
         cable.cut();
         await hasRoutes(second, 0);
         for (const [topic, payload] of [['door', 'open'], ['lamp', 'on'], ['lamp', 'off']]) old.publish(topic, payload, { retain });
         const moved = await mqtt.connect(second.mqttPort, { keepAlive: 2 });
         await set(moved, 'door', 'closed');
-        await set(moved, 'mode', 'day');
         await moved.closed(); // after three seconds, which the first node notices
         first.signal('SIGCONT');
-        // Devices that cannot have left, and new ones, still replace the messages of others.
-        await set(patient, 'mode', 'night');
+        // New connections still replace the messages of others.
         for (const payload of ['1', '2']) await set(await mqtt.connect(first.mqttPort, { keepAlive: 4 }), 'count', payload);
         cable.isCut = false;
-        for (const [topic, payload] of Object.entries({ lamp: 'off', mode: 'night', count: '2', door: 'closed' })) {
+        for (const [topic, payload] of Object.entries({ lamp: 'off', count: '2', door: 'closed' })) {
             for (const node of [second, first]) await hasStatus(node, topic, payload);
         }
     });
