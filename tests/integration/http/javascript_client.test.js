@@ -31,6 +31,12 @@ const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => St
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
 const inSeconds = (seconds) => Math.ceil(Date.now() / 1000) + seconds;
 
+// <constants> replace those of the JavaScript client.
+function importClient(constants = {}) {
+    const source = SOURCE.replace(/^const (\w+) = (\w+)/gm, (_, name, value) => `const ${name} = ${constants[name] ?? value}`);
+    return import(`data:text/javascript,${encodeURIComponent(`${source}//# sourceURL=natter.js`)}`);
+}
+
 // Nodes behind a proxy. The backend publishes at the last node.
 class Site {
     nodes = [];
@@ -112,10 +118,9 @@ class Site {
         return numbers(count);
     }
 
-    // Returns a client of Ann, with the list <states>. <constants> replace those of the JavaScript client.
+    // Returns a client of Ann, with the list <states>. <constants> are for importClient().
     async connect(claims = () => ({}), constants = {}, options = {}) {
-        const source = SOURCE.replace(/^const (\w+) = (\w+)/gm, (_, name, value) => `const ${name} = ${constants[name] ?? value}`);
-        const { connect } = await import(`data:text/javascript,${encodeURIComponent(`${source}//# sourceURL=natter.js`)}`);
+        const { connect } = await importClient(constants);
         const states = [];
         const token = async () => tokenOf('ann', { rooms: ['a', 'b', 'c'], ...claims() });
         const natter = connect({ url: this.url, token, WebSocket, onstate: (state) => states.push(state), ...options });
@@ -480,6 +485,27 @@ describe('natter.js', { concurrency: 3 }, () => {
         await receives(room, ['missed']);
     });
 
+    it('reconnects when the browser comes online, also during a handshake after many failures', async (t) => {
+        const site = await Site.start(t);
+        const { connect } = await importClient({ SILENCE_MS: 1e6, RESPONSE_TIMEOUT_MS: 1e6, RETRY_MS_MIN: 1, RETRY_MS_MAX: 1e9 });
+        const browser = new EventTarget();
+        globalThis.addEventListener = browser.addEventListener.bind(browser);
+        const natter = connect({ url: site.url, user: 'web', pass: 'x', WebSocket });
+        delete globalThis.addEventListener;
+        site.cleanups.push(() => natter.close());
+        const room = await subscribe(natter, 'room.a');
+        site.intercept = ({ headers }) => headers.upgrade;
+        site.silenceStreams();
+        await site.publish('room.a', 'missed');
+        for (let count = 2; count < 30; count++) { // enough for a backoff of hours
+            browser.dispatchEvent(new Event('online'));
+            await until(() => site.upgrades >= count);
+        }
+        site.intercept = undefined;
+        browser.dispatchEvent(new Event('online'));
+        await receives(room, ['missed']);
+    });
+
     it('leaves a room although its last status was not sent yet', async (t) => {
         const natter = await (await Site.start(t)).connect();
         let members;
@@ -599,6 +625,25 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         await publishAll(natter, 'price.z', numbers(100));
         await receives(price, numbers(100));
         assert.deepEqual([calls, countPosts(site)], [2, 0]);
+    });
+
+    it('reconnects once after 403 if it uses cookies, but not with a password', async (t) => {
+        const site = await Site.start(t, 1, CONFIG.replace('user: web, password: x }', '$&, { user: reader, password: x, permissions { publish: a } }'));
+        let rooms = ['a'];
+        const natter = await site.connect(undefined, {}, { token: undefined, WebSocket: class extends WebSocket {
+            constructor(url) { super(url, { headers: { cookie: `token=${tokenOf('ann', { rooms })}` } }); }
+        } });
+        const price = await subscribe(natter, 'price.z');
+        rooms = ['z'];
+        await publishAll(natter, 'price.z', numbers(100));
+        await receives(price, numbers(100));
+        await assert.rejects(natter.publish('price.a', 'x'), { status: 403 });
+        assert.deepEqual([site.upgrades, countPosts(site)], [3, 0]);
+
+        const reader = await site.connect(undefined, {}, { token: undefined, user: 'reader', pass: 'x' });
+        await subscribe(reader, 'price.z');
+        await assert.rejects(reader.publish('price.z', 'x'), { status: 403 });
+        assert.deepEqual(reader.states, ['live']);
     });
 
     it('pipelines, finishes pending publishes in a drain, and sends new ones after the reconnect', async (t) => {

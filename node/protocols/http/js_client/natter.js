@@ -217,12 +217,6 @@ class Connection {
         return (this.#leaving ??= Promise.all(results).then(() => this.close(error)));
     }
 
-    // Finds out soon whether the connection still works.
-    probe() {
-        this.flush();
-        this.#expectData(RESPONSE_TIMEOUT_MS);
-    }
-
     close(error) {
         if (this.error) return;
         this.error = error;
@@ -443,6 +437,7 @@ class Client {
     #sentNumber; // of the last login on this connection
     #renewal; // the running call of #renew()
     #renewalTimer;
+    #failures = 0; // consecutive attempts to connect, which set the backoff
     #isHidden = false; // the page is in the browser's back/forward cache
     #listeners = new AbortController();
     #wake = () => {};
@@ -563,7 +558,9 @@ class Client {
                 onsent(login);
                 const error = await connection.publish(subject, bytesOf(data), writeHeaders(headers));
                 if (!error) return;
-                if (error.status !== 403 || isRetry || typeof this.#options.token !== "function") throw error;
+                const { token, user } = this.#options;
+                const mayChange = typeof token === "function" || (!token && !user); // a new token, or new cookies
+                if (error.status !== 403 || isRetry || !mayChange) throw error;
                 [isRetry, deniedLogin] = [true, login];
             }
         }
@@ -811,7 +808,8 @@ class Client {
     #follow(event) {
         if (event !== "online") this.#isHidden = event === "pagehide";
         if (this.#isHidden) this.#connection?.close(plannedEnd("the page is hidden"));
-        else if (event === "online") this.#connection?.probe();
+        else if (event === "online") this.#connection?.leave(plannedEnd("the network has changed"));
+        this.#failures = 0;
         this.#wake(true);
     }
 
@@ -873,7 +871,7 @@ class Client {
     }
 
     async #run() {
-        let [failures, blocked] = [0, 0]; // attempts in a row, and those whose WebSocket did not even open
+        let blocked = 0; // consecutive attempts whose WebSocket did not even open
         while (this.state !== "closed") {
             if (this.#subs.size === 0 || this.#isHidden) {
                 await this.#nextChange();
@@ -882,11 +880,11 @@ class Client {
             const diagnosis = blocked === QUICK_RETRIES ? await this.#diagnose() : undefined;
             const { error, liveAt, isBlocked, isUnauthorized } = await this.#connect();
             const isPlanned = liveAt && error.isPlanned;
-            failures = isPlanned || performance.now() - liveAt > STABLE_MS ? 1 : failures + 1;
+            this.#failures = isPlanned || performance.now() - liveAt > STABLE_MS ? 1 : this.#failures + 1;
             blocked = isBlocked ? blocked + 1 : 0;
             if (diagnosis && isBlocked) this.#setState("reconnecting", diagnosis, true);
             else this.#setState(isUnauthorized ? "unauthorized" : "reconnecting", error);
-            if (!isPlanned) await this.#pause(retryMs(failures));
+            if (!isPlanned) await this.#pause(retryMs(this.#failures));
         }
     }
 
