@@ -173,17 +173,17 @@ async function failAnswers(t) {
     const backend = connect({ url, user: 'backend', pass: 'example', WebSocket });
     t.after(() => backend.close());
     await assert.rejects(streamAnswer(connect({ url, token: sign(3600) }), 'answer.7.1', []), { status: 403 });
-    await assert.rejects(streamAnswer(backend, 'answer.7.1', [{}]), TypeError);
+    await assert.rejects(streamAnswer(backend, 'answer.7.0', [{}]), TypeError);
 
     const states = [];
     t.after(watchAnswer(backend, 'answer.7.1', (text, state) => states.push(`${state}: ${text}`)));
     async function* failingModel() {
         yield 'a';
-        await until(() => states.length > 0);
+        await until(() => states.includes('writing: a'));
         throw new Error('the model failed');
     }
     await assert.rejects(streamAnswer(backend, 'answer.7.1', failingModel()), /the model failed/);
-    assert.deepEqual(states, ['writing: a']);
+    await until(() => states.at(-1) === 'stopped: a');
 }
 
 let browser;

@@ -487,7 +487,8 @@ describe('natter.js', { concurrency: 3 }, () => {
 
     it('reconnects when the browser comes online, also during a handshake after many failures', async (t) => {
         const site = await Site.start(t);
-        const { connect } = await importClient({ SILENCE_MS: 1e6, RESPONSE_TIMEOUT_MS: 1e6, RETRY_MS_MIN: 1, RETRY_MS_MAX: 1e9 });
+        const { connect } = await importClient(
+            { SILENCE_MS: 1e6, RESPONSE_TIMEOUT_MS: 1e6, RETRY_MS_MIN: 1, RETRY_MS_MAX: 1e9 });
         const browser = new EventTarget();
         globalThis.addEventListener = browser.addEventListener.bind(browser);
         const natter = connect({ url: site.url, user: 'web', pass: 'x', WebSocket });
@@ -628,7 +629,8 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
     });
 
     it('reconnects once after 403 if it uses cookies, but not with a password', async (t) => {
-        const site = await Site.start(t, 1, CONFIG.replace('user: web, password: x }', '$&, { user: reader, password: x, permissions { publish: a } }'));
+        const site = await Site.start(t, 1,
+            CONFIG.replace('user: web, password: x }', '$&, { user: reader, password: x, permissions { publish: a } }'));
         let rooms = ['a'];
         const natter = await site.connect(undefined, {}, { token: undefined, WebSocket: class extends WebSocket {
             constructor(url) { super(url, { headers: { cookie: `token=${tokenOf('ann', { rooms })}` } }); }
@@ -749,6 +751,61 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         for (let i = 0; i < 40; i++) await pause(50).then(() => tap.deliver('PING\r\n'));
         tap.release();
         await published;
+    });
+});
+
+describe('streamed answers', { concurrency: 3 }, () => {
+    // watch(subject) returns the list of an answer's changes.
+    async function startAnswers(t, constants) {
+        const site = await Site.start(t);
+        const { connect, streamAnswer, watchAnswer } = await importClient(constants);
+        const backend = connect({ url: site.url, user: 'web', pass: 'x' }), browser = await site.connect();
+        function watch(subject) {
+            const changes = [];
+            t.after(watchAnswer(browser, subject, (text, state) => changes.push(`${state}: ${text}`)));
+            return changes;
+        }
+        return { site, watch, stream: (subject, parts) => streamAnswer(backend, subject, parts) };
+    }
+
+    it('stay in the state writing while the model thinks', async (t) => {
+        const { watch, stream } = await startAnswers(t, { ANSWER_HEARTBEAT_MS: 100, ANSWER_IDLE_MS: 5000 });
+        const changes = watch('room.a');
+        await stream('room.a', (async function* think() {
+            yield 'a';
+            await until(() => changes.includes('writing: a'));
+            const abandoned = watch('room.b');
+            await until(() => abandoned.includes('incomplete: '));
+            yield 'b';
+        })());
+        await until(() => changes.at(-1) === 'done: ab');
+        assert.deepEqual(changes.filter((change) => change.startsWith('incomplete')), []);
+    });
+
+    it('end as stopped, with the text so far, if the model is aborted', async (t) => {
+        const { watch, stream } = await startAnswers(t);
+        await assert.rejects(stream('room.a', (function* abort() {
+            yield* 'ab';
+            AbortSignal.abort().throwIfAborted();
+        })()), { name: 'AbortError' });
+        await receives({ got: watch('room.a') }, ['stopped: ab']);
+    });
+
+    it('try three times to reach a node that is not partitioned', async (t) => {
+        const { site, watch, stream } = await startAnswers(t, { ANSWER_ATTEMPT_MS: 45_000 });
+        const answerWith = (statuses) => {
+            site.intercept = ({ method }, socket) => method === 'POST' && statuses.length > 0
+                && socket.end(`HTTP/1.1 ${statuses.shift()} Fake\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`);
+            return statuses;
+        };
+        const left = answerWith([202, 202, 202, 202]);
+        await stream('room.a', []);
+        assert.equal(left.length, 1);
+        answerWith([202, 507]);
+        await stream('room.a', []);
+        answerWith([202, 202]);
+        await stream('room.a', []);
+        await receives({ got: watch('room.a') }, ['done: ']);
     });
 });
 

@@ -90,8 +90,11 @@ export interface Client {
 
 export function connect(options?: ConnectOptions): Client;
 
-/** "incomplete": the text has not grown for 15 seconds. It may still continue. */
-export type AnswerState = "writing" | "incomplete" | "done";
+/**
+ * "incomplete": the next part has not arrived for 15 seconds. The answer may still continue.
+ * "stopped": the answer has ended early, because its source was aborted or has failed.
+ */
+export type AnswerState = "writing" | "incomplete" | "stopped" | "done";
 
 /** Publishes a text while it is being generated, and resolves with all of it. Use a new subject for each answer. */
 export function streamAnswer(client: Client, subject: string, parts: AsyncIterable<string> | Iterable<string>): Promise<string>;

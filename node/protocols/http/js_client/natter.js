@@ -503,7 +503,8 @@ class Client {
 
     async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
         data = await this.#prepare(data);
-        return this.#post(`request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`, data, headers, timeoutMs);
+        const path = `request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`;
+        return (await this.#post(path, data, headers, timeoutMs)).text;
     }
 
     close() {
@@ -605,7 +606,7 @@ class Client {
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
             else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
             const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
-            if (response.ok) return response.text();
+            if (response.ok) return { status: response.status, text: await response.text() };
             const error = await errorOf(response);
             if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
         }
@@ -897,42 +898,59 @@ class Client {
 
 // --- streamed answers
 //
-// The messages are { number, part }, numbered from 0 because a retry can repeat or reorder them, and finally { whole }.
+// The messages are { number, part }, numbered from 0 because a retry can repeat or reorder them, and finally
+// { whole, stopped }.
 
 const ANSWER_ATTEMPT_MS = 3000; // the next attempt may reach a node that does not hang
 const ANSWER_RETRY_MS = 100;
 const ANSWER_DEADLINE_MS = 30_000; // for all attempts to publish one message
+const ANSWER_UNREPLICATED_MAX = 3; // attempts that end with 202; the next one may reach a node that is not partitioned
+const ANSWER_HEARTBEAT_MS = 5000; // tells the readers that the backend is alive while the model thinks
 const ANSWER_IDLE_MS = 15_000;
 
 async function publishWithRetries(client, subject, content, headers) {
+    const message = { subject, data: JSON.stringify(content), headers };
     const deadline = performance.now() + ANSWER_DEADLINE_MS;
-    for (;;) {
+    for (let unreplicated = 0; ;) {
         try {
-            return await client[POST_MESSAGE]({ subject, data: JSON.stringify(content), headers }, ANSWER_ATTEMPT_MS);
+            const { status } = await client[POST_MESSAGE](message, ANSWER_ATTEMPT_MS);
+            if (status !== 202 || ++unreplicated === ANSWER_UNREPLICATED_MAX) return;
         } catch (error) {
             const isPermanent = error.status === 507 || (error.status < 500 && ![408, 429].includes(error.status));
-            if (isPermanent || client.state === "closed" || performance.now() > deadline) throw error;
+            if (isPermanent || client.state === "closed" || performance.now() > deadline) {
+                if (unreplicated > 0) return; // one node has the message
+                throw error;
+            }
         }
         await new Promise((resolve) => setTimeout(resolve, ANSWER_RETRY_MS));
     }
 }
 
 export async function streamAnswer(client, subject, parts) {
-    let [whole, unsent, number, sending] = ["", "", 0, Promise.resolve()];
-    async function sendUnsent() { // parts are merged while a node is slow, so the answer keeps its speed
-        const part = unsent;
-        unsent = "";
-        if (part) await publishWithRetries(client, subject, { number: number++, part });
-    }
-    for await (const part of parts) {
-        if (typeof part !== "string") throw new TypeError("the parts of an answer must be strings");
-        whole += part;
-        unsent += part;
-        sending = sending.then(sendUnsent); // a failure skips the later parts, which no reader could show
+    let [whole, unsent, number, stopped, sending] = ["", "", 0, true, Promise.resolve()];
+    function sendUnsent(isHeartbeat) { // parts are merged while a node is slow, so the answer keeps its speed
+        sending = sending.then(async () => { // a failure skips the later parts, which no reader could show
+            const part = unsent;
+            unsent = "";
+            if (part || isHeartbeat) await publishWithRetries(client, subject, { number: number++, part });
+        });
         sending.catch(() => {}); // handled below
     }
-    await sending.catch(console.error); // the whole text makes up for lost parts
-    await publishWithRetries(client, subject, { whole }, { "Nats-Rollup": "sub" });
+    const heartbeat = setInterval(() => sendUnsent(true), ANSWER_HEARTBEAT_MS);
+    heartbeat.unref?.(); // Node.js may exit although <parts> never ends
+    try {
+        for await (const part of parts) {
+            if (typeof part !== "string") throw new TypeError("the parts of an answer must be strings");
+            whole += part;
+            unsent += part;
+            sendUnsent(false);
+        }
+        stopped = false;
+    } finally {
+        clearInterval(heartbeat);
+        await sending.catch(console.error); // the whole text makes up for lost parts
+        await publishWithRetries(client, subject, { whole, stopped }, { "Nats-Rollup": "sub" });
+    }
     return whole;
 }
 
@@ -940,10 +958,10 @@ export function watchAnswer(client, subject, onchange) {
     const parts = [];
     let [text, next, timer] = ["", 0, undefined];
     const subscription = client.subscribe(subject, ({ data }) => {
-        const { number, part, whole } = JSON.parse(data);
+        const { number, part, whole, stopped } = JSON.parse(data);
         if (whole !== undefined) {
             stop();
-            return onchange(whole, "done");
+            return onchange(whole, stopped ? "stopped" : "done");
         }
         parts[number] = part;
         if (number !== next) return; // it is early, or a duplicate
