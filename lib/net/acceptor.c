@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -26,6 +27,12 @@ static void stop_accepting(struct acceptor *acceptor)
         ev_io_stop(acceptor->loop, &acceptor->acceptable[i]);
 }
 
+/* See acceptor_reserve_files(). */
+static bool is_reserved(const struct acceptor *acceptor, int fd)
+{
+    return acceptor->fd_end != 0 && fd >= acceptor->fd_end;
+}
+
 static void on_acceptable(struct ev_loop *loop, ev_io *watcher, int events)
 {
     struct acceptor *acceptor = watcher->data;
@@ -37,9 +44,8 @@ static void on_acceptable(struct ev_loop *loop, ev_io *watcher, int events)
     for (int i = 0; i < ACCEPTS_PER_TURN && clock_now_ns() < end_ns; i++) {
         enum listener_result result = listener_accept(acceptor->listener, which, &accepted);
 
-        if (result == LISTENER_ACCEPTED && acceptor->fd_end != 0 &&
-            accepted.fd >= acceptor->fd_end) {
-            close(accepted.fd); /* see acceptor_reserve_files() */
+        if (result == LISTENER_ACCEPTED && is_reserved(acceptor, accepted.fd)) {
+            close(accepted.fd);
             result = LISTENER_SHED;
         }
         if (result == LISTENER_AGAIN)
@@ -47,6 +53,7 @@ static void on_acceptable(struct ev_loop *loop, ev_io *watcher, int events)
         if (result == LISTENER_ACCEPTED) {
             acceptor->accept(acceptor->arg, &accepted);
         } else if (result == LISTENER_SHED) {
+            acceptor->shed_ns = clock_now_ns();
             log_ratelimited(
                 LOG_WARN, "listener.shed",
                 "reason=\"no file descriptor is free: raise the limit of open files (ulimit -n)\"");
@@ -137,6 +144,21 @@ void acceptor_reserve_files(struct acceptor *acceptor)
     if (left > limit.rlim_cur / 8)
         left = limit.rlim_cur / 8;
     acceptor->fd_end = (int)(limit.rlim_cur - left);
+}
+
+bool acceptor_is_out_of_files(const struct acceptor *acceptor, uint64_t recent_ns)
+{
+    int fd;
+
+    if (acceptor->listener == NULL)
+        return false;
+    if (acceptor->shed_ns != 0 && clock_now_ns() < acceptor->shed_ns + recent_ns)
+        return true;
+    /* Like accept(), this takes the lowest free descriptor. */
+    fd = fcntl(listener_fd(acceptor->listener, 0), F_DUPFD_CLOEXEC, 0);
+    if (fd >= 0)
+        close(fd);
+    return fd < 0 || is_reserved(acceptor, fd);
 }
 
 void acceptor_close(struct acceptor *acceptor)

@@ -11,6 +11,7 @@
 
 #include <ev.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Receives one connection. The callee owns accepted->fd. */
 typedef void acceptor_fn(void *arg, const struct listener_accepted *accepted);
@@ -20,8 +21,9 @@ struct acceptor {
     struct ev_loop *loop;
     ev_io acceptable[LISTENER_SOCKETS_MAX]; /* one for each socket of the listener */
     ev_timer again;                         /* ends a pause */
-    int fd_end; /* close connections whose descriptor is not below this; 0: no limit */
     bool is_suspended;
+    int fd_end;       /* close connections whose descriptor is not below this; 0: no limit */
+    uint64_t shed_ns; /* when it last closed a connection for lack of a descriptor; 0: never */
     acceptor_fn *accept;
     void *arg;
 };
@@ -51,6 +53,10 @@ bool acceptor_resume(struct acceptor *acceptor);
  * unauthenticated clients can open any number of connections. Call it after the port is open. */
 #define ACCEPTOR_FILES_LEFT 128
 void acceptor_reserve_files(struct acceptor *acceptor);
+
+/* True if no descriptor is free for the next connection, or if the acceptor has closed a connection for that reason in
+ * the last <recent_ns>. False if the port is closed. */
+bool acceptor_is_out_of_files(const struct acceptor *acceptor, uint64_t recent_ns);
 
 /* Closes the port. Does nothing if it is closed already. */
 void acceptor_close(struct acceptor *acceptor);

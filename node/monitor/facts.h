@@ -34,6 +34,7 @@ struct monitor_facts {
     const char *inbox_problem;   /* the same, if a client lacks its inbox prefix */
     const char *keys_problem;    /* the same, if an issuer of tokens has no keys at all */
     const char *limit_problem;   /* the same, if a backend has reached max_subscriptions */
+    const char *files_problem;   /* the same, if no file descriptor is free for new clients */
     const struct broker *broker;
     const struct shard *home;
     const struct options *options;

@@ -246,6 +246,7 @@ static void put_problems(const struct monitor_facts *facts, struct buffer *out)
     buffer_printf(out, "natter_problem{kind=\"subscription_limit\"} %d\n",
                   facts->limit_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"no_keys\"} %d\n", facts->keys_problem != NULL);
+    buffer_printf(out, "natter_problem{kind=\"open_files\"} %d\n", facts->files_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"gateways\"} %d\n", facts->gateway_problem != NULL);
     buffer_printf(out, "natter_problem{kind=\"inbox_prefix\"} %d\n", facts->inbox_problem != NULL);
     MODULES_WITH (entry, problem)

@@ -288,6 +288,7 @@ static void put_condition(struct doc *doc, const struct monitor_facts *facts)
     doc_flag(doc, "reload_refused", facts->is_reload_refused);
     doc_open(doc, "problems", '{');
     doc_str_if(doc, "no_keys", &facts->keys_problem);
+    doc_str_if(doc, "open_files", &facts->files_problem);
     doc_str_if(doc, "subscription_limit", &facts->limit_problem);
     doc_str_if(doc, "gateways", &facts->gateway_problem);
     doc_str_if(doc, "inbox_prefix", &facts->inbox_problem);

@@ -1,6 +1,7 @@
 #include "node/runtime/monitoring.h"
 
 #include "lib/base/clock.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/runtime/node.h"
 #include "node/runtime/settings/settings_table.h"
@@ -82,8 +83,8 @@ static const char *find_inbox_problem(const struct broker *broker)
            "Search the node's log for \"client.wrong_inbox\".";
 }
 
-/* A node counts as full for this long after it has refused a client for lack of memory. Otherwise the state would
- * flap, because a full node accepts a client whenever another one has left. */
+/* A node counts as full for this long after it has refused a client for lack of memory or file descriptors. Otherwise
+ * the state would flap, because a full node accepts a client whenever another one has left. */
 #define FULL_NS (5 * CLOCK_NS_PER_SEC)
 
 static bool is_full(const struct broker *broker)
@@ -92,6 +93,16 @@ static bool is_full(const struct broker *broker)
 
     return atomic_load(&broker->base_memory_percent) >= FULL_FOR_END_USERS_PERCENT ||
            (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
+}
+
+static const char *find_files_problem(const struct node *node)
+{
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (acceptor_is_out_of_files(&node->client_ports[kind].acceptor, FULL_NS))
+            return "The node is out of file descriptors, so it rejects new clients. Raise its "
+                   "limit of open files (ulimit -n), or add nodes.";
+    }
+    return NULL;
 }
 
 static const char *find_limit_problem(const struct broker *broker)
@@ -139,6 +150,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .logins_not_judged = atomic_load(&broker->unjudged_logins),
         .limit_problem = find_limit_problem(broker),
+        .files_problem = find_files_problem(node),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
         .reply_problem = find_reply_problem(broker),
         .login_problem = find_login_problem(node),

@@ -227,7 +227,7 @@ static void check_memory(struct problems *problems, const struct member *m)
         return;
     if (percent >= MEMORY_CRITICAL_PERCENT)
         problem.severity = CRITICAL;
-    if (m->condition.is_full) {
+    if (m->condition.is_memory_full) {
         problems_add(problems, problem,
                      "Connections and subscriptions fill the node's memory, so it rejects new "
                      "clients: add nodes or memory.");

@@ -79,6 +79,7 @@ static void read_problems(struct condition *condition, json_t *texts, uint64_t n
 void condition_read(struct condition *condition, const json_t *varz, uint64_t now_wall_ns)
 {
     const json_t *own = json_object_get(varz, "natter");
+    json_t *problems = json_object_get(own, "problems");
     uint64_t limit = json_read_number(own, "memory_limit");
     uint64_t used = json_read_number(own, "memory_used");
 
@@ -88,16 +89,18 @@ void condition_read(struct condition *condition, const json_t *varz, uint64_t no
         condition->max_connections = json_read_number(varz, "max_connections");
         condition->unreachable = json_read_number(own, "members_unreachable");
         condition->memory_percent = limit == 0 ? 0 : (unsigned)((double)used / (double)limit * 100);
-        condition->is_full = json_is_true(json_object_get(own, "memory_full"));
+        condition->is_memory_full = json_is_true(json_object_get(own, "memory_full"));
+        condition->is_full =
+            condition->is_memory_full || json_object_get(problems, "open_files") != NULL;
         note(&condition->reload_refused_since_ns,
              json_is_true(json_object_get(own, "reload_refused")), now_wall_ns);
         note(&condition->memory_pressure_since_ns,
-             condition->is_full || condition->memory_percent >= CONDITION_MEMORY_PERCENT,
+             condition->is_memory_full || condition->memory_percent >= CONDITION_MEMORY_PERCENT,
              now_wall_ns);
         note(&condition->no_route_since_ns, condition->unreachable > 0, now_wall_ns);
         condition->hubs_down = count_hubs_down(varz);
         note(&condition->no_hub_since_ns, condition->hubs_down > 0, now_wall_ns);
-        read_problems(condition, json_object_get(own, "problems"), now_wall_ns);
+        read_problems(condition, problems, now_wall_ns);
         read_losses(condition, json_object_get(own, "lost_msgs"), now_wall_ns);
     }
 }

@@ -37,7 +37,8 @@ struct condition {
     uint64_t memory_pressure_since_ns;
     uint64_t no_route_since_ns;
     uint64_t no_hub_since_ns;
-    bool is_full;            /* it has no memory for new clients */
+    bool is_full; /* it has no memory or no file descriptors for new clients */
+    bool is_memory_full;
     unsigned memory_percent; /* of its limit */
     uint64_t unreachable;    /* other nodes of the cluster */
     uint64_t hubs_down;      /* in leafnodes.remotes */

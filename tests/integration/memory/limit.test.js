@@ -4,7 +4,7 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
-const { assertInTime, startMember, until, withCluster } = require('../../support/harness');
+const { assertInTime, dial, programs, startMember, until, withCluster } = require('../../support/harness');
 const { BACKEND, GUIDE, condition, fill, join, notify, person, pub, say, times, tokenOfPerson } = require('../../support/js/memory.js');
 
 const MIB = 2 ** 20;
@@ -85,6 +85,37 @@ it('serves its clients at full speed when idle ones fill it, and sends new ones 
     const next = await fill(() => join(node));
     assert.ok(next.length > crowd.length / 5, `only ${next.length} new clients`);
     closeAll([...crowd, ...next].filter((socket) => !socket.destroyed));
+}));
+
+it('counts as full while it is out of file descriptors', withCluster(async (cluster, t) => {
+    const files = 200;
+    const daemon = await cluster.daemon();
+    const config = ({ httpPort }) => `http: "127.0.0.1:${httpPort}"`;
+    const node = await cluster.node({ name: 'full', zone: 'near', config });
+    await node.stop();
+    node.program = 'prlimit';
+    await node.start([`--nofile=${files}`, programs.node, ...node.args]).isUp();
+    await cluster.node({ name: 'roomy' });
+    await until(async () => (await daemon.readyNodes()).length === 2);
+    const choice = async () => (await daemon.json('/connect?zone=near')).nodes[0].name;
+    const problems = async () => (await daemon.get('/problems')).body;
+    assert.equal(await choice(), 'full');
+
+    const clients = [];
+    const closeClients = () => clients.forEach((client) => client.destroy());
+    t.after(closeClients);
+    await until(async () => {
+        clients.push(dial(node.port).on('error', () => {}).resume());
+        clients.at(-1).write('CONNECT {"verbose":false}\r\n');
+        return clients.length > files && /out of file descriptors/.test(await problems());
+    }, 'the daemon reports the problem');
+    assert.doesNotMatch(await problems(), /memory/);
+    assert.match(await node.metrics(), /^natter_problem\{kind="open_files"\} 1/m);
+    assert.equal(await choice(), 'roomy');
+
+    closeClients();
+    await until(async () => await choice() === 'full');
+    assert.doesNotMatch(await problems(), /file descriptors/);
 }));
 
 it('refuses end users first, then backends, but no operator, node or request', async (t) => {

@@ -276,8 +276,11 @@ Test(acceptor, reserves_an_eighth_of_a_small_descriptor_limit)
         ev_run(loop, EVRUN_NOWAIT);
     cr_expect_eq(accepted_count, 1);
     cr_expect_leq(read(late, &byte, 1), 0, "the connection took a reserved descriptor");
+    cr_expect(acceptor_is_out_of_files(&acceptor, 0));
     for (int i = 0; i <= count; i++)
         close(taken[i]);
+    cr_expect_not(acceptor_is_out_of_files(&acceptor, 0));
+    cr_expect(acceptor_is_out_of_files(&acceptor, 3600 * CLOCK_NS_PER_SEC));
     close(early);
     close(late);
 }
