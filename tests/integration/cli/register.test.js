@@ -95,11 +95,17 @@ test('an instance answers and leaves while its check hangs, and the check fails 
     await hasty.signalled('SIGTERM')
 })
 
+test('a check that takes 2.5 s passes by default', async () => {
+    const program = await register('slow', '--check', 'sleep 2.5', '--check-interval', '1h')
+    assert.deepEqual(await checkOf('slow'), { check: 'passing' })
+    await program.signalled('SIGTERM')
+})
+
 test('a check that survives the kill after its timeout fails until it has ended', async () => {
     const mark = path.join(folder, 'stuck')
     // The kill goes to the check's process group, which it leaves.
     const stuck = `exec perl -e 'setpgrp(0, getpgrp(getppid())); select(undef, undef, undef, 0.05) while -e "${mark}"'`
-    const program = await register('stuck', '--check', stuck, '--check-interval', '50ms')
+    const program = await register('stuck', '--check', stuck, '--check-interval', '50ms', '--check-timeout', '2s')
     fs.writeFileSync(mark, '')
     await failsWith('stuck', /cannot be killed/)
     fs.rmSync(mark)
