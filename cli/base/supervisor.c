@@ -127,8 +127,8 @@ static void handle_signal(struct supervisor *s, int number)
         s->due_ns = 0;
         if (s->stop_signal == 0)
             start_assistant(s);
-        else if (kill(-s->program, s->stop_signal) != 0)
-            kill(s->program, s->stop_signal); /* it has no group yet */
+        else
+            kill(s->program, s->stop_signal);
     } else if (number > 0 && number != SIGCHLD) {
         kill(s->program, number);
     }

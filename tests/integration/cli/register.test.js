@@ -203,6 +203,19 @@ test('the program gets the signal after --stop-delay', async () => {
     assert.equal((await program.signalled('SIGINT')).status, 130)
 })
 
+test('only the program gets the stop signal, and its children are killed when it has ended', async () => {
+    // The worker reports SIGTERM before SIGWINCH, because a shell runs its traps in the order of their numbers.
+    const worker = 'trap "echo worker stops" TERM; trap "echo worker is asked" WINCH; echo $$; while :; do sleep 600 & wait; done'
+    const program = await register('master', '--stop-delay', '1ms', '--', 'sh', '-c',
+        `sh -c '${worker}' & trap "kill -WINCH $!" TERM; trap exit HUP; echo runs; while :; do wait; done`)
+    await program.says('stdout', /\n.*\n/)
+    program.child.kill('SIGTERM')
+    await program.says('stdout', /worker is asked/)
+    await program.signalled('SIGHUP')
+    assert.doesNotMatch(program.stdout, /worker stops/)
+    await until(() => !isRunning(program.stdout.match(/\d+/)[0]), 'the worker has ended')
+})
+
 test('no process is left if natter is killed', async () => {
     const program = await register('family', '--', 'sh', '-c', 'sleep 600 & echo $$ $!; wait')
     await program.says('stdout', /\n/)
