@@ -251,6 +251,14 @@ describe("manifests", () => {
     assert.doesNotMatch(conf(rendered["load-balancer"]), /client_advertise/);
   });
 
+  it("leave the web UI's relay the addresses of the pods, unless the nodes advertise themselves", () => {
+    const conf = (...args) => find(render(...args), "ConfigMap", "shop-natter-node").data["node.conf"];
+    for (const set of ["load-balancer-host", "node-port"]) {
+      assert.doesNotMatch(conf(set), /client_advertise/, set);
+      assert.match(conf(set, "--set", "config.cluster.no_advertise=false"), /^client_advertise: /m, set);
+    }
+  });
+
   it("advertise the name with .svc only if the certificate is known to contain it", () => {
     const renderWith = (values) => render("default", "--set", `websocket.enabled=true,${values}`);
     const hosts = (objects) => find(objects, "ConfigMap", "shop-natter-lookupd").data["lookupd.conf"].match(/(?<=advertise: ")[^:]+/g);

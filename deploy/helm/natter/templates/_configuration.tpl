@@ -87,8 +87,11 @@ reload_on_change: true
 {{- if include "natter.knowsZone" . }}
 zone: << $ZONE >>
 {{- end }}
+{{- /* The web UI's relay connects to this address too, and may be unable to reach it from inside. */}}
+{{- if not (dig "cluster" "no_advertise" true .Values.config) }}
 {{- with (include "natter.port" (list . "nats") | fromYaml).address }}
 client_advertise: {{ . }}
+{{- end }}
 {{- end }}
 {{ include "natter.cluster" . }}
   port: 6222
