@@ -25,7 +25,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define TLS_SCHEME "tls://"
@@ -265,6 +264,8 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
         s = credentials_set(common, options);
     if (s == NATS_OK)
         s = set_tls(options, a);
+    if (s == NATS_OK && reconnects && (common->tls_ca != NULL || common->tls_cert != NULL))
+        server_trust_reread_files(common);
     if (s == NATS_OK)
         s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, timeout_ms));
     if (s == NATS_OK && !reconnects)
@@ -477,25 +478,6 @@ static bool add_variables(struct command_common *common)
            check_file("--tlskey", common->tls_key);
 }
 
-static uint64_t read_file_version(const char *path)
-{
-    struct stat file;
-
-    if (path == NULL || stat(path, &file) != 0)
-        return 0;
-    return (uint64_t)file.st_ctim.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)file.st_ctim.tv_nsec;
-}
-
-static uint64_t read_cert_version(const struct connection *c)
-{
-    return read_file_version(c->options.tls_cert) + read_file_version(c->options.tls_ca);
-}
-
-bool connection_has_old_certificate(const struct connection *c)
-{
-    return read_cert_version(c) != c->cert_version;
-}
-
 static natsStatus connect_in_time(struct attempt *a, natsOptions *options)
 {
     natsStatus s;
@@ -532,7 +514,6 @@ enum command_status connection_open(struct connection *c, const struct command_c
         natsOptions *options = NULL;
         natsStatus s = natsOptions_Create(&options);
 
-        c->cert_version = read_cert_version(c);
         c->is_pod = credentials_write_inbox_prefix(&c->options, c->inbox_prefix);
         /* A JWT begins with "eyJ", and can also be part of a URL. */
         c->asks_for_prefix =

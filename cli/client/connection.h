@@ -34,7 +34,6 @@ struct connection {
     size_t kept_count;
     natsSubscription *failing; /* see micro_service_refresh() */
     char *first_url;           /* with its login; only for CONNECTION_TO_REGISTER */
-    uint64_t cert_version;     /* see connection_has_old_certificate() */
     bool is_standby;
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
@@ -89,10 +88,6 @@ bool connection_is_lost(void);
 /* True if libnats has given up a connection, for example because the server does not accept its
  * user any more. */
 bool connection_has_ended(void);
-
-/* True if the file of the client certificate or of the CAs has changed since connection_open(). libnats reconnects with
- * the old ones. */
-bool connection_has_old_certificate(const struct connection *c);
 
 /* True if connection_close() left a lost connection open. Then end the process without waiting
  * for libnats. */

@@ -61,11 +61,19 @@ static void choose_by_variables(struct command_common *c)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-/* The keys from --nkey or --creds. libnats uses them each time it connects. */
+/* The keys from --nkey or --creds, as first read. */
 static struct {
     struct user_key key;
     atomic_bool was_unsendable;
 } identity;
+
+/* The current content of --creds, from copy_jwt() to sign_nonce(), which libnats calls on the connecting thread. */
+static _Thread_local struct user_key renewed;
+
+static const struct user_key *current_key(void)
+{
+    return renewed.jwt != NULL ? &renewed : &identity.key;
+}
 
 bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt)
 {
@@ -181,11 +189,18 @@ static natsStatus set_user(const struct command_common *c, natsOptions *options)
     return s;
 }
 
-static natsStatus copy_jwt(char **jwt, char **error, void *arg)
+/* Reads <file> for each attempt to connect. If it is invalid now, or was a pipe, its first content counts. */
+static natsStatus copy_jwt(char **jwt, char **error, void *file)
 {
+    char room[USER_KEY_FILE_BYTES_MAX];
+    struct bytes text;
+
     (void)error;
-    (void)arg;
-    *jwt = strdup(identity.key.jwt); /* libnats frees it */
+    user_key_fini(&renewed);
+    if (system_file_read(file, room, sizeof room, &text))
+        user_key_read(&renewed, text, true);
+    explicit_bzero(room, sizeof room);
+    *jwt = strdup(current_key()->jwt); /* libnats frees it */
     return *jwt != NULL ? NATS_OK : NATS_NO_MEMORY;
 }
 
@@ -202,7 +217,8 @@ static natsStatus sign_nonce(char **error, unsigned char **signature, int *signa
         return NATS_NO_MEMORY;
     nonce = nonce != NULL ? nonce : ""; /* the server has no users with keys */
     crypto_sign_detached(made, NULL, (const unsigned char *)nonce, strlen(nonce),
-                         identity.key.secret_key);
+                         current_key()->secret_key);
+    user_key_fini(&renewed);
     if (made[0] == '\0') {
         atomic_store(&identity.was_unsendable, true);
         free(made);
@@ -225,7 +241,8 @@ natsStatus credentials_set(const struct command_common *c, natsOptions *options)
     if (c->nkey != NULL)
         return natsOptions_SetNKey(options, identity.key.public_key, sign_nonce, NULL);
     if (c->creds != NULL)
-        s = natsOptions_SetUserCredentialsCallbacks(options, copy_jwt, NULL, sign_nonce, NULL);
+        s = natsOptions_SetUserCredentialsCallbacks(options, copy_jwt, (void *)c->creds, sign_nonce,
+                                                    NULL);
     if (s == NATS_OK && c->token_file != NULL)
         return natsOptions_SetTokenHandler(options, read_token, (void *)c->token_file);
     return s == NATS_OK && (c->user != NULL || c->token != NULL) ? set_user(c, options) : s;

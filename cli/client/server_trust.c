@@ -1,9 +1,11 @@
 #include "cli/client/server_trust.h"
 
+#include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
 static _Thread_local SSL_CTX *newest_context; /* see server_trust_only() */
+static struct command_common files;           /* see server_trust_reread_files() */
 
 static bool has_host_or_address(const X509 *certificate)
 {
@@ -64,4 +66,35 @@ natsStatus server_trust_only(natsOptions *options, const char *ca_file)
         return NATS_SSL_ERROR;
     SSL_CTX_set_cert_store(newest_context, empty);
     return natsOptions_LoadCATrustedCertificates(options, ca_file);
+}
+
+/* Loads the files into a context of their own, so that an error leaves the connection's settings intact. */
+static void on_handshake_step(const SSL *connection, int step, int result)
+{
+    SSL *ssl = (SSL *)(uintptr_t)connection;
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX *loaded;
+
+    (void)result;
+    if (step != SSL_CB_HANDSHAKE_START || (loaded = SSL_CTX_new(TLS_client_method())) == NULL)
+        return;
+    SSL_CTX_set_default_passwd_cb_userdata(loaded, (char[]){""}); /* never prompt */
+    if (files.tls_ca != NULL && SSL_CTX_load_verify_locations(loaded, files.tls_ca, NULL) == 1)
+        SSL_set1_verify_cert_store(ssl, SSL_CTX_get_cert_store(loaded));
+    if (files.tls_cert != NULL && SSL_CTX_use_certificate_chain_file(loaded, files.tls_cert) == 1 &&
+        SSL_CTX_use_PrivateKey_file(loaded, files.tls_key, SSL_FILETYPE_PEM) == 1 &&
+        SSL_CTX_check_private_key(loaded) == 1) {
+        SSL_CTX_get0_chain_certs(loaded, &chain);
+        SSL_certs_clear(ssl);
+        SSL_use_cert_and_key(ssl, SSL_CTX_get0_certificate(loaded), SSL_CTX_get0_privatekey(loaded),
+                             chain, 1);
+    }
+    SSL_CTX_free(loaded);
+    ERR_clear_error();
+}
+
+void server_trust_reread_files(const struct command_common *common)
+{
+    files = *common;
+    SSL_CTX_set_info_callback(newest_context, on_handshake_step);
 }

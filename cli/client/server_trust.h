@@ -7,6 +7,8 @@
 #ifndef NATTER_CLI_CLIENT_SERVER_TRUST_H
 #define NATTER_CLI_CLIENT_SERVER_TRUST_H
 
+#include "cli/base/command.h"
+
 #include <nats/nats.h>
 #include <stdbool.h>
 
@@ -17,5 +19,10 @@ bool server_trust_init(void);
 /* Requires TLS, and trusts only the certificates in the PEM file <ca_file>. libnats by itself would add them to the
  * system's CAs. <options> must have no TLS settings yet. Any thread may call it. Returns the error of libnats. */
 natsStatus server_trust_only(natsOptions *options, const char *ca_file);
+
+/* Makes each handshake read the CA file, the certificate and the key of <common> again, since libnats reconnects with
+ * the ones that it has loaded first. Those remain in use if a file is invalid, as in the middle of a renewal. Applies
+ * to the natsOptions for which the main thread has just enabled TLS. The file names must live as long as the process. */
+void server_trust_reread_files(const struct command_common *common);
 
 #endif

@@ -70,7 +70,8 @@ bool system_file_read_fd(int fd, char *room, size_t size, struct bytes *out)
 
 bool system_file_read(const char *path, char *room, size_t size, struct bytes *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd =
+        open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a named pipe would wait for a writer */
     bool was_read;
 
     if (fd < 0)

@@ -189,11 +189,10 @@ static bool serve(struct registration *r, struct connection *c)
         micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
-        /* libnats neither asks a lookup daemon nor rereads a certificate. Starting over does, but ends the standbys. */
+        /* libnats does not ask a lookup daemon. Starting over does, but ends the standbys. */
         if (!connection_is_lost() || standby_is_connected())
             connected_ns = clock_now_ns();
-        else if (clock_now_ns() > connected_ns + RECONNECT_NS &&
-                 (c->options.lookupd != NULL || connection_has_old_certificate(c)))
+        else if (clock_now_ns() > connected_ns + RECONNECT_NS && c->options.lookupd != NULL)
             natsConnection_Close(c->nats);
     }
     return true;

@@ -6,8 +6,8 @@ const fs = require('node:fs')
 const path = require('node:path')
 const { after, test } = require('node:test')
 const { fakeLookupd } = require('./lookupd.js')
-const { endAll, newFolder } = require('../../support/harness')
-const { Broker, fakeServer, run, start } = require('../../support/harness/cli.js')
+const { endAll, newFolder, until } = require('../../support/harness')
+const { Broker, HANG_UP, fakeServer, run, start } = require('../../support/harness/cli.js')
 
 const folder = newFolder()
 after(() => {
@@ -103,6 +103,23 @@ test('--creds sends the JWT of a credentials file and signs with its seed', asyn
         assert.equal(jwt, 'eyJ0.eyJq.c2ln')
         assert.ok(isSignedBy(sig, publicKey))
     }
+})
+
+test('a sidecar reads --creds for each attempt to connect, and uses the first content while the file is invalid', async (t) => {
+    const renew = (jwt) => write('renewed.creds', `-----BEGIN NATS USER JWT-----\n${jwt}\n------END NATS USER JWT------\n${seed}\n`)
+    const logins = []
+    const server = await fakeServer((line) => {
+        if (line.startsWith('CONNECT ')) logins.push(JSON.parse(line.slice(8)))
+        if (!line.startsWith('SUB $SRV.PING.web.') || logins.length > 2) return undefined
+        renew(logins.length === 1 ? 'second.b.c' : '')
+        return HANG_UP
+    }, { nonce: 'abc' })
+    t.after(() => server.close())
+    const sidecar = start(['register', 'web', '-s', server.url, '--creds', renew('first.b.c')])
+    await until(() => logins.length === 3, 'it has reconnected twice')
+    await sidecar.signalled('SIGTERM')
+    assert.deepEqual(logins.map(({ jwt }) => jwt), ['first.b.c', 'second.b.c', 'first.b.c'])
+    assert.ok(logins.every(({ sig }) => isSignedBy(sig, publicKey)))
 })
 
 test('--creds can have a password or a token beside it, for an auth callout', async () => {

@@ -177,6 +177,25 @@ it('a sidecar loads its renewed certificate when the nodes refuse the old one', 
     await spreads(others, '0,0,1');
 }));
 
+it('the first connection of a sidecar loads renewed files while a standby connection is open', withCluster(async (cluster, t) => {
+    await cluster.daemon();
+    ['early', 'late'].forEach(issue);
+    const install = (name) => ['key', 'pem'].forEach((type) => fs.copyFileSync(file(`${name}.${type}`), file(`renewed.${type}`)));
+    const using = (name) => `tls { cert_file: "${file(`${name}.pem`)}", key_file: "${file(`${name}.key`)}", timeout: 45
+        verify: true, ca_file: "${file(`${name}.pem`)}" }`;
+    const [first] = await startNodes(cluster, 'a', using('early'));
+    const others = await startNodes(cluster, 'bc', using('late'));
+    await cluster.isMeshed();
+    install('early');
+    register(t, '-s', [first, ...others].map(({ port }) => `localhost:${port}`).join(), '--connections', '2',
+        '--tlsca', file('renewed.pem'), '--tlscert', file('renewed.pem'), '--tlskey', file('renewed.key'));
+    await spreads([first], '1');
+    install('late');
+    await spreads(others, '0,1');
+    await first.kill();
+    await spreads(others, '1,1');
+}));
+
 it('a daemon that has lost its nodes does not list the checks of all services as critical', withCluster(async (cluster, t) => {
     const daemon = await cluster.daemon();
     const [node] = await startNodes(cluster, 'a');
