@@ -1,5 +1,5 @@
-# Part of `cmake --install`: the systemd unit, configuration and log rotation of one server. install.cmake sets the
-# variables.
+# Part of `cmake --install`: the systemd unit, configuration and log rotation of one server, or only the unit of
+# `natter register`. install.cmake sets the variables.
 
 # As GNUInstallDirs does: the configuration of binaries in /usr is in /etc.
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr" AND SYSCONFDIR STREQUAL "etc")
@@ -9,10 +9,18 @@ foreach(dir BINDIR DOCDIR SYSCONFDIR)
     get_filename_component(${dir} "${${dir}}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
 endforeach()
 
+set(unit natter-SERVER.service.in)
+if(SERVER STREQUAL "register")
+    set(unit natter-register.service.in)
+endif()
+
 # systemd reads these directories in /usr and in /usr/local, whatever CMAKE_INSTALL_LIBDIR is.
-configure_file(${templates}/natter-SERVER.service.in ${written}/natter-${SERVER}.service @ONLY)
+configure_file(${templates}/${unit} ${written}/natter-${SERVER}.service @ONLY)
 file(INSTALL ${written}/natter-${SERVER}.service DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/systemd/system")
 file(INSTALL ${templates}/sysusers.conf DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/sysusers.d" RENAME natter-${SERVER}.conf)
+if(SERVER STREQUAL "register")
+    return()
+endif()
 
 configure_file(${templates}/logrotate.in ${written}/natter-${SERVER} @ONLY)
 file(INSTALL ${written}/natter-${SERVER} DESTINATION "${SYSCONFDIR}/logrotate.d")

@@ -11,7 +11,7 @@
 static void (*error_fn)(const char *text); /* NULL: print errors */
 static bool notices_are_off;
 static bool is_coloured;
-static bool skips_repeats;
+static _Thread_local bool skips_repeats;
 static char last_error[REPORT_LINE_MAX]; /* while <skips_repeats> */
 
 bool report_colour_suits(int fd)

@@ -27,7 +27,7 @@ __attribute__((format(printf, 2, 3))) enum command_status report_failure(enum co
 
 __attribute__((format(printf, 1, 2))) void report_notice(const char *format, ...);
 
-/* While this is on, an error is not printed if it equals the one before. Only one thread may report errors then. */
+/* While this is on, an error of this thread is not printed if it equals the one before. Only one thread may use it. */
 void report_skip_repeats(bool is_on);
 
 /* From now on, calls <fn> for an error instead of printing it. NULL ends that. */

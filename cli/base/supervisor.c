@@ -25,21 +25,21 @@ struct supervisor {
     uint64_t due_ns; /* when to pass on <stop_signal>, or else to start the assistant; 0: never */
 };
 
-/* Like fork(). The child has its own session, and gets <death_signal> when natter ends. */
-static pid_t fork_bound(const struct supervisor *s, int death_signal)
+pid_t supervisor_fork(int death_signal)
 {
+    pid_t parent = getpid();
     pid_t pid = fork();
 
     if (pid == 0) {
         setsid();
         prctl(PR_SET_PDEATHSIG, death_signal);
-        if (getppid() != s->self)
+        if (getppid() != parent)
             raise(death_signal);
     }
     return pid;
 }
 
-static void end_child(pid_t *pid)
+void supervisor_end_child(pid_t *pid)
 {
     if (*pid > 0 && kill(*pid, SIGKILL) == 0)
         waitpid(*pid, NULL, 0);
@@ -77,7 +77,7 @@ static void guard_program(const struct supervisor *s)
 
 static void start_assistant(struct supervisor *s)
 {
-    s->assistant = fork_bound(s, SIGKILL);
+    s->assistant = supervisor_fork(SIGKILL);
     if (s->assistant == 0) {
         sigprocmask(SIG_SETMASK, &s->earlier_mask, NULL);
         _exit((int)s->options->assist(s->options->arg));
@@ -120,7 +120,7 @@ static bool reap_children(struct supervisor *s, int *status)
 static void handle_signal(struct supervisor *s, int number)
 {
     if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
-        end_child(&s->assistant);
+        supervisor_end_child(&s->assistant);
         set_due(s, s->stop_signal == 0 ? s->options->stop_delay_ms : 0);
         s->stop_signal = number;
     } else if (number == 0) {
@@ -146,14 +146,14 @@ int supervisor_run(const struct supervisor_options *options)
         sigaddset(&s.signals, numbers[i]);
     signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &s.signals, &s.earlier_mask);
-    s.program = fork_bound(&s, SIGKILL);
+    s.program = supervisor_fork(SIGKILL);
     if (s.program == 0)
         exec_program(&s);
     if (s.program < 0) {
         report_error("cannot run %s: %s", options->program->items[0], strerror(errno));
         return CANNOT_RUN;
     }
-    s.guard = fork_bound(&s, SIGTERM);
+    s.guard = supervisor_fork(SIGTERM);
     if (s.guard == 0)
         guard_program(&s);
     start_assistant(&s);
@@ -162,8 +162,8 @@ int supervisor_run(const struct supervisor_options *options)
             set_due(&s, SUPERVISOR_RESTART_MS);
         handle_signal(&s, wait_for_signal(&s));
     }
-    end_child(&s.assistant);
+    supervisor_end_child(&s.assistant);
     kill(-s.program, SIGKILL);
-    end_child(&s.guard);
+    supervisor_end_child(&s.guard);
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }

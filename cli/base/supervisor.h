@@ -16,6 +16,8 @@
 
 #include "cli/base/command.h"
 
+#include <sys/types.h>
+
 #define SUPERVISOR_RESTART_MS 10000
 
 struct supervisor_options {
@@ -28,5 +30,11 @@ struct supervisor_options {
 /* Returns the program's exit status, like a shell: 128 plus the number of a signal that ended it, 127 if it does not
  * exist, 126 if it cannot be run. Reports errors. */
 int supervisor_run(const struct supervisor_options *options);
+
+/* Like fork(). The child has its own session, and gets <death_signal> when natter ends. */
+pid_t supervisor_fork(int death_signal);
+
+/* Kills the child and waits for it, if *pid is positive. Sets *pid to 0. */
+void supervisor_end_child(pid_t *pid);
 
 #endif

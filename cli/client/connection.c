@@ -109,17 +109,20 @@ static bool is_left_open;
 #define WATCHED_FILES 256
 static bool is_inherited[WATCHED_FILES];
 
+static bool is_blocking_connection(int fd, struct tcp_info *info)
+{
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &(socklen_t){sizeof *info}) == 0 &&
+           info->tcpi_state == TCP_ESTABLISHED && (fcntl(fd, F_GETFL) & O_NONBLOCK) == 0;
+}
+
 static void *watch_handshakes(void *arg)
 {
     for (;; sleep(1)) {
         for (int fd = 0; fd < WATCHED_FILES && (is_lost || is_opening); fd++) {
             struct tcp_info info;
 
-            if (!is_inherited[fd] &&
-                getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
-                info.tcpi_state == TCP_ESTABLISHED &&
-                info.tcpi_last_data_recv > CONNECTION_TIMEOUT_MS &&
-                (fcntl(fd, F_GETFL) & O_NONBLOCK) == 0)
+            if (!is_inherited[fd] && is_blocking_connection(fd, &info) &&
+                info.tcpi_last_data_recv > CONNECTION_TIMEOUT_MS)
                 shutdown(fd, SHUT_RDWR);
         }
     }
@@ -130,8 +133,9 @@ static void begin_watching_handshakes(void)
 {
     pthread_t thread;
 
+    /* Other descriptors may belong to a running health check, and be reused. */
     for (int fd = 0; fd < WATCHED_FILES; fd++)
-        is_inherited[fd] = fcntl(fd, F_GETFD) >= 0;
+        is_inherited[fd] = is_blocking_connection(fd, &(struct tcp_info){0});
     if (pthread_create(&thread, NULL, watch_handshakes, NULL) == 0)
         pthread_detach(thread);
 }

@@ -174,6 +174,7 @@ foreach(path auth/public_ports auth/token_keys clients/proxy_balancers discovery
         redis/socket_io redis/tools)
     natter_test_js(${path} LABELS slow)
 endforeach()
+natter_test_run(discovery/consul_agent LABELS slow)
 natter_test_run(discovery/consul_clients LABELS slow)
 natter_test_unsanitized(auth/callout_outage LABELS slow) # auth/login_outages runs the same code
 natter_test_run(cli/silent_dns SHARDS auto WRAPPER ${here}/cli/silent_dns)

@@ -5,6 +5,8 @@
 #include "lib/base/clock.h"
 #include "lib/nats/micro.h"
 
+#include <arpa/inet.h>
+#include <assert.h>
 #include <ctype.h>
 #include <jansson.h>
 #include <pthread.h>
@@ -34,6 +36,10 @@ static struct {
     json_t *own_address; /* NULL: the daemon derives it from the first connection */
 } service = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
+static_assert(MICRO_METADATA_BYTES_MAX == 16384 && MICRO_METADATA_KEYS_MAX == 64 &&
+                  MICRO_KEY_BYTES_MAX == 256,
+              "MICRO_SERVICE_METADATA_RULES names the limits");
+
 bool micro_service_check_name(const char *what, const char *name)
 {
     size_t len = 0;
@@ -43,6 +49,64 @@ bool micro_service_check_name(const char *what, const char *name)
     if (len > 0 && len < NAME_SIZE && name[len] == '\0')
         return true;
     return report_error("%s takes letters, digits, '-' and '_', not '%.60s'", what, name);
+}
+
+bool micro_service_is_host(const char *text)
+{
+    struct in6_addr ip;
+    size_t len = 0;
+
+    while (isalnum((unsigned char)text[len]) ||
+           (text[len] != '\0' && strchr(".-_", text[len]) != NULL))
+        len++;
+    return (len > 0 && text[len] == '\0') || inet_pton(AF_INET6, text, &ip) == 1;
+}
+
+static bool add_tags(json_t *metadata, const json_t *tags)
+{
+    struct buffer joined;
+    char separator = ',';
+    bool is_added;
+
+    for (size_t i = 0; i < json_array_size(tags); i++) {
+        const char *tag = json_string_value(json_array_get(tags, i));
+
+        if (strchr(tag, MICRO_TAG_SEPARATOR) != NULL)
+            return false;
+        if (strchr(tag, ',') != NULL)
+            separator = MICRO_TAG_SEPARATOR;
+    }
+    buffer_init(&joined, SIZE_MAX);
+    for (size_t i = 0; i < json_array_size(tags); i++)
+        buffer_printf(&joined, "%s%c", json_string_value(json_array_get(tags, i)), separator);
+    is_added = !joined.has_failed;
+    if (joined.len > 0)
+        json_object_set_new(
+            metadata, "tags",
+            json_stringn(buffer_bytes(&joined).data, joined.len - (separator == ',')));
+    buffer_fini(&joined);
+    return is_added;
+}
+
+bool micro_service_add_metadata(json_t *metadata, const char *address, uint32_t port,
+                                const json_t *tags)
+{
+    size_t bytes = 0;
+
+    if (address != NULL)
+        json_object_set_new(metadata, "address", json_string(address));
+    if (port != 0)
+        json_object_set_new(metadata, "port", json_sprintf("%u", port));
+    if (!add_tags(metadata, tags))
+        return false;
+    for (void *at = json_object_iter(metadata); at != NULL;
+         at = json_object_iter_next(metadata, at)) {
+        if (json_object_iter_key_len(at) > MICRO_KEY_BYTES_MAX)
+            return false;
+        bytes += json_object_iter_key_len(at) + json_string_length(json_object_iter_value(at));
+    }
+    return bytes <= MICRO_METADATA_BYTES_MAX &&
+           json_object_size(metadata) <= MICRO_METADATA_KEYS_MAX;
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */

@@ -29,6 +29,17 @@ struct micro_service_options {
 /* Reports a name that is not allowed and returns false. <what> is the option or operand. */
 bool micro_service_check_name(const char *what, const char *name);
 
+/* Whether it is an IPv6 address, or has only the characters of a host name or an IPv4 address. */
+bool micro_service_is_host(const char *text);
+
+/* Adds "address" (NULL: none), "port" (0: none) and "tags" (an array of strings, or NULL) to an object of strings.
+ * Returns false if the result breaks MICRO_SERVICE_METADATA_RULES, or memory runs out. */
+#define MICRO_SERVICE_METADATA_RULES                                                               \
+    "tags and metadata can have 16384 bytes in all, 64 keys of up to 256 bytes, and no line "      \
+    "break in a tag"
+bool micro_service_add_metadata(json_t *metadata, const char *address, uint32_t port,
+                                const json_t *tags);
+
 /* Subscribes. The texts must live as long as the process. On a later connection, the instance keeps its id.
  * A standby connection ignores <options>, and subscribes only to $SRV.*.NAME.ID, so broadcasts get one answer. */
 natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options);
@@ -36,7 +47,8 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
 /* Valid after micro_service_start(). */
 const char *micro_service_id(void);
 
-/* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed. */
+/* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed.
+ * Any thread may call it. */
 void micro_service_set_check(const char *failure);
 
 /* Tells the lookup daemons at once whether the check fails, unless the connection is lost. Of the first

@@ -29,15 +29,16 @@ struct child {
 };
 
 /* A check that has survived SIGKILL, because it waits for a disk or runs as another user. 0: none. */
-static pid_t survivor;
+static _Thread_local pid_t survivor;
 
 /* --- starting --------------------------------------------------------------------------------- */
 
 /* Everything that the child needs, so that it allocates nothing: other threads may hold locks when it is forked. */
 struct arguments {
     char *words[TOKENS_MAX + 5];
-    char *subject;    /* its tokens are in <words> */
-    char **variables; /* NULL: those of natter */
+    char *const *program; /* NULL: the shell runs <words> */
+    char *subject;        /* its tokens are in <words> */
+    char **variables;     /* NULL: those of natter */
     char *subject_variable;
     char *body_variable; /* may be NULL */
     bool captures_errors;
@@ -76,6 +77,7 @@ static bool make_arguments(struct arguments *a, const struct shell_command *c)
     char *rest;
 
     *a = (struct arguments){.words = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"}};
+    a->program = c->program;
     a->captures_errors = c->captures_errors;
     if (c->subject == NULL)
         return true;
@@ -100,7 +102,10 @@ static void exec_command(const struct arguments *a, int in, int out)
     dup2(out, STDOUT_FILENO);
     if (a->captures_errors)
         dup2(out, STDERR_FILENO);
-    execve("/bin/sh", a->words, a->variables != NULL ? a->variables : environ);
+    if (a->program != NULL)
+        execvp(a->program[0], a->program);
+    else
+        execve("/bin/sh", a->words, a->variables != NULL ? a->variables : environ);
     _exit(127);
 }
 
@@ -261,7 +266,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out");
     else if (!WIFEXITED(status))
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d killed the command", WTERMSIG(status));
-    else if (code != 0)
+    else if (code > c->status_max)
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command failed with status %d", code);
     else
         return true;

@@ -9,7 +9,7 @@
  * It has a process group of its own, so Ctrl-C does not interrupt it. It is killed after a time
  * limit, and when natter ends. If a check cannot be killed, further ones fail until it has ended.
  *
- * Threads   The main thread. */
+ * Threads   Any that lives as long as the process. Each runs one command at a time. */
 #ifndef NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
 #define NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
 
@@ -17,6 +17,9 @@
 
 struct shell_command {
     const char *command;
+    char *const
+        *program;   /* in place of <command>, without a shell: a name, its arguments, and NULL */
+    int status_max; /* the highest exit status that counts as success */
     const char *subject; /* NULL: there is no request */
     struct bytes payload;
     int64_t timeout_ms;

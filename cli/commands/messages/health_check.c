@@ -1,0 +1,145 @@
+#include "cli/commands/messages/health_check.h"
+
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/commands/messages/micro_service.h"
+#include "cli/commands/messages/shell_command.h"
+#include "cli/query/daemon.h"
+#include "lib/base/clock.h"
+#include "lib/base/utf8.h"
+
+#include <pthread.h>
+
+#define OUTPUT_SIZE 200                    /* of the text that says why a check fails */
+#define COMMAND_OUTPUT_BYTES_MAX (1 << 20) /* a command that prints more fails */
+#define HTTP_TOO_MANY_REQUESTS 429
+
+struct checker {
+    struct health_check check;
+    char failure[OUTPUT_SIZE]; /* empty: it passes */
+};
+
+static struct {
+    const char *label;
+    uint64_t patience_ms;
+    pthread_barrier_t first_results;
+    pthread_mutex_t lock; /* for the failures, and <is_failing> */
+    struct checker checkers[HEALTH_CHECKS_MAX];
+    bool is_failing;
+} health = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* libcurl limits the time for TCP and HTTP, including DNS. */
+static void check_network(const struct health_check *c, char failure[OUTPUT_SIZE])
+{
+    long http_status = 0;
+    CURL *curl = curl_easy_init();
+    CURLcode code;
+
+    curl_easy_setopt(curl, CURLOPT_DEFAULT_PROTOCOL, "http");
+    curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, (long)(c->tcp != NULL));
+    curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 1L);
+    curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 10L);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, c->skips_verify ? 0L : 1L);
+    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, c->skips_verify ? 0L : 2L);
+    code = daemon_transfer(curl, c->tcp != NULL ? c->tcp : c->url, c->ca_file, c->timeout_ms, NULL,
+                           &http_status);
+    curl_easy_cleanup(curl);
+    if (code == CURLE_COULDNT_CONNECT)
+        snprintf(failure, OUTPUT_SIZE, "cannot connect");
+    else if (code == CURLE_OPERATION_TIMEDOUT)
+        snprintf(failure, OUTPUT_SIZE, "no answer in time");
+    else if (code != CURLE_OK)
+        snprintf(failure, OUTPUT_SIZE, "%s", curl_easy_strerror(code));
+    else if (c->url != NULL && http_status / 100 != 2 &&
+             !(c->allows_warning && http_status == HTTP_TOO_MANY_REQUESTS))
+        snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", http_status);
+}
+
+/* The reason is the first line that the command has printed, or else how it has ended. */
+static void check_command(const struct health_check *c, char failure[OUTPUT_SIZE])
+{
+    const struct shell_command command = {.command = c->command,
+                                          .program = c->program,
+                                          .timeout_ms = c->timeout_ms,
+                                          .status_max = c->allows_warning ? 1 : 0,
+                                          .captures_errors = true,
+                                          .leaves_nothing = true};
+    struct buffer output;
+
+    buffer_init(&output, COMMAND_OUTPUT_BYTES_MAX);
+    if (!shell_command_run(&command, &output, failure)) {
+        struct bytes rest = buffer_bytes(&output);
+        size_t len = 0;
+        size_t next;
+
+        while (len < rest.len && (next = utf8_printable_len(bytes_after(rest, len))) > 0 &&
+               len + next < OUTPUT_SIZE)
+            len += next;
+        if (len > 0)
+            snprintf(failure, OUTPUT_SIZE, "%.*s", (int)len, rest.data);
+    }
+    buffer_fini(&output);
+}
+
+static bool passes(const struct health_check *c, char failure[OUTPUT_SIZE])
+{
+    *failure = '\0';
+    (c->tcp != NULL || c->url != NULL ? check_network : check_command)(c, failure);
+    return *failure == '\0';
+}
+
+/* The first failing check gives the instance its reason. */
+static void set_result(struct checker *checker, const char failure[OUTPUT_SIZE])
+{
+    const char *reason = "";
+
+    pthread_mutex_lock(&health.lock);
+    memcpy(checker->failure, failure, OUTPUT_SIZE);
+    for (size_t i = 0; i < HEALTH_CHECKS_MAX && *reason == '\0'; i++)
+        reason = health.checkers[i].failure;
+    micro_service_set_check(reason);
+    if (*reason != '\0' && !health.is_failing)
+        report_error("the check of %s fails: %s", health.label, reason);
+    else if (*reason == '\0' && health.is_failing)
+        report_notice("the check of %s passes", health.label);
+    health.is_failing = *reason != '\0';
+    pthread_mutex_unlock(&health.lock);
+}
+
+/* <arg> is the thread's checker. */
+static void *keep_checking(void *arg)
+{
+    struct checker *checker = arg;
+    const struct health_check *c = &checker->check;
+    uint64_t deadline_ns = clock_now_ns() + health.patience_ms * CLOCK_NS_PER_MS;
+    char failure[OUTPUT_SIZE];
+    uint64_t failures = 0;
+
+    while (!passes(c, failure) && clock_now_ns() < deadline_ns)
+        nats_Sleep(INTERRUPT_POLL_MS);
+    set_result(checker, failure);
+    pthread_barrier_wait(&health.first_results);
+    for (;;) {
+        /* nats_Sleep() overflows at 72 minutes. */
+        nanosleep(&(struct timespec){c->interval_ms / 1000, c->interval_ms % 1000 * 1000000}, NULL);
+        failures = passes(c, failure) ? 0 : failures + 1;
+        if (failures == 0 || failures >= c->failures)
+            set_result(checker, failure);
+    }
+    return NULL;
+}
+
+bool health_checks_start(const char *label, const struct health_check *checks, size_t count,
+                         uint64_t patience_ms)
+{
+    health.label = label;
+    health.patience_ms = patience_ms;
+    pthread_barrier_init(&health.first_results, NULL, (unsigned)count + 1);
+    for (size_t i = 0; i < count; i++) {
+        health.checkers[i].check = checks[i];
+        if (pthread_create(&(pthread_t){0}, NULL, keep_checking, &health.checkers[i]) != 0)
+            return report_error("cannot start a thread for a check of %s", label);
+    }
+    pthread_barrier_wait(&health.first_results);
+    return true;
+}
