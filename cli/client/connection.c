@@ -246,10 +246,16 @@ static natsStatus set_tls(natsOptions *options, const struct attempt *a)
     return s;
 }
 
+static bool sends_many(enum connection_use use)
+{
+    return use == CONNECTION_TO_PUBLISH_MANY || use == CONNECTION_TO_REQUEST_MANY;
+}
+
 static natsStatus set_options(natsOptions *options, const struct attempt *a, int64_t write_ms)
 {
     const struct command_common *common = &a->connection->options;
-    bool reconnects = a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
+    bool listens = a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
+    bool reconnects = listens || sends_many(a->use);
     /* Each server has its share of the time, so that all of them can be tried. */
     uint64_t share_ms = max_of((uint64_t)a->limit_ms / max_of((uint64_t)a->count, 1), 1);
     uint64_t timeout_ms =
@@ -272,13 +278,14 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
         server_trust_reread_files(common);
     if (s == NATS_OK)
         s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, timeout_ms));
-    if (s == NATS_OK && !reconnects)
+    if (s == NATS_OK && !listens)
         s = natsOptions_SetWriteDeadline(options, write_ms);
     if (s == NATS_OK)
         s = natsOptions_SetErrorHandler(options, on_error, NULL);
     /* By default libnats passes small writes to a thread that waits a millisecond for more. */
     if (s == NATS_OK)
-        s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH);
+        s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH &&
+                                                 a->use != CONNECTION_TO_PUBLISH_MANY);
     if (s == NATS_OK)
         s = reconnects ? set_reconnect(options, a->use)
                        : natsOptions_SetAllowReconnect(options, false);
@@ -526,8 +533,12 @@ enum command_status connection_open(struct connection *c, const struct command_c
         c->wants_tls |= c->options.tls_ca != NULL || c->options.tls_cert != NULL;
         if (s == NATS_OK)
             s = set_options(options, &a, limit_ms);
+        if (s == NATS_OK && sends_many(use))
+            s = natsStatistics_Create(&c->stats);
         if (s == NATS_OK)
             s = connect_in_time(&a, options);
+        if (s != NATS_OK)
+            natsStatistics_Destroy(c->stats);
         result = s == NATS_OK ? COMMAND_DONE : explain_failure(&a, s);
         natsOptions_Destroy(options);
     }
@@ -584,6 +595,35 @@ bool connection_open_standby(struct connection *c, const struct connection *firs
     natsOptions_Destroy(options);
     explicit_bzero(url, sizeof url);
     return is_open;
+}
+
+/* Unlike <is_lost>, which a callback sets later, this changes before libnats writes to a new socket. */
+static uint64_t count_reconnects(struct connection *c)
+{
+    uint64_t count = 0;
+
+    natsConnection_GetStats(c->nats, c->stats);
+    natsStatistics_GetCounts(c->stats, NULL, NULL, NULL, NULL, &count);
+    return count;
+}
+
+void connection_await(struct connection *c)
+{
+    if (c->stats == NULL)
+        return;
+    while (is_lost || natsConnection_IsReconnecting(c->nats))
+        nats_Sleep(INTERRUPT_POLL_MS);
+    c->reconnect_count = count_reconnects(c);
+}
+
+bool connection_was_interrupted(struct connection *c, natsStatus status)
+{
+    if (c->stats == NULL)
+        return false;
+    if (status == NATS_IO_ERROR)
+        nats_Sleep(INTERRUPT_POLL_MS); /* libnats reconnects only when its reader fails, too */
+    return status == NATS_IO_ERROR || is_lost || natsConnection_IsReconnecting(c->nats) ||
+           count_reconnects(c) != c->reconnect_count;
 }
 
 bool connection_is_lost(void)
@@ -650,6 +690,7 @@ void connection_keep(struct connection *c, natsSubscription *sub)
 void connection_close(struct connection *c)
 {
     secret_free(c->first_url);
+    natsStatistics_Destroy(c->stats);
     if (!c->is_standby && connection_is_lost()) {
         is_left_open = true;
         return;

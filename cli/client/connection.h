@@ -22,8 +22,10 @@
 enum connection_use {
     CONNECTION_TO_PUBLISH, /* collects messages and sends them in large blocks */
     CONNECTION_TO_REQUEST, /* sends at once, because the command waits for a reply */
-    CONNECTION_TO_LISTEN,  /* sends at once, and reconnects without limit */
-    CONNECTION_TO_REGISTER /* the same, and notices a silent server within seconds */
+    CONNECTION_TO_PUBLISH_MANY, /* like the first, but reconnects without limit; see connection_await() */
+    CONNECTION_TO_REQUEST_MANY, /* like the second, and reconnects in the same way */
+    CONNECTION_TO_LISTEN,       /* sends at once, and reconnects without limit */
+    CONNECTION_TO_REGISTER      /* the same, and notices a silent server within seconds */
 };
 
 struct connection {
@@ -34,6 +36,8 @@ struct connection {
     size_t kept_count;
     natsSubscription *failing; /* see micro_service_refresh() */
     char *first_url;           /* with its login; only for CONNECTION_TO_REGISTER */
+    natsStatistics *stats;     /* only for the uses *_MANY */
+    uint64_t reconnect_count;  /* at the last connection_await() */
     bool is_standby;
     struct command_common options; /* completed from variables */
     bool wants_tls;                /* an option or a URL requires TLS */
@@ -50,7 +54,7 @@ const char *connection_urls(const struct command_common *common);
  * Returns COMMAND_DONE if it is open. Otherwise the error has been reported, and there is nothing to close.
  *
  * Ends the whole process if connecting, with DNS and TLS, takes longer than <limit_ms> or CONNECTION_OPEN_MS, except
- * for CONNECTION_TO_REGISTER; see time_limit.h. A connection that does not reconnect has the same <limit_ms> for a
+ * for CONNECTION_TO_REGISTER; see time_limit.h. A connection to publish or to request has the same <limit_ms> for a
  * blocked write. 0 sets no limit. */
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const char *name, enum connection_use use, int64_t limit_ms);
@@ -81,7 +85,14 @@ void connection_keep(struct connection *c, natsSubscription *sub);
 /* Closes the connection. One that is lost stays open, because libnats would block. */
 void connection_close(struct connection *c);
 
-/* True while CONNECTION_TO_LISTEN is reconnecting. libnats then holds the connection's lock
+/* Waits without limit while a connection for a use *_MANY is reconnecting. Does nothing for other uses. */
+void connection_await(struct connection *c);
+
+/* Whether such a connection has been lost since connection_await(), so that the server may not have received what was
+ * sent since then. <status> is the result of the last call of libnats. False for other uses. */
+bool connection_was_interrupted(struct connection *c, natsStatus status);
+
+/* True while a connection is reconnecting. libnats then holds the connection's lock
  * while it resolves names and connects, so most of its functions block for many seconds. */
 bool connection_is_lost(void);
 

@@ -7,11 +7,18 @@
 #include "cli/commands/messages/trace_tree.h"
 #include "cli/print/output.h"
 #include "cli/query/daemon.h"
+#include "lib/base/clock.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
+
+/* The server is asked to confirm messages that are this old, so a disconnect puts only the latest ones in doubt. */
+#define CONFIRM_MS 100
 
 struct pub_options {
     struct command_common common;
@@ -36,6 +43,17 @@ struct publisher {
     struct template_message message;
     uint64_t message_count;
     uint64_t byte_count;
+    uint64_t unconfirmed_count; /* the latest messages */
+    uint64_t confirm_ns;        /* when to confirm them */
+    uint64_t doubtful_count;    /* were unconfirmed at a disconnect */
+};
+
+/* Standard input. stdio would not tell whether the next read blocks. */
+struct input {
+    char room[65536];
+    struct bytes unread;
+    bool has_ended;
+    enum command_status status;
 };
 
 /* Expands the templates for the next message. */
@@ -48,23 +66,67 @@ static bool fill_message(struct publisher *p, struct bytes payload)
     return template_fill(&p->message, &given, p->message_count + 1, NULL);
 }
 
+/* Messages are not sent again, because the server may have delivered them. */
+static enum command_status report_unconfirmed(struct publisher *p)
+{
+    report_error("%" PRIu64 " message%s may have been lost with the connection",
+                 p->unconfirmed_count, REPORT_PLURAL(p->unconfirmed_count));
+    p->doubtful_count += p->unconfirmed_count;
+    p->unconfirmed_count = 0;
+    return COMMAND_DONE;
+}
+
+/* Unless <is_last>, the messages stay unconfirmed after a timeout, and publishing continues. */
+static enum command_status confirm(struct publisher *p, bool is_last)
+{
+    struct connection *c = &p->connection;
+    natsStatus s;
+
+    if (p->unconfirmed_count == 0)
+        return COMMAND_DONE;
+    if (connection_was_interrupted(c, NATS_OK))
+        return report_unconfirmed(p);
+    s = natsConnection_FlushTimeout(c->nats, p->options->timeout_ms);
+    p->confirm_ns = clock_now_ns() + CONFIRM_MS * CLOCK_NS_PER_MS;
+    if (connection_was_interrupted(c, s))
+        return report_unconfirmed(p);
+    if (s == NATS_OK)
+        p->unconfirmed_count = 0;
+    else if (s != NATS_TIMEOUT || is_last)
+        return connection_failed(c, s, "confirm that the server received everything");
+    return connection_was_denied(c) ? COMMAND_FAILED : COMMAND_DONE;
+}
+
 static enum command_status send_one(struct publisher *p, struct bytes payload)
 {
     const struct outgoing *out = &p->message.out;
-    natsStatus s;
+    int64_t wait_ms = p->message_count > 0 ? p->options->interval_ms : 0;
+    enum command_status status = COMMAND_DONE;
+    natsStatus s = NATS_OK;
 
-    if (p->message_count > 0 && p->options->interval_ms > 0)
-        nats_Sleep(p->options->interval_ms);
+    if (connection_is_lost() ||
+        clock_now_ns() + (uint64_t)wait_ms * CLOCK_NS_PER_MS >= p->confirm_ns)
+        status = confirm(p, false);
+    if (status != COMMAND_DONE)
+        return status;
+    if (wait_ms > 0)
+        nats_Sleep(wait_ms);
+    if (p->unconfirmed_count == 0) {
+        connection_await(&p->connection);
+        p->confirm_ns = clock_now_ns() + CONFIRM_MS * CLOCK_NS_PER_MS;
+    }
     if (!fill_message(p, payload))
         return COMMAND_FAILED;
     p->message_count++;
-    if (p->options->confirms)
-        return trace_tree_run(&p->tracer, out, true, false);
-    s = outgoing_publish(p->connection.nats, out, NULL);
-    if (s != NATS_OK)
-        return connection_failed(&p->connection, s, "publish");
     p->byte_count += out->payload.len;
-    return COMMAND_DONE;
+    p->unconfirmed_count++;
+    if (!p->options->confirms)
+        s = outgoing_publish(p->connection.nats, out, NULL);
+    else if ((status = trace_tree_run(&p->tracer, out, true, false)) == COMMAND_DONE)
+        p->unconfirmed_count = 0;
+    if ((s != NATS_OK || status != COMMAND_DONE) && connection_was_interrupted(&p->connection, s))
+        return report_unconfirmed(p);
+    return s == NATS_OK ? status : connection_failed(&p->connection, s, "publish");
 }
 
 static enum command_status send_copies(struct publisher *p, struct bytes payload)
@@ -84,18 +146,38 @@ static size_t choose_line_max(const struct publisher *p)
     return max > 0 && max < PAYLOAD_BYTES_MAX ? (size_t)max : PAYLOAD_BYTES_MAX;
 }
 
+/* Returns EOF at the end, or after an error. Confirms the messages if it has to wait. */
+static int read_byte(struct publisher *p, struct input *in)
+{
+    if (in->unread.len == 0 && !in->has_ended) {
+        ssize_t n = 0;
+
+        if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, CONFIRM_MS) == 0)
+            in->status = confirm(p, false);
+        if (in->status == COMMAND_DONE &&
+            (n = TEMP_FAILURE_RETRY(read(STDIN_FILENO, in->room, sizeof in->room))) < 0)
+            in->status = report_failure(COMMAND_FAILED, "cannot read standard input");
+        in->has_ended = n <= 0;
+        in->unread = bytes_of(in->room, in->has_ended ? 0 : (size_t)n);
+    }
+    if (in->has_ended)
+        return EOF;
+    in->unread.len--;
+    return (unsigned char)*in->unread.data++;
+}
+
 /* Reads a line into <line>, without its line break, but at most <max> + 1 bytes: that is already too long. Returns
  * false at the end of standard input. */
-static bool read_line(char *line, size_t max, size_t *len)
+static bool read_line(struct publisher *p, struct input *in, char *line, size_t max, size_t *len)
 {
     *len = 0;
     while (*len <= max) {
-        int byte = getc_unlocked(stdin);
+        int byte = read_byte(p, in);
 
         if (byte == '\n')
             return true;
         if (byte == EOF)
-            return *len > 0 && !ferror(stdin);
+            return *len > 0 && in->status == COMMAND_DONE;
         line[(*len)++] = (char)byte;
     }
     return true;
@@ -104,27 +186,21 @@ static bool read_line(char *line, size_t max, size_t *len)
 /* Publishes each line as soon as it is read. */
 static enum command_status send_lines(struct publisher *p)
 {
-    enum command_status status = COMMAND_DONE;
+    struct input in = {.status = COMMAND_DONE};
     size_t max = choose_line_max(p);
     char *line = malloc(max + 1);
     size_t len;
 
     if (line == NULL)
         return report_failure(COMMAND_FAILED, "out of memory");
-    while (status == COMMAND_DONE && read_line(line, max, &len)) {
-        if (len <= max) {
-            status = send_copies(p, bytes_of(line, len));
-        } else {
-            report_error("cannot publish: a line is longer than %zu bytes", max);
-            status = COMMAND_FAILED;
-        }
-    }
-    if (ferror(stdin)) {
-        report_error("cannot read standard input");
-        status = COMMAND_FAILED;
+    while (in.status == COMMAND_DONE && read_line(p, &in, line, max, &len)) {
+        in.status = len <= max
+                        ? send_copies(p, bytes_of(line, len))
+                        : report_failure(COMMAND_FAILED,
+                                         "cannot publish: a line is longer than %zu bytes", max);
     }
     free(line);
-    return status;
+    return in.status;
 }
 
 /* Publishes <payload>, or the lines of standard input if it is NULL, and waits for the server's
@@ -133,16 +209,22 @@ static enum command_status publish(struct publisher *p, const struct buffer *pay
 {
     const struct pub_options *o = p->options;
     enum connection_use use = o->confirms ? CONNECTION_TO_REQUEST : CONNECTION_TO_PUBLISH;
-    enum command_status status =
-        daemon_connect_to_node(&p->connection, &o->common, "natter pub", use, o->timeout_ms);
+    enum command_status status;
 
+    if (o->by_lines || o->count > 1)
+        use = o->confirms ? CONNECTION_TO_REQUEST_MANY : CONNECTION_TO_PUBLISH_MANY;
+    status = daemon_connect_to_node(&p->connection, &o->common, "natter pub", use, o->timeout_ms);
     if (status != COMMAND_DONE)
         return status;
     p->tracer = (struct tracer){
         .connection = &p->connection, .inbox_prefix = o->inbox_prefix, .timeout_ms = o->timeout_ms};
     status = payload != NULL ? send_copies(p, buffer_bytes(payload)) : send_lines(p);
-    if (status == COMMAND_DONE && !o->confirms)
-        status = connection_confirm(&p->connection, o->timeout_ms);
+    if (status == COMMAND_DONE)
+        status = confirm(p, true);
+    if (status == COMMAND_DONE && p->doubtful_count > 0)
+        status = report_failure(COMMAND_FAILED,
+                                "up to %" PRIu64 " of %" PRIu64 " messages may have been lost",
+                                p->doubtful_count, p->message_count);
     if (status == COMMAND_DONE && !o->confirms) {
         report_notice("published %" PRIu64 " message%s, %" PRIu64 " byte%s, to %s",
                       p->message_count, REPORT_PLURAL(p->message_count), p->byte_count,
@@ -216,6 +298,8 @@ const struct command command_pub = {
     .details = "Exits with status 0 once the server has received every message.\n"
                "With --confirm, the first message that reaches nobody ends the command with\n"
                "status 4.\n"
+               "With --lines or --count, it reconnects without limit. Messages that the server\n"
+               "had not yet confirmed are not sent again, and the final status is then 1.\n"
                "\n"
                "Subjects, headers and PAYLOAD may contain templates. Standard input is sent as\n"
                "it is, unless you add --templates.\n"

@@ -47,6 +47,7 @@ struct request {
     uint32_t reply_count;
     bool wants_all_values;  /* it asks for the last values of a pattern, which end with a status */
     bool is_late;           /* the time limit has passed */
+    bool is_interrupted;    /* by a disconnect, before all replies had arrived */
     uint32_t in_time_count; /* replies received before that */
 };
 
@@ -152,10 +153,14 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
     while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
         uint64_t now_ns = clock_now_ns();
         uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_PER_MS + 1 : 0;
-        bool has_ended = natsConnection_IsClosed(r->connection->nats);
+        bool is_lost = connection_was_interrupted(r->connection, NATS_OK);
+        bool has_ended = !is_lost && natsConnection_IsClosed(r->connection->nats);
         enum command_status result;
         natsMsg *msg;
 
+        r->is_interrupted = is_lost && inbox_waiting_count() == 0;
+        if (r->is_interrupted)
+            return COMMAND_DONE;
         if (is_finished(r, left_ms))
             return finish_after_timeout(r);
         msg = inbox_take(left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS).msg;
@@ -184,24 +189,22 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
     return COMMAND_DONE;
 }
 
-static enum command_status request_once(const struct req_options *o, struct connection *connection,
-                                        const struct outgoing *out, uint64_t *printed)
+/* Returns COMMAND_DONE also if r->is_interrupted. */
+static enum command_status request_once(struct request *r, uint64_t *printed)
 {
-    struct request r = {.options = o,
-                        .connection = connection,
-                        .out = *out,
-                        .wants_all_values = strcmp(out->subject, LAST_VALUE_SUBJECT) == 0 &&
-                                            subject_has_wildcard(out->payload)};
-    natsStatus s = send_request(&r);
-    enum command_status status = s == NATS_OK
-                                     ? collect_replies(&r, printed)
-                                     : connection_failed(connection, s, "send the request");
+    natsStatus s = send_request(r);
+    enum command_status status = COMMAND_DONE;
 
+    if (s == NATS_OK)
+        status = collect_replies(r, printed);
+    else if (connection_was_interrupted(r->connection, s))
+        r->is_interrupted = true;
+    else
+        status = connection_failed(r->connection, s, "send the request");
     if (status != COMMAND_FAILED && !output_flush())
         status = COMMAND_FAILED;
     if (inbox_dropped_count() > 0)
         status = listen_report_lost(inbox_dropped_count());
-    connection_unsubscribe(connection, r.sub);
     return status;
 }
 
@@ -210,18 +213,41 @@ static enum command_status request_all(const struct req_options *o, const struct
 {
     struct connection connection;
     uint64_t printed = 0;
-    enum command_status status = daemon_connect_to_node(&connection, &o->common, "natter req",
-                                                        CONNECTION_TO_REQUEST, o->timeout_ms);
+    uint32_t interrupted_count = 0;
+    enum connection_use use = o->count > 1 ? CONNECTION_TO_REQUEST_MANY : CONNECTION_TO_REQUEST;
+    enum command_status status =
+        daemon_connect_to_node(&connection, &o->common, "natter req", use, o->timeout_ms);
 
     if (status != COMMAND_DONE)
         return status;
     for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
+        struct request r = {.options = o, .connection = &connection};
+
         if (i > 1 && o->interval_ms > 0)
             nats_Sleep(o->interval_ms);
-        status = template_fill(message, given, i, NULL)
-                     ? request_once(o, &connection, &message->out, &printed)
-                     : COMMAND_FAILED;
+        connection_await(&connection);
+        if (!template_fill(message, given, i, NULL)) {
+            status = COMMAND_FAILED;
+            break;
+        }
+        r.out = message->out;
+        r.wants_all_values =
+            strcmp(r.out.subject, LAST_VALUE_SUBJECT) == 0 && subject_has_wildcard(r.out.payload);
+        status = request_once(&r, &printed);
+        /* The request is not sent again, because a worker may have received it. */
+        if (r.is_interrupted) {
+            report_error(
+                "request %" PRIu32 " or its replies may have been lost with the connection", i);
+            interrupted_count++;
+            if (i < o->count)
+                connection_await(&connection);
+        }
+        connection_unsubscribe(&connection, r.sub);
     }
+    if (status == COMMAND_DONE && interrupted_count > 0)
+        status =
+            report_failure(COMMAND_FAILED, "%" PRIu32 " of %" PRIu32 " requests may have been lost",
+                           interrupted_count, o->count);
     inbox_close();
     connection_close(&connection);
     return status;
@@ -270,7 +296,9 @@ const struct command command_req = {
     .alias = "request",
     .summary = "send a request and print the reply",
     .details = "Exits with status 0 if all replies arrived (with --replies 0: at least one).\n"
-               "With --count, the first request that fails ends the command.\n"
+               "With --count, the first request that fails ends the command. After a\n"
+               "disconnect, it reconnects without limit and continues with the next request.\n"
+               "If that has interrupted a request, the final status is 1.\n"
                "Status 4 means that no worker has received the request, so you can retry it.\n"
                "After a timeout, a worker may have received it.\n"
                "A request to $SYS.REQ.LAST_VALUE prints all stored messages that match its\n"

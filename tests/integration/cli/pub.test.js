@@ -1,8 +1,10 @@
 'use strict'
 // natter pub: publishes exactly the requested messages, and exits with 0 only if the server has received them.
 const assert = require('node:assert/strict')
+const { once } = require('node:events')
+const net = require('node:net')
 const { after, before, test } = require('node:test')
-const { endAll } = require('../../support/harness')
+const { endAll, until } = require('../../support/harness')
 const { Broker, HANG_UP, SILENCE, fakeServer, run } = require('../../support/harness/cli.js')
 
 let broker
@@ -178,4 +180,64 @@ test('--name replaces the name of the connection in pub, sub, req and reply', as
             assert.equal(name, expected)
         }
     }
+})
+
+/** A server that records payloads, and closes the connection when <hangsUp> returns true for a line. */
+async function recordingServer(t, hangsUp) {
+    const payloads = []
+    const server = await fakeServer((line) => {
+        if (hangsUp(line, payloads)) return HANG_UP
+        if (/^m\d+$/.test(line)) payloads.push(line)
+    })
+    t.after(() => server.close())
+    return { url: server.url, payloads }
+}
+
+test('--lines waits for a node that restarts, and succeeds if all earlier lines were confirmed', async () => {
+    let own = await Broker.start()
+    const first = await own.listen(['sub', 'log', '-n', '1'])
+    const proxy = net.createServer((socket) => {
+        const upstream = net.connect(own.port, '127.0.0.1').on('error', () => socket.destroy())
+        upstream.on('data', (data) => (proxy.pongs += String(data).split('PONG').length - 1))
+        socket.on('error', () => {}).pipe(upstream).pipe(socket)
+    }).listen(0, '127.0.0.1').unref()
+    proxy.pongs = 0
+    await once(proxy, 'listening')
+    const pub = own.start(['pub', 'log', '--lines', '-s', `127.0.0.1:${proxy.address().port}`], { input: 'one\n', keepInputOpen: true })
+    await first.ends()
+    await until(() => proxy.pongs === 2, 'the node has confirmed the line')
+    await own.stop()
+    await pub.says('stderr', /reconnecting/)
+    pub.child.stdin.end('two\n')
+    const next = await Broker.start()
+    const second = await next.listen(['sub', 'log', '-n', '1', '--raw'])
+    own = next
+    assert.equal((await pub.ends()).status, 0, pub.stderr)
+    assert.match(pub.stderr, /reconnected to .*\n.*published 2 messages/)
+    assert.equal((await second.ends()).stdout, 'two\n')
+    await own.stop()
+    proxy.close()
+})
+
+test('--count continues after a disconnect, and exits with 1 for the unconfirmed message', async (t) => {
+    const { url, payloads } = await recordingServer(t, (line) => line === 'm2')
+    const pub = await run(['pub', 'a', 'm{{n}}', '-n', '3', '-i', '100ms', '-s', url])
+    assert.deepEqual([pub.status, payloads], [1, ['m1', 'm3']])
+    assert.match(pub.stderr, /1 message may have been lost with the connection\n[^]*up to 1 of 3 messages may have been lost\n$/)
+})
+
+test('at full speed, no more messages are lost than reported, and none is sent twice', async (t) => {
+    let hasHungUp = false
+    const { url, payloads } = await recordingServer(t, (line) => line === 'm1000' && !hasHungUp && (hasHungUp = true))
+    const pub = await run(['pub', 'a', 'm{{n}}', '-n', '300000', '-s', url, '-t', '45s'])
+    assert.equal(pub.status, 1)
+    assert.ok(300000 - payloads.length <= Number(pub.stderr.match(/up to (\d+) of 300000/)[1]), pub.stderr)
+    assert.equal(new Set(payloads).size, payloads.length)
+})
+
+test('--lines exits with 1 at once if the connection is lost before the last confirmation', async (t) => {
+    const { url } = await recordingServer(t, (line, payloads) => payloads.length > 0)
+    const pub = await run(['pub', 'a', '--lines', '-s', url, '-t', '1h'], { input: 'm1\n' })
+    assert.equal(pub.status, 1)
+    assert.match(pub.stderr, /up to 1 of 1 messages may have been lost/)
 })

@@ -3,7 +3,7 @@
 const assert = require('node:assert/strict')
 const { after, before, test } = require('node:test')
 const { endAll } = require('../../support/harness')
-const { Broker } = require('../../support/harness/cli.js')
+const { Broker, HANG_UP, fakeServer, run } = require('../../support/harness/cli.js')
 
 let broker
 
@@ -186,4 +186,19 @@ test('reply that is stopped after its server exits with 0 and says nothing about
 test('reply exits with 130 after Ctrl-C if --count was not reached', async () => {
     const reply = await broker.listen(['reply', 'x', 'y', '-n', '1'])
     assert.equal((await reply.signalled('SIGINT')).status, 130)
+})
+
+test('--count continues after a disconnect, repeats no request, and exits with 1 for the interrupted one', async (t) => {
+    const requests = []
+    let inbox, sid
+    const server = await fakeServer((line) => {
+        if (line.startsWith('SUB ')) [, inbox, sid] = line.split(/ +/)
+        if (!/^m\d$/.test(line)) return undefined
+        requests.push(line)
+        return line === 'm2' ? HANG_UP : `MSG ${inbox} ${sid} 2\r\n${line}\r\n`
+    })
+    t.after(() => server.close())
+    const req = await run(['req', 'a', 'm{{n}}', '-n', '3', '--raw', '-t', '1h', '-s', server.url])
+    assert.deepEqual([req.status, req.stdout, requests], [1, 'm1\nm3\n', ['m1', 'm2', 'm3']])
+    assert.match(req.stderr, /request 2 or its replies may have been lost[^]*1 of 3 requests may have been lost\n$/)
 })
