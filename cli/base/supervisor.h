@@ -3,7 +3,7 @@
  * The assistant is a function in a process of its own, so nothing that happens to it affects the program. If it ends,
  * it starts again after SUPERVISOR_RESTART_MS.
  *
- *     SIGTERM, SIGINT, SIGQUIT             kill the assistant, and reach the program, but not its children, after a delay;
+ *     SIGTERM, SIGINT, SIGQUIT             kill the assistant, and reach only the program, after a delay;
  *                                          a second one ends the delay
  *     SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH   reach the program at once
  *

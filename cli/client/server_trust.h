@@ -22,7 +22,7 @@ natsStatus server_trust_only(natsOptions *options, const char *ca_file);
 
 /* Makes each handshake read the CA file, the certificate and the key of <common> again, since libnats reconnects with
  * the ones that it has loaded first. Those remain in use if a file is invalid, as in the middle of a renewal. Applies
- * to the natsOptions for which the main thread has just enabled TLS. The file names must live as long as the process. */
+ * to the natsOptions for which the main thread has just enabled TLS. The file names must never be freed. */
 void server_trust_reread_files(const struct command_common *common);
 
 #endif
