@@ -264,7 +264,7 @@ struct store_link_view {
     bool is_restricted; /* one of the two nodes has cluster.permissions */
 };
 
-/* Safe. Also for the link of an arrival, on its shard. */
+/* Safe. Also for the link of an arrival, on its shard. That one may be a leaf connection. */
 struct store_link_view store_link_view(struct link *link);
 
 /* Sends whole lines. They are never dropped, and may overtake messages. Closes the link if <text> has failed. */

@@ -82,6 +82,7 @@ enum confirmation client_await_stored(struct client *c, struct buffer *id)
 struct store_link_view store_link_view(struct link *link)
 {
     struct peer *p = &link->peer;
+    const struct route *route = route_of(p);
 
     return (struct store_link_view){.shard = p->shard,
                                     .state = &link->states[store_slot],
@@ -89,8 +90,8 @@ struct store_link_view store_link_view(struct link *link)
                                     .payload_max = link->sent_payload_max,
                                     .portion_bytes = link_portion_bytes(link),
                                     .has_headers = p->headers,
-                                    .is_restricted =
-                                        route_permissions_concern(p->shard, route_of(p))};
+                                    .is_restricted = route != NULL &&
+                                                     route_permissions_concern(p->shard, route)};
 }
 
 void link_close(struct link *link, enum status why)
