@@ -402,9 +402,8 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
           leaf_rules_add(&rules, LEAF_INWARD,
                          &(struct leaf_permissions){.denied = leaf->remote->denied_imports})))
         st = STATUS_OUT_OF_MEMORY;
-    if (st == STATUS_OK) {
+    if (st == STATUS_OK)
         leaf_set_rules(leaf, &rules);
-    }
     leaf_rules_fini(&rules);
     leaf_permissions_fini(&accepts);
     leaf_permissions_fini(&sends);
@@ -510,9 +509,8 @@ static enum status on_info(struct leaf *leaf, const struct route_event *e)
         return st;
     st = handle_info(leaf, &info);
     server_info_fini(&info);
-    if (st == STATUS_OK && leaf->account != NULL && !is_known) {
+    if (st == STATUS_OK && leaf->account != NULL && !is_known)
         MODULES_CALL(peer_joined, &leaf->peer);
-    }
     return st;
 }
 

@@ -170,7 +170,7 @@ static bool must_stop(struct link *link)
 /* False if the operation has to wait for a rate limit. It is then parsed again. */
 static bool begin_event(struct peer *p, const struct route_event *e)
 {
-    if (p->has_delaying_limit && (e->kind == ROUTE_MESSAGE || e->kind == ROUTE_VALUE) &&
+    if (p->has_delaying_limit && e->kind == ROUTE_MESSAGE &&
         !login_rate_limit_allows(p, e->message.payload.len))
         return false;
     if (protocol_log_is_on())

@@ -26,7 +26,7 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
                     (unsigned long long)((time_ns - store->wall_ns) / CLOCK_NS_PER_SEC));
     store_report(
         store, "Message timestamps are far ahead of this node's clock, so a clock is or was wrong. "
-               "The first last_value.wrong_clock in the log names the other server. Use NTP.");
+               "The first last_value.wrong_clock in the log names the other node. Use NTP.");
     return time_ns < ACCEPTED_NS_MAX;
 }
 
@@ -123,10 +123,9 @@ static void refuse_unstamped(struct store *store, const struct rule *rule, struc
                     "account=\"%s\" subject=\"%.*s\" peer=\"%s\"", store->name,
                     (int)min_of(arrival->subject.len, 200), arrival->subject.data,
                     arrival->link == NULL ? "" : store_link_view(arrival->link).name);
-    store_report(store, "Messages were delivered, but not stored, because a hub, a nats-server or "
-                        "a node without the rule "
-                        "sent them to each node. Publish them at a node with the rule: see "
-                        "last_value.not_stored in the log.");
+    store_report(store, "Messages were delivered, but not stored, because a hub, a nats-server "
+                        "or a node without the rule sent them to each node. Publish them at a "
+                        "node with the rule: see last_value.not_stored in the log.");
 }
 
 /* A node that is stopping adds no tombstone: other nodes might learn of the new time too late to fetch it, and would

@@ -464,9 +464,7 @@ struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t
         forget_subject(store, sequence_id, time_ns, ++store->change);
         return NULL;
     }
-    if (time_ns > tombstone->time_ns) {
-        tombstone->time_ns = time_ns;
-    }
+    tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;
     tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);

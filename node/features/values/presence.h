@@ -65,7 +65,7 @@ struct hold_change {
 bool presence_read(const struct store *store, struct hold_cursor *cursor,
                    struct hold_change *change);
 
-/* Whether a link is so slow that the end of a hold was forgotten before its cursor read it. The other server would
+/* Whether a link is so slow that the end of a hold was forgotten before its cursor read it. The other node would
  * keep that hold for ever. So the caller must greet it again, which ends all holds of the link. */
 bool presence_has_outrun(const struct store *store, const struct hold_cursor *cursor);
 

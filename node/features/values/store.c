@@ -214,7 +214,7 @@ static const char *exceeded_in_share(const struct rule *rule, struct amount used
 }
 
 /* Evicts <e> because of the option <limit>. False if <e> is NULL. The rule remembers the version, so that the node
- * does not fetch the evicted message from other servers again. */
+ * does not fetch the evicted message from other nodes again. */
 static bool evict(struct store *store, struct entry *e, const char *limit)
 {
     if (e == NULL)
@@ -399,7 +399,7 @@ static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
     return age_ns >= max_ns;
 }
 
-/* Ends a value at its own expiry. Another server may have missed it, and still have the value before it, which may not
+/* Ends a value at its own expiry. Another node may have missed it, and still have the value before it, which may not
  * expire at all. So a deletion with the same stamp takes its place, if memory allows. */
 static void expire_early(struct store *store, struct entry *e)
 {
@@ -466,8 +466,9 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
     return rule;
 }
 
-/* Bodies break a tie, so that all nodes choose the same value. */
-int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body)
+/* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. Bodies break a tie, so
+ * that all nodes choose the same value. */
+static int compare_with_value(const struct subject *s, uint64_t version_ns, struct bytes body)
 {
     const struct entry *value = s == NULL ? NULL : s->value;
 
@@ -587,8 +588,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
     bool is_kept = rule->keep > 0 && sequence_is_kept(key.sequence_id);
-    int order = store_compare(s, a->stamp.version_ns,
-                              bytes_after(a->message.payload, a->message.header_len));
+    int order = compare_with_value(s, a->stamp.version_ns,
+                                   bytes_after(a->message.payload, a->message.header_len));
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;
 

@@ -7,7 +7,7 @@
  * A message is stored by store_write(), store_open_subject(), store_add() and store_write_end(). The subject is
  * *pinned* in between: it is not freed, even if making room removes its last entry.
  *
- * Three counters order events within this node. None of them is sent to other servers:
+ * Three counters order events within this node. None of them is sent to other nodes:
  *
  *     values.number    *update numbers* order the updates of values against each other and against new subscriptions
  *     store.change     *change numbers* let a reader or a link ask which sequences, tombstones or holds have changed
@@ -103,8 +103,7 @@ struct subject {
     uint64_t number;              /* the update number of <value> */
     _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
     uint32_t kept_count;
-    uint32_t
-        publisher_cid; /* the low half of the cid of the client that has published <value> here, or 0 */
+    uint32_t publisher_cid; /* the low half of the cid of <value>'s publisher at this node, or 0 */
     uint16_t len;
     char name[];
 };
@@ -463,9 +462,6 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
  * and some twice, so neither may change the result. */
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
-/* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. */
-int store_compare(const struct subject *s, uint64_t version_ns, struct bytes body);
-
 /* Removes the oldest history messages that exceed the rule's <keep>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
@@ -481,7 +477,7 @@ bool store_clean(struct store *store);
 /* --- rules: rules.c --------------------------------------------------------------------------- */
 
 /* Gives the store the rules of <option>, and with <retains> the rule for retained messages. Takes the lock itself.
- * Sets *has_changed if other servers must learn of the change. False when out of memory. */
+ * Sets *has_changed if other nodes must learn of the change. False when out of memory. */
 bool rules_apply(struct store *store, const struct last_value_option *option, bool retains,
                  bool *has_changed);
 
