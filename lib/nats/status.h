@@ -19,7 +19,7 @@ enum status_fate {
 
 /* X(status, -ERR text or NULL if the peer receives none, fate, reason shown for the closed connection)
  *
- * A remark such as "text names the account" means that the caller composes the -ERR itself. STATUS_NOT_JUDGED means
+ * A remark such as "text names the account" means that the caller composes the -ERR itself. STATUS_AUTH_UNAVAILABLE means
  * that the node could not check a login, for example because keys were missing. It has no -ERR, so that the client
  * tries again, and does not take its credentials for wrong. */
 #define STATUS_TABLE(X)                                                                            \
@@ -48,7 +48,7 @@ enum status_fate {
     X(STATUS_NO_RESPONDERS_NEEDS_HEADERS, "no responders requires headers support", CLOSES,        \
       "No Responders Requires Headers")                                                            \
     X(STATUS_NOT_AUTHORIZED, "Authorization Violation", CLOSES, "Authentication Failure")          \
-    X(STATUS_NOT_JUDGED, NULL, CLOSES, "Authentication Unavailable")  /* clients try again */      \
+    X(STATUS_AUTH_UNAVAILABLE, NULL, CLOSES, "Authentication Unavailable") /* clients try again */ \
     X(STATUS_ACCOUNT_CHANGED, NULL, CLOSES, "Authentication Failure") /* user moved by reload */   \
     X(STATUS_USER_CHANGED, "User Changed", CLOSES, "User Changed")    /* by a second CONNECT */    \
     X(STATUS_TOO_MANY_CONNECTIONS, "maximum connections exceeded", CLOSES_AND_LOGS,                \

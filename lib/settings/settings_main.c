@@ -123,7 +123,7 @@ bool start_log(const struct process_settings *settings)
 static void log_problem(void *arg, bool is_error, const char *line)
 {
     (void)arg;
-    log_event(is_error ? LOG_ERROR : LOG_WARN, "reload.complaint", "reason=\"%s\"", line);
+    log_event(is_error ? LOG_ERROR : LOG_WARN, "reload.warning", "reason=\"%s\"", line);
 }
 
 static void log_change(void *arg, const struct settings_change *change)

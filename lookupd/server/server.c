@@ -154,7 +154,7 @@ static void warn_if_unprotected(const struct options *options)
     bool has_user = options->cluster_user != NULL && options->cluster_user[0] != '\0';
 
     if (!has_user && !tls_is_configured(&options->cluster_tls)) {
-        log_event(LOG_WARN, "lookupd.unguarded",
+        log_event(LOG_WARN, "lookupd.unauthenticated",
                   "reason=\"any server can register, and clients are sent to it with their "
                   "passwords: set cluster.authorization or cluster.tls\"");
     }

@@ -31,7 +31,7 @@ struct authority {
     bool (*decides)(const struct auth *auth, const struct user *user, const char *name,
                     enum connection_type type);
     /* Calls login_wait(), and returns STATUS_OK. <by_default> is no_auth_user if the peer has no credentials, or NULL.
-     * Otherwise returns STATUS_NOT_JUDGED, or STATUS_NOT_AUTHORIZED with a constant *reason. */
+     * Otherwise returns STATUS_AUTH_UNAVAILABLE, or STATUS_NOT_AUTHORIZED with a constant *reason. */
     enum status (*begin)(struct peer *p, const struct user *by_default, const char **reason);
     /* Judges a user that it has made, at the end of the login and after each change. With STATUS_OK, *current gets a
      * reference for the caller. Otherwise it is NULL. */

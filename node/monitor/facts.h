@@ -26,7 +26,7 @@ struct monitor_facts {
     uint64_t reloads_refused;
     uint64_t token_key_failures;
     uint64_t token_keys_failing;
-    uint64_t logins_not_judged;
+    uint64_t auth_unavailable;
     /* A text for /problems, which lives as long as the node; NULL: none. */
     const char *login_problem;
     const char *reply_problem;   /* the same, if the response of a backend was denied */

@@ -24,7 +24,7 @@ static const struct metric metrics[] = {
            "Failed attempts to read or fetch JWT verification keys."),
     METRIC("token_keys_failing", "gauge", token_keys_failing,
            "JWT key files and URLs whose last read failed."),
-    METRIC("logins_not_judged_total", "counter", logins_not_judged,
+    METRIC("auth_unavailable_total", "counter", auth_unavailable,
            "Logins that failed because a service, a resolver or keys were unavailable."),
     METRIC("connections", "gauge", connections, "Connected clients."),
     METRIC("connections_total", "counter", total_connections, "Clients that have connected."),
@@ -37,7 +37,7 @@ static const struct metric metrics[] = {
     METRIC("out_bytes_total", "counter", usage.sum.out_bytes, "Bytes of messages sent."),
     METRIC("slow_consumers_total", "counter", usage.sum.slow_consumers,
            "Clients and routes closed as slow consumers."),
-    METRIC("quota_msgs_held_total", "counter", usage.sum.delayed,
+    METRIC("rate_limit_delayed_msgs_total", "counter", usage.sum.delayed,
            "Messages delayed by a rate limit."),
     METRIC("resident_memory_bytes", "gauge", usage.mem_bytes, "Resident memory of the process."),
     METRIC("memory_used_bytes", "gauge", memory_used_bytes,
@@ -224,8 +224,8 @@ static void put_protocols(const struct broker *broker, struct buffer *out)
     static const struct metric counts[PORT_COUNTS] = {
         {"natter_protocol_clients", "gauge", "Authenticated clients.", 0},
         {"natter_protocol_logins_total", "counter", "Clients that have authenticated.", 0},
-        {"natter_protocol_cut_offs_total", "counter", "Clients closed for an error or a limit.",
-         0}};
+        {"natter_protocol_forced_disconnects_total", "counter",
+         "Clients closed for an error or a limit.", 0}};
 
     for (unsigned i = 0; i < PORT_COUNTS; i++) {
         metrics_put_head(out, counts[i].name, counts[i].type, counts[i].help);

@@ -420,7 +420,7 @@ static void warn_of_open_port(const struct options *options, uint16_t port)
     bool clients_need_auth = options->auth != NULL && auth_asks(options->auth);
 
     if (clients_need_auth && !nodes_need_auth && !tls_is_configured(&options->cluster_tls)) {
-        log_event(LOG_WARN, "cluster.unguarded",
+        log_event(LOG_WARN, "cluster.unauthenticated",
                   "port=%u reason=\"clients must authenticate, but other nodes need not: set "
                   "cluster.authorization or cluster.tls\"",
                   port);

@@ -41,18 +41,18 @@ static const char *find_unreadiness(struct node *node)
     return broker_find_unready_module(&node->workers[SHARD_HOME].shard);
 }
 
-/* A login is *unjudged* if the node could not check it, for example because too many checks were queued. The node
+/* Authentication is unavailable if the node cannot check a login, for example because too many checks were queued. The node
  * reports that as a problem for this long, so that lookup daemons, which ask once per minute, cannot miss it. */
-#define UNJUDGED_NS (90 * CLOCK_NS_PER_SEC)
+#define AUTH_UNAVAILABLE_NS (90 * CLOCK_NS_PER_SEC)
 
 static const char *find_login_problem(struct node *node)
 {
-    uint64_t unjudged_ns = atomic_load(&node->broker.unjudged_ns);
+    uint64_t auth_unavailable_ns = atomic_load(&node->broker.auth_unavailable_ns);
 
     if (key_sources_count_failing(&node->key_sources) > 0)
         return key_sources_find_problem(&node->key_sources, true);
-    if (unjudged_ns != 0 && clock_now_ns() < unjudged_ns + UNJUDGED_NS)
-        return "The node could not check some logins. Search its log for \"login.not_judged\".";
+    if (auth_unavailable_ns != 0 && clock_now_ns() < auth_unavailable_ns + AUTH_UNAVAILABLE_NS)
+        return "The node could not check some logins. Search its log for \"auth.unavailable\".";
     return NULL;
 }
 
@@ -148,7 +148,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .is_reload_refused = node->is_reload_refused,
         .token_key_failures = node->key_sources.failures,
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
-        .logins_not_judged = atomic_load(&broker->unjudged_logins),
+        .auth_unavailable = atomic_load(&broker->auth_unavailable),
         .limit_problem = find_limit_problem(broker),
         .files_problem = find_files_problem(node),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),

@@ -158,7 +158,7 @@ static void run_step(struct bytes text)
     } else if (what == 'V' || what == 'W' || what == 'F') {
         finish_checks(what == 'V'   ? STATUS_OK
                       : what == 'W' ? STATUS_NOT_AUTHORIZED
-                                    : STATUS_NOT_JUDGED);
+                                    : STATUS_AUTH_UNAVAILABLE);
     } else if (what == 'R') {
         reload(rest);
     } else if (what == 'T') {

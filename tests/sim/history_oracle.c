@@ -20,7 +20,7 @@ static const char *const subjects[SUBJECTS] = {"long.a", "long.b", "short.a", "s
                                                "expiring.a"};
 
 /* Messages are numbered from 1. */
-struct kept_message {
+struct history_message {
     const struct sim_client *publisher;
     unsigned subject;
     bool is_forgotten;  /* by its publisher's node */
@@ -49,23 +49,23 @@ static struct history_oracle {
     bool may_have_losses; /* so a reader that resumes within old messages may get a gap */
     uint32_t count;
     uint64_t received;
-    struct kept_message messages[MESSAGES_MAX];
+    struct history_message messages[MESSAGES_MAX];
     struct history_reader readers[READERS];
 } oracle;
 
 /* --- publishing ------------------------------------------------------------------------------- */
 
-static void publish_kept(struct sim_client *c, unsigned subject, size_t size)
+static void publish_history(struct sim_client *c, unsigned subject, size_t size)
 {
     if (!stores_have_rules(c->socket.node) || oracle.count + 1 == MESSAGES_MAX)
         return;
     oracle.may_have_losses |= !oracle.is_calm;
     oracle.messages[++oracle.count] =
-        (struct kept_message){.publisher = c,
-                              .subject = subject,
-                              .is_safe = oracle.is_calm,
-                              .is_forgotten = allocations_fail_at(c->socket.node),
-                              .may_be_absent = allocations_fail_at(c->socket.node)};
+        (struct history_message){.publisher = c,
+                                 .subject = subject,
+                                 .is_safe = oracle.is_calm,
+                                 .is_forgotten = allocations_fail_at(c->socket.node),
+                                 .may_be_absent = allocations_fail_at(c->socket.node)};
     sim_log(&oracle.sim->trace, "c%u of %s publishes k%u to %s", c->index,
             c->socket.node->host.name, oracle.count, subjects[subject]);
     sim_client_sayf(c, "PUB %s %zu\r\n%-*u\r\n", subjects[subject], size + 8, (int)size + 8,
@@ -75,13 +75,13 @@ static void publish_kept(struct sim_client *c, unsigned subject, size_t size)
 /* If a short history lacked a message, it would differ in its older ones, too. */
 void history_oracle_publish(struct sim_client *c, size_t size)
 {
-    publish_kept(
+    publish_history(
         c, sim_below(oracle.sim, allocations_fail_at(c->socket.node) ? LONG_END : SUBJECTS), size);
 }
 
 void history_oracle_publish_long(struct sim_client *c, size_t size)
 {
-    publish_kept(c, sim_below(oracle.sim, LONG_END), size);
+    publish_history(c, sim_below(oracle.sim, LONG_END), size);
 }
 
 void history_oracle_allow_evictions(void)
@@ -90,14 +90,14 @@ void history_oracle_allow_evictions(void)
         oracle.messages[n].may_be_absent = true;
 }
 
-static bool must_survive(const struct kept_message *m)
+static bool must_survive(const struct history_message *m)
 {
     return m->is_safe || (!m->publisher->is_gone && !m->is_forgotten);
 }
 
 /* --- readers ---------------------------------------------------------------------------------- */
 
-static bool reads(const struct history_reader *r, const struct kept_message *m)
+static bool reads(const struct history_reader *r, const struct history_message *m)
 {
     return m->publisher->account == r->account && (r->reads_all || m->subject < LONG_END);
 }
@@ -357,7 +357,7 @@ static const char *reader_flaw(const struct history_reader *r)
     if (!r->is_live)
         return sim_flaw("r%td is not live", r - oracle.readers);
     for (uint32_t n = r->excused + 1; n <= oracle.count; n++) {
-        const struct kept_message *m = &oracle.messages[n];
+        const struct history_message *m = &oracle.messages[n];
 
         if (reads(r, m) && !r->has[n] && n >= r->oldest[m->subject] &&
             (n > r->began ? is_stored[n] || must_survive(m) : is_stored[n] && !m->may_be_absent))

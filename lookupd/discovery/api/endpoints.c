@@ -91,9 +91,9 @@ static void put_service_metrics(struct api_call *call)
     metrics_put_head(out, DAEMON "service_healthy_instances", "gauge",
                      "Instances of a service that are ok or moving.");
     put_service_samples(call, DAEMON "service_healthy_instances{service=", DIRECTORY_HEALTHY);
-    metrics_put_head(out, DAEMON "service_broken_instances", "gauge",
+    metrics_put_head(out, DAEMON "service_unhealthy_instances", "gauge",
                      "Instances of a service that are silent or failing.");
-    put_service_samples(call, DAEMON "service_broken_instances{service=", DIRECTORY_BROKEN);
+    put_service_samples(call, DAEMON "service_unhealthy_instances{service=", DIRECTORY_BROKEN);
 }
 
 /* --- problems --------------------------------------------------------------------------------- */

@@ -37,7 +37,7 @@ static inline bool catch_up_is_subject(struct bytes subject)
  * NOTICE_GAP. Closes the client if memory runs out. */
 void client_resume_after(struct client *client, struct bytes id);
 
-/* Optional, directly after client_resume_after(). Of the messages that are kept so far, the client gets only the
+/* Optional, directly after client_resume_after(). Of the history messages so far, the client gets only the
  * <last> ones; UINT64_MAX means all.
  *
  * Unless <until> is NULL, the client wants a snapshot without live messages: each last value, and the history messages
@@ -89,7 +89,7 @@ enum confirmation {
 };
 
 /* Asks whether other nodes have the stored messages, so that they would survive this node. If the result is final,
- * <id> is not NULL and some of the messages are kept, it appends an event id that covers them to <id>. */
+ * <id> is not NULL and some of the messages are history messages, it appends an event id that covers them to <id>. */
 enum confirmation client_await_stored(struct client *client, struct buffer *id);
 
 #endif

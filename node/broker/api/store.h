@@ -71,7 +71,7 @@ struct arrival {
     /* results */
     uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
     const char *refusal; /* why they are not stored although a rule applies, or NULL */
-    bool is_kept;        /* readers get them from flush() */
+    bool is_history;     /* readers get them from flush() */
     bool has_lost;       /* another value stays, so subscribers need repeat() */
 };
 
@@ -134,7 +134,7 @@ struct store_callbacks {
                             uint64_t number);
     /* Sends the stored value to this shard's subscribers, which have just received an outdated message. */
     void (*repeat)(struct shard *shard, struct account *account, struct bytes subject);
-    /* Sends waiting history messages to readers. The home shard calls it after each kept batch, wherever that has
+    /* Sends waiting history messages to readers. The home shard calls it after each such batch, wherever that has
      * entered. */
     void (*flush)(struct shard *home, struct account *account);
 
@@ -201,7 +201,7 @@ struct event delivery_message(const struct shard *shard, uint32_t index);
 enum {
     /* Only for those that reader_takes(); each message has the next number. */
     STORED_FOR_READERS = 1,
-    STORED_KEPT = 2,     /* not for readers */
+    STORED_HISTORY = 2,  /* not for readers */
     STORED_RETAINED = 4, /* only for those that take retained messages */
     STORED_NOTICE = 8,   /* a value has ended */
     STORED_ON_THIS_SHARD = 16

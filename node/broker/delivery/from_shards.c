@@ -150,8 +150,8 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
         return;
     d->store_work =
         (freshness >= FRESHNESS_LOST ? STORE_REPEAT : 0) |
-        ((record->source.flags & MESSAGE_KEPT) != 0 && shard->index == SHARD_HOME ? STORE_FLUSH
-                                                                                  : 0);
+        ((record->source.flags & MESSAGE_HISTORY) != 0 && shard->index == SHARD_HOME ? STORE_FLUSH
+                                                                                     : 0);
     delivery_call_store(d, account, record->subject);
 }
 

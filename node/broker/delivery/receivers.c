@@ -268,7 +268,7 @@ static void store_batch(struct shard *shard)
      * message. */
     if (d->current.number != 0 && !plan_is_current(d->current.plan))
         shards = atomic_load(&shard->broker->used_shards);
-    if ((d->source.flags & MESSAGE_KEPT) != 0)
+    if ((d->source.flags & MESSAGE_HISTORY) != 0)
         shards |= UINT64_C(1) << SHARD_HOME; /* for STORE_FLUSH */
     d->current.plan->plain_shards |= shards & ~(UINT64_C(1) << shard->index);
 }
@@ -323,7 +323,7 @@ static bool is_for_reader(const struct delivery *d, const struct subscription *s
 {
     struct client *c = client_of(sub->peer);
 
-    return (d->source.flags & MESSAGE_KEPT) != 0 && stored_knows(c) &&
+    return (d->source.flags & MESSAGE_HISTORY) != 0 && stored_knows(c) &&
            c->account == d->source.account && store_callbacks->is_reader(c, sub);
 }
 

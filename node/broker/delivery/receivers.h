@@ -13,7 +13,7 @@
  *   - Messages may *wait* outside a subscriber's outbox (client/waiting.h). That happens under a rule of the option
  *     slow_subscribers, and while a new subscription still gets its stored values.
  *   - A *reader* is a subscriber that gets history messages with ids, in the store's order. It skips the live batch
- *     (MESSAGE_KEPT), and gets the messages when the store publishes them again (MESSAGE_FOR_READERS).
+ *     (MESSAGE_HISTORY), and gets the messages when the store publishes them again (MESSAGE_FOR_READERS).
  *
  * For a queue group, deliver_queue() splits the batch into one chain for each chosen member. Messages for which no
  * member was found go to the group's intake if it has one, and otherwise to queue_reroute.h.

@@ -197,14 +197,14 @@ void storable_store_batch(struct shard *shard)
     if (shard->trace != NULL)
         tracing_note_store(shard, arrival.refusal);
     /* See session/history_order.h. End users and devices are too many for one shard. */
-    if (c != NULL && arrival.is_kept && !c->peer.is_end_user &&
+    if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)
         client_keep_on_home_shard(c);
     from->stamp = arrival.stamp;
-    from->flags |= arrival.is_kept ? MESSAGE_KEPT : 0;
+    from->flags |= arrival.is_history ? MESSAGE_HISTORY : 0;
     d->current.number = arrival.number;
     d->store_work |= (arrival.has_lost ? STORE_REPEAT : 0) |
-                     (arrival.is_kept && shard->index == SHARD_HOME ? STORE_FLUSH : 0);
+                     (arrival.is_history && shard->index == SHARD_HOME ? STORE_FLUSH : 0);
 }
 
 /* --- messages from the store ------------------------------------------------------------------ */
@@ -264,7 +264,7 @@ uint32_t delivery_publish_stored(struct shard *shard, struct account *account, u
     from.flags = is_for_readers                 ? MESSAGE_FOR_READERS
                  : (flags & STORED_NOTICE) != 0 ? MESSAGE_NOTICE
                                                 : MESSAGE_STORED;
-    from.flags |= ((flags & STORED_KEPT) != 0 ? MESSAGE_KEPT : 0) |
+    from.flags |= ((flags & STORED_HISTORY) != 0 ? MESSAGE_HISTORY : 0) |
                   ((flags & STORED_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
     shard->trace = NULL;
     for (uint32_t done = 0; done < count;

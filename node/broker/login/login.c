@@ -150,20 +150,20 @@ static enum status log_refusal(struct peer *p, const char *reason)
     return STATUS_NOT_AUTHORIZED;
 }
 
-static enum status leave_unjudged(struct peer *p, const char *reason)
+static enum status refuse_unavailable(struct peer *p, const char *reason)
 {
     const struct connect_options *connect = p->kind->login->connect_of(p);
 
     /* nats.py takes a silent close for success, and hangs before version 2.12. It retries after any error. */
     if (p->kind->send_error == NULL && connect != NULL && text_equal(connect->lang, "python3"))
         peer_explain(p, STATUS_AUTH_TIMEOUT);
-    atomic_fetch_add(&p->shard->broker->unjudged_logins, 1);
-    atomic_store(&p->shard->broker->unjudged_ns, p->shard->now_ns);
-    log_ratelimited(LOG_WARN, "login.not_judged", "cid=%llu ip=%s port=%u reason=\"%s\"",
+    atomic_fetch_add(&p->shard->broker->auth_unavailable, 1);
+    atomic_store(&p->shard->broker->auth_unavailable_ns, p->shard->now_ns);
+    log_ratelimited(LOG_WARN, "auth.unavailable", "cid=%llu ip=%s port=%u reason=\"%s\"",
                     (unsigned long long)p->cid, p->ip, p->port,
                     reason == NULL ? "too many pending logins, or out of memory" : reason);
     login_of(p)->has_failed = true;
-    return STATUS_NOT_JUDGED;
+    return STATUS_AUTH_UNAVAILABLE;
 }
 
 /* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
@@ -249,7 +249,7 @@ static enum status start_verification(struct peer *p, const struct credentials_r
     if (callbacks->begin != NULL)
         login->verification = callbacks->begin(callbacks->arg, p->shard, p->cid, claim);
     if (login->verification == NULL)
-        return leave_unjudged(p, NULL);
+        return refuse_unavailable(p, NULL);
     peer_wait(p, WAIT_LOGIN);
     keepalive_expect(p, 0);
     return STATUS_OK;
@@ -382,8 +382,8 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
 
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
-    if (result == STATUS_NOT_JUDGED)
-        return leave_unjudged(p, reason);
+    if (result == STATUS_AUTH_UNAVAILABLE)
+        return refuse_unavailable(p, reason);
     current = result == STATUS_OK ? find_current(p, user) : NULL;
     if (result == STATUS_OK && current == NULL && user != NULL && user->kind == AUTH_JWT)
         /* A reload has changed what the node reads from tokens, so the client must connect again. */

@@ -139,7 +139,7 @@ bool login_find_default_user(struct peer *p, const struct user **user);
  *   STATUS_NOT_AUTHORIZED
  *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its end user too many
  *                                connections (tokens.h)
- *   STATUS_NOT_JUDGED         too many checks are running */
+ *   STATUS_AUTH_UNAVAILABLE         too many checks are running */
 enum status login_check(struct peer *p);
 
 /* Returns why the peer has closed, for its event in the system account. It includes the text of login_keep_reason(). */

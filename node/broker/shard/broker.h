@@ -88,9 +88,9 @@ struct broker {
     _Atomic uint64_t denied_response_ns; /* see end_user_report_denied_response(); 0: never */
     /* When a backend with a token last exceeded its max_subscriptions; 0: never. */
     _Atomic uint64_t subscription_limit_ns;
-    /* Logins whose check could not be completed (STATUS_NOT_JUDGED). */
-    _Atomic uint64_t unjudged_logins;
-    _Atomic uint64_t unjudged_ns; /* the time of the last one; 0: none */
+    /* Logins whose check could not be completed (STATUS_AUTH_UNAVAILABLE). */
+    _Atomic uint64_t auth_unavailable;
+    _Atomic uint64_t auth_unavailable_ns; /* the time of the last one; 0: none */
     /* When an end user last used the wrong inbox prefix (end_user_advise_prefix()); 0: never. */
     _Atomic uint64_t wrong_inbox_ns;
     /* The part of the memory budget that is in use without waiting messages. The runtime sets it for

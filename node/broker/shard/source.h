@@ -78,7 +78,7 @@ enum message_flag {
     MESSAGE_ANSWER = 2,   /* nobody has checked a permission for its subject */
     MESSAGE_STORED = 4,   /* a value from the store, and no live message */
     MESSAGE_NOTICE = 8,   /* a value has ended */
-    MESSAGE_KEPT = 16,    /* readers get it from the store, with the next flag */
+    MESSAGE_HISTORY = 16, /* readers get it from the store, with the next flag */
     MESSAGE_FOR_READERS = 32,
     MESSAGE_MARKS = MESSAGE_RETAINED | MESSAGE_ANSWER /* these cross links */
 };

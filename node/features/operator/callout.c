@@ -272,7 +272,7 @@ static void wait_until(struct callout *c, enum stage stage, uint64_t due_ns)
     c->stage = stage;
     c->slow.login_bytes = sizeof *c;
     if (!timers_set(shard_view(c->service->inbox.shard).timers, &c->deadline.timer, due_ns))
-        refuse_callout(c, STATUS_NOT_JUDGED, "out of memory");
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE, "out of memory");
 }
 
 static bool may_retry(const struct callout *c)
@@ -292,7 +292,8 @@ static bool require_service(struct callout *c)
     if (may_retry(c))
         wait_until(c, AWAITING_SERVICE, shard_view(inbox->shard).now_ns + RETRY_PAUSE_NS);
     else
-        refuse_callout(c, STATUS_NOT_JUDGED, "no service subscribes to " LOGIN_REQUEST_SUBJECT);
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE,
+                       "no service subscribes to " LOGIN_REQUEST_SUBJECT);
     return false;
 }
 
@@ -303,7 +304,7 @@ static void repeat_request(struct callout *c)
     const struct callout_rules *rules = rules_of(s, current_claims_of(s->inbox.account));
 
     if (rules == NULL || c->slow.is_abandoned) {
-        refuse_callout(c, STATUS_NOT_JUDGED, "the settings of the service have changed");
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE, "the settings of the service have changed");
     } else if (require_service(c)) {
         if (c->number != 0)
             c->retry_until_ns = 0;
@@ -326,7 +327,7 @@ static void on_callout_due(struct deadline *deadline, uint64_t now_ns)
     else if (c->stage == AWAITING_SERVICE || may_retry(c))
         repeat_request(c);
     else
-        refuse_callout(c, STATUS_NOT_JUDGED, "the service did not reply in time");
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE, "the service did not reply in time");
 }
 
 static void publish_request(struct callout *c, struct shard *shard)
@@ -379,7 +380,7 @@ static void admit_answer(struct callout *c, struct peer *p, const struct account
         user->kind = AUTH_USERS;
         login_answer(login_view(p).shard, login_view(p).cid, STATUS_OK, user, NULL);
     } else if (operator_login_issued(p, c->answer.token) != STATUS_OK) {
-        login_answer(login_view(p).shard, login_view(p).cid, STATUS_NOT_JUDGED, NULL, NULL);
+        login_answer(login_view(p).shard, login_view(p).cid, STATUS_AUTH_UNAVAILABLE, NULL, NULL);
     }
     user_unref(user);
     end_callout(c);
@@ -395,9 +396,9 @@ static void on_callout_back(struct task *task, struct shard *shard)
     if (c->slow.is_abandoned)
         end_callout(c);
     else if (rules == NULL || strcmp(rules->xkey, c->answer.xkey) != 0)
-        refuse_callout(c, STATUS_NOT_JUDGED, "the settings of the service have changed");
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE, "the settings of the service have changed");
     else if (c->slow.is_refused || c->text.has_failed)
-        refuse_callout(c, STATUS_NOT_JUDGED, "too many pending logins, or out of memory");
+        refuse_callout(c, STATUS_AUTH_UNAVAILABLE, "too many pending logins, or out of memory");
     else if (c->stage == SIGNING)
         publish_request(c, shard);
     else
@@ -464,7 +465,7 @@ enum status callout_begin(struct peer *p, const char *account, const struct user
 
     if (s == NULL || s->count >= CALLOUT_LOGINS_MAX) {
         free(c);
-        return STATUS_NOT_JUDGED;
+        return STATUS_AUTH_UNAVAILABLE;
     }
     *c = (struct callout){.slow.task = {.done = on_callout_back, .discard = free_callout},
                           .deadline.act = on_callout_due,
@@ -477,7 +478,7 @@ enum status callout_begin(struct peer *p, const char *account, const struct user
     s->count++;
     if (rules == NULL) {
         end_callout(c);
-        return STATUS_NOT_JUDGED;
+        return STATUS_AUTH_UNAVAILABLE;
     }
     if (connect_is_nats_js(login_view(p).connect))
         c->retry_until_ns = shard_view(shard).now_ns + RETRY_NS_MAX;

@@ -4,7 +4,7 @@
  *     login_answer()  <-- admit_answer() <-- read_answer() <-- receive_answer()
  *
  * operator_login.c begins a callout. sign_request() and read_answer() run on the thread for signatures, and both return
- * to the shard through on_callout_back(). Without an answer in time, the login ends with STATUS_NOT_JUDGED.
+ * to the shard through on_callout_back(). Without an answer in time, the login ends with STATUS_AUTH_UNAVAILABLE.
  *
  * Ownership  The shard has a subscription for each account with a service, while logins wait.
  * Threads    The peer's shard.
@@ -17,7 +17,7 @@
 #define CALLOUT_LOGINS_MAX 20000
 
 /* Lets the peer wait (login_wait()), and asks the service in <account> about its CONNECT. <shown> is no_auth_user, or
- * the user of the peer's token in operator mode, or NULL. STATUS_NOT_JUDGED: no room, and nothing changes. */
+ * the user of the peer's token in operator mode, or NULL. STATUS_AUTH_UNAVAILABLE: no room, and nothing changes. */
 enum status callout_begin(struct peer *p, const char *account, const struct user *shown);
 
 /* Call the first after the shards have stopped, and the second after all peers are freed. */

@@ -23,7 +23,7 @@ struct operator_login {
     struct user_claims claims;
     char key[NKEY_TEXT_LEN + 1]; /* of its account */
     struct account *account;     /* the account that it has waited for; or NULL */
-    bool is_unjudged;            /* the node cannot tell whether its account exists */
+    bool is_unavailable;         /* the node cannot tell whether its account exists */
     char refusal[160];           /* for the log; or empty */
 };
 
@@ -53,7 +53,7 @@ static struct peer *find_peer(struct operator_login *l, struct shard *shard)
     if (l->slow.is_abandoned)
         free_login(&l->slow.task);
     else if (l->slow.is_refused)
-        end_login(l, shard, STATUS_NOT_JUDGED, NULL, NULL);
+        end_login(l, shard, STATUS_AUTH_UNAVAILABLE, NULL, NULL);
     else
         return shard_find(shard, l->cid);
     return NULL;
@@ -96,7 +96,7 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
             ((struct connect_options *)login_view(p).connect)->jwt = NULL;
         }
         if (callout_begin(p, account->key, user) != STATUS_OK)
-            login_answer(login_view(p).shard, l->cid, STATUS_NOT_JUDGED, NULL, NULL);
+            login_answer(login_view(p).shard, l->cid, STATUS_AUTH_UNAVAILABLE, NULL, NULL);
         user_unref(user);
         free_login(&l->slow.task);
         return;
@@ -125,8 +125,8 @@ static void on_back_from_home(struct task *task, struct shard *shard)
             NATS_JWT_USER);
     }
     if (reason != NULL) {
-        end_login(l, shard, l->is_unjudged ? STATUS_NOT_JUDGED : STATUS_NOT_AUTHORIZED, NULL,
-                  reason);
+        end_login(l, shard, l->is_unavailable ? STATUS_AUTH_UNAVAILABLE : STATUS_NOT_AUTHORIZED,
+                  NULL, reason);
     } else {
         admit_to_account(l, p, account);
     }
@@ -138,7 +138,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
     struct operator_login *l =
         (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
 
-    l->is_unjudged = entry->claims == NULL && loaded_accounts_is_outage(reason);
+    l->is_unavailable = entry->claims == NULL && loaded_accounts_is_outage(reason);
     if (entry->claims != NULL)
         account_ref(l->account = entry->account);
     else
@@ -156,7 +156,7 @@ static void on_at_home(struct task *task, struct shard *home)
         loaded_accounts_need(loaded_accounts_of(home), l->key, l->slow.network, &l->waiter))
         return;
     snprintf(l->refusal, sizeof l->refusal, "out of memory");
-    l->is_unjudged = nkey_is_valid(NKEY_ACCOUNT, l->key);
+    l->is_unavailable = nkey_is_valid(NKEY_ACCOUNT, l->key);
     task_send(home, task, l->shard);
 }
 
@@ -230,7 +230,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
     struct operator_login *l = malloc(sizeof *l);
 
     if (l == NULL)
-        return STATUS_NOT_JUDGED;
+        return STATUS_AUTH_UNAVAILABLE;
     *l = (struct operator_login){
         .slow = {.task = {.done = on_token_read, .discard = free_login}, .work = read_token},
         .cid = login_view(p).cid,
@@ -240,7 +240,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
     if (l->token == NULL || (signature != NULL && l->signature == NULL)) {
         free_login(&l->slow.task);
-        return STATUS_NOT_JUDGED;
+        return STATUS_AUTH_UNAVAILABLE;
     }
     memcpy(l->nonce, login_view(p).nonce, sizeof l->nonce);
     /* The token is also kept in its parsed form. */

@@ -27,7 +27,7 @@ struct user_admission operator_login_admission(struct peer *p, const struct acco
 
 /* Begins a login with a <token> from a callout service: it needs no signature of the nonce, and causes no
  * further callout. The caller has checked "sub" and the account that the token names. Copies the token. The peer may
- * be waiting already; if this fails, it still waits for the caller's task. STATUS_NOT_JUDGED: out of memory. */
+ * be waiting already; if this fails, it still waits for the caller's task. STATUS_AUTH_UNAVAILABLE: out of memory. */
 enum status operator_login_issued(struct peer *p, const char *token);
 
 #endif

@@ -131,7 +131,7 @@ static const char *find_problem(const struct shard *home)
 
 static void put_metrics(const struct shard *home, struct buffer *out)
 {
-    metrics_put_single(out, "natter_flawed_accounts", "gauge",
+    metrics_put_single(out, "natter_accounts_incomplete", "gauge",
                        "Loaded accounts whose JWT is partly unusable.",
                        (uint64_t)loaded_accounts_of(home)->flawed_count);
 }

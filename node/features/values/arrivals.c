@@ -136,7 +136,7 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
     const struct entry *oldest;
     struct stamp stamp = {0};
 
-    if (sequence == NULL || !sequence_is_kept(sequence->id) ||
+    if (sequence == NULL || !sequence_is_history(sequence->id) ||
         added->time_ns > sequence->released_ns || store->node->is_stopping)
         return;
     /* A message that was fetched again and trimmed at once has been here before. */
@@ -144,7 +144,7 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
     if (added->time_ns <= sequence->complete_ns &&
         (!is_refetched || oldest == NULL || oldest->time_ns > added->time_ns))
         return;
-    sequences_stamp(store, SEQUENCE_KEPT, 1, &stamp);
+    sequences_stamp(store, SEQUENCE_HISTORY, 1, &stamp);
     sequences_note_messages(store, &stamp, 1);
     tombstone_add(store, store->pinned, stamp.sequence_id, stamp.time_ns);
     dispatch_queue_message(store, NULL, &stamp);
@@ -157,14 +157,14 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     struct addition a = {0};
     bool has_hole = false;
 
-    for (uint32_t i = arrival->is_kept ? 0 : arrival->count - 1; i < arrival->count; i++) {
+    for (uint32_t i = arrival->is_history ? 0 : arrival->count - 1; i < arrival->count; i++) {
         a = (struct addition){.message = delivery_message(shard, i),
                               .stamp = stamp_of_message(arrival->stamp, i),
                               .publisher_cid = cid_of(arrival->client)};
-        if (sequence_is_kept(a.stamp.sequence_id))
-            dispatch_queue_message(store, arrival->is_kept ? &a.message : NULL, &a.stamp);
+        if (sequence_is_history(a.stamp.sequence_id))
+            dispatch_queue_message(store, arrival->is_history ? &a.message : NULL, &a.stamp);
         store_add(store, rule, &a);
-        if (a.is_new && arrival->is_kept)
+        if (a.is_new && arrival->is_history)
             arrivals_add_gap_if_late(store, &a.stamp, false);
         if (a.refusal != NULL)
             arrival->refusal = a.refusal;
@@ -192,7 +192,7 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
     if (pub == NULL || !arrival->is_awaited)
         return;
     pub->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
-    pub->has_kept |= arrival->is_kept;
+    pub->has_history |= arrival->is_history;
 }
 
 void arrivals_put(struct shard *shard, struct arrival *arrival)
@@ -208,7 +208,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         struct subject *s = store->pinned;
 
         arrival->number = ++store->node->number;
-        arrival->is_kept = rule->keep > 0 && sequence_is_kept(arrival->stamp.sequence_id);
+        arrival->is_history = rule->keep > 0 && sequence_is_history(arrival->stamp.sequence_id);
         if (add_messages(store, shard, rule, arrival) && s != NULL) {
             s->number = arrival->number;
             atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
@@ -221,7 +221,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         store->must_wake |= store->confirmations.awaits_messages;
     }
     store_write_end(store, shard);
-    if (arrival->is_kept)
+    if (arrival->is_history)
         shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_PER_OPERATION);
 }
 

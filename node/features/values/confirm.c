@@ -59,10 +59,10 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
     for (struct publisher *pub = sc->publishers; pub != NULL; pub = pub->sibling) {
         if (pub->stored_ns != 0)
             is_alone |= view.has_routes ? pub->store->confirmations.is_alone : view.misses_nodes;
-        if (pub->has_kept && id != NULL)
+        if (pub->has_history && id != NULL)
             write_id(pub, id);
         pub->stored_ns = 0;
-        pub->has_kept = false;
+        pub->has_history = false;
     }
     if (!is_alone)
         return CONFIRMATION_DONE;

@@ -128,7 +128,8 @@ void dispatch_publish_value(struct store *store, struct shard *shard, struct byt
                            subject_has_value(s) ? NULL : LAST_VALUE_DELETED);
         if (n != NULL && flags == 0)
             n->number = s->number;
-        flags |= (e->is_kept ? STORED_KEPT : 0) | (s->rule->is_retained ? STORED_RETAINED : 0);
+        flags |=
+            (e->is_history ? STORED_HISTORY : 0) | (s->rule->is_retained ? STORED_RETAINED : 0);
         s->seen_shards |= UINT64_C(1) << view.index;
     } else if (flags != 0 && (rule = rules_find(store, subject)) != NULL && !rule->is_retained) {
         n = copy_as_stored(&(struct event){.subject = subject, .payload = bytes_of("", 0)}, 0,
@@ -301,7 +302,7 @@ static struct sequence *find_next(const struct store *store, struct queued_messa
         struct sequence *sequence = &store->sequences.items[i];
         struct queued_message *n;
 
-        if (!sequence_is_kept(sequence->id) || sequence->released_ns == sequence->settled_ns)
+        if (!sequence_is_history(sequence->id) || sequence->released_ns == sequence->settled_ns)
             continue;
         n = queued_after(sequence, 0);
         if (n == NULL || n->time_ns > sequence->settled_ns ||
@@ -323,7 +324,7 @@ static bool list_if_unreleased(const struct store *store, const struct subject *
 {
     const struct sequence *sequence = sequences_find(&store->sequences, sequence_id);
 
-    if (sequence == NULL || !sequence_is_kept(sequence_id) || time_ns <= sequence->released_ns ||
+    if (sequence == NULL || !sequence_is_history(sequence_id) || time_ns <= sequence->released_ns ||
         sequence->released_ns == sequence->settled_ns)
         return true;
     BUFFER_FORMAT(out, "%\n", subject_name(s));
@@ -343,7 +344,7 @@ static bool list_unreleased(struct store *store, struct buffer *out)
     for (uint32_t i = 0; i < sequences->count; i++) {
         const struct sequence *sequence = &sequences->items[i];
 
-        if (!sequence_is_kept(sequence->id) || sequence->released_ns == sequence->settled_ns)
+        if (!sequence_is_history(sequence->id) || sequence->released_ns == sequence->settled_ns)
             continue;
         if (max_of(sequence->forgotten_ns, sequences->tombstone_ns) > sequence->released_ns)
             return false;

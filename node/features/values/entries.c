@@ -200,7 +200,7 @@ void subject_release(struct store *store, struct subject *s)
 
 struct entry_set *entry_set_of(const struct entry *e)
 {
-    return &e->subject->rule->sets[e->is_kept || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
+    return &e->subject->rule->sets[e->is_history || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
 }
 
 /* The memory of a subject is counted with its value. So an entry must be taken out of the sums before it stops being
@@ -279,8 +279,8 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
     if (!rule->is_retained)
         add_amount(&store->used, entry_set_of(e) == &rule->sets[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
-    rule->kept_count += e->is_kept ? one : 0;
-    store->figures.kept += e->is_kept ? one : 0;
+    rule->history_count += e->is_history ? one : 0;
+    store->figures.history += e->is_history ? one : 0;
     if (e->subject->value == e)
         *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
 }
@@ -306,7 +306,7 @@ static void index_subject(struct store *store, struct subject *s, int sign)
     for (struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0)); e != NULL;
          e = entry_after(s->history, IN_HISTORY, entry_key_of(e)))
         index_entry(store, e, sign);
-    if (s->value != NULL && !s->value->is_kept)
+    if (s->value != NULL && !s->value->is_history)
         index_entry(store, s->value, sign);
 }
 
@@ -323,7 +323,7 @@ void subject_drop_value(struct store *store, struct subject *s)
 {
     struct entry *value = s->value;
 
-    if (value != NULL && value->is_kept) {
+    if (value != NULL && value->is_history) {
         count_entry(store, value, -1);
         s->value = NULL;
         count_entry(store, value, 1);
@@ -341,9 +341,9 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
         s->value = e;
     }
     index_entry(store, e, 1);
-    if (e->is_kept) {
+    if (e->is_history) {
         link_entry(&s->history, IN_HISTORY, e, 1);
-        s->kept_count++;
+        s->history_count++;
     } else if (e->expiry_s > 0) {
         tree_add(&store->expiring, &e->nodes[IN_HISTORY], compare_ends, e);
     }
@@ -356,9 +356,9 @@ void entry_remove(struct store *store, struct entry *e)
     index_entry(store, e, -1);
     if (s->value == e)
         s->value = NULL;
-    if (e->is_kept) {
+    if (e->is_history) {
         link_entry(&s->history, IN_HISTORY, e, -1);
-        s->kept_count--;
+        s->history_count--;
         tombstone_add(store, s, e->sequence_id, e->time_ns);
     } else if (e->expiry_s > 0) {
         tree_remove(&store->expiring, compare_ends, e);
@@ -373,7 +373,7 @@ void entries_free(struct store *store)
     struct entry *e;
 
     for (uint32_t at = 0; (s = table_next(&store->by_name, &at)) != NULL;) {
-        if (s->value != NULL && !s->value->is_kept)
+        if (s->value != NULL && !s->value->is_history)
             free(s->value);
         while ((e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL) {
             link_entry(&s->history, IN_HISTORY, e, -1);

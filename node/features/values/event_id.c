@@ -76,7 +76,7 @@ static void write_id(const struct id *id, struct buffer *out)
         at = put_digits(at, id->digest, DIGEST_LEN);
     }
     for (uint32_t i = 0; i < id->count; i++) {
-        /* The lowest two bits of the id are the kind, which is always SEQUENCE_KEPT here. */
+        /* The lowest two bits of the id are the kind, which is always SEQUENCE_HISTORY here. */
         at = put_digits(at, id->listed[i].sequence_id >> 2, SEQUENCE_LEN);
         at = put_digits(at, id->listed[i].time_ns, TIME_LEN);
     }
@@ -109,7 +109,7 @@ void event_id_write(const struct store *store, const struct version_vector *posi
 
         /* A sequence of which the reader has nothing yet is left out, unless it begins by the floor: the reading node
          * could then mistake it for a folded one. */
-        if (!sequence_is_kept(sequence->id) || sequence->first_ns > max_of(time_ns, id.floor_ns))
+        if (!sequence_is_history(sequence->id) || sequence->first_ns > max_of(time_ns, id.floor_ns))
             continue;
         if (sequence->is_folded && time_ns >= sequence->settled_ns)
             id.digest += digest_end(sequence, &id);
@@ -129,7 +129,7 @@ void event_id_fold_sequences(struct store *store)
     for (uint32_t i = 0; i < store->sequences.count; i++) {
         struct sequence *sequence = &store->sequences.items[i];
 
-        if (!sequence_is_kept(sequence->id) || sequence->is_folded)
+        if (!sequence_is_history(sequence->id) || sequence->is_folded)
             continue;
         listed++;
         /* A sequence with a hole has not reached its end. */
@@ -186,7 +186,8 @@ static bool take_id(struct bytes *text, struct id *id)
         id->digest = (uint32_t)take_digits(text, DIGEST_LEN, &is_valid);
     }
     for (uint32_t i = 0; i < id->count; i++) {
-        id->listed[i].sequence_id = take_digits(text, SEQUENCE_LEN, &is_valid) << 2 | SEQUENCE_KEPT;
+        id->listed[i].sequence_id =
+            take_digits(text, SEQUENCE_LEN, &is_valid) << 2 | SEQUENCE_HISTORY;
         id->listed[i].time_ns = take_digits(text, TIME_LEN, &is_valid);
     }
     return is_valid;
@@ -236,7 +237,7 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
          * to the reader. Otherwise it should be a folded one, and subtracting all of these must leave a digest of 0. */
         if (time_ns == NEVER && sequence->settled_ns > id.floor_ns)
             time_ns = id.default_ns;
-        else if (time_ns == NEVER && sequence_is_kept(sequence->id))
+        else if (time_ns == NEVER && sequence_is_history(sequence->id))
             id.digest -= digest_end(sequence, &id);
         position->items[i].time_ns = min_of(time_ns, sequence->released_ns);
     }

@@ -6,7 +6,7 @@
  *
  *     account count [default floor digest] (sequence time)...
  *
- * The pairs list the time up to which the reader has each kept sequence. Each restart of a node adds a sequence, so
+ * The pairs list the time up to which the reader has each history sequence. Each restart of a node adds one, so
  * this list would grow for ever. Sequences that have ended are therefore *folded*: the id only says that the reader
  * has all sequences that end by the time *floor*, and has a digest of their ends. If a node knows other such
  * sequences than the id's author did, its digest differs, and the reader gets a gap.

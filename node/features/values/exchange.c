@@ -223,7 +223,7 @@ static void request_missing(struct store *store)
         } else if (!exchange_is_fetching(store)) {
             log_ratelimited(LOG_WARN, "last_value.hole", "account=\"%s\" reason=\"%s\"",
                             store->name, "no connected node has some stored messages");
-            if (sequence_is_kept(sequence->id))
+            if (sequence_is_history(sequence->id))
                 store_report(store, "History is incomplete, and no connected node has the rest, so "
                                     "subscribers got a gap. Look for a lost node or route.");
             sequences_skip_holes(store, sequence);

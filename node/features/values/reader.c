@@ -217,7 +217,7 @@ void reader_announce_values(struct reader *reader)
     }
 }
 
-/* Makes sure that the store has a kept sequence, by stamping a time without a message. An id that lists no sequence
+/* Makes sure that the store has a history sequence, by stamping a time without a message. An id without any
  * would still look valid after the whole cluster has restarted and lost its messages, so the reader would get no
  * gap. */
 static void begin_sequence(struct store *store)
@@ -225,10 +225,10 @@ static void begin_sequence(struct store *store)
     struct stamp stamp = {0};
 
     for (uint32_t i = 0; i < store->sequences.count; i++) {
-        if (sequence_is_kept(store->sequences.items[i].id))
+        if (sequence_is_history(store->sequences.items[i].id))
             return;
     }
-    sequences_stamp(store, SEQUENCE_KEPT, 1, &stamp);
+    sequences_stamp(store, SEQUENCE_HISTORY, 1, &stamp);
     dispatch_queue_message(store, NULL, &stamp);
     sequences_note_messages(store, &stamp, 1);
 }
@@ -249,7 +249,7 @@ static void join_store(struct reader *reader, struct store *store)
 
 static bool overlaps_history(const struct sub_interest *interest, void *store)
 {
-    return (rules_overlapped(store, interest->pattern) & 1U << SEQUENCE_KEPT) != 0;
+    return (rules_overlapped(store, interest->pattern) & 1U << SEQUENCE_HISTORY) != 0;
 }
 
 static bool count_interest(const struct sub_interest *interest, void *count)
@@ -306,7 +306,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
 static bool has_hole(const struct store *store, uint64_t now_ns)
 {
     for (uint32_t i = 0; i < store->sequences.count; i++) {
-        if (sequence_is_kept(store->sequences.items[i].id) &&
+        if (sequence_is_history(store->sequences.items[i].id) &&
             sequence_is_stuck(&store->sequences.items[i], now_ns))
             return true;
     }
@@ -437,7 +437,7 @@ static bool is_past_all_tombstones(const struct reader *reader)
     const struct sequences *sequences = &reader->store->sequences;
 
     for (uint32_t i = 0; i < sequences->count; i++) {
-        if (sequence_is_kept(sequences->items[i].id) &&
+        if (sequence_is_history(sequences->items[i].id) &&
             max_of(sequences->items[i].tombstone_ns, sequences->tombstone_ns) >
                 reader->position.items[i].time_ns)
             return false;
@@ -457,7 +457,7 @@ static enum gap_cause find_gap(struct portion *p)
     for (uint32_t i = 0; i < store->sequences.count; i++) {
         const struct sequence *sequence = &store->sequences.items[i];
 
-        if (sequence_is_kept(sequence->id) && sequence->forgotten_change > reader->checked &&
+        if (sequence_is_history(sequence->id) && sequence->forgotten_change > reader->checked &&
             sequence->forgotten_ns > reader->position.items[i].time_ns)
             return sequence->complete_ns < sequence->settled_ns ? GAP_HOLE : GAP_FORGOTTEN;
     }
@@ -525,7 +525,8 @@ static bool wants_entry(struct portion *p, const struct entry *e)
 {
     const struct sequence *sequence = sequences_find(&p->reader->store->sequences, e->sequence_id);
 
-    return e->is_kept && (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(p))) &&
+    return e->is_history &&
+           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(p))) &&
            lacks(p, e->subject, e->sequence_id, e->time_ns);
 }
 

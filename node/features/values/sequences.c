@@ -357,8 +357,9 @@ uint64_t version_vector_start(const struct version_vector *vector,
         const struct sequence *sequence = &sequences->items[i];
         uint64_t time_ns = vector->items[i].time_ns;
 
-        if (is_reader ? sequence_is_kept(sequence->id) && time_ns < sequence_end_ns(sequence, end)
-                      : time_ns < sequence->known_ns)
+        if (is_reader
+                ? sequence_is_history(sequence->id) && time_ns < sequence_end_ns(sequence, end)
+                : time_ns < sequence->known_ns)
             start_ns = min_of(start_ns, max_of(time_ns, sequence->first_ns - 1));
     }
     return start_ns;

@@ -32,13 +32,13 @@ struct store;
 struct tree_node;
 
 /* The id of a sequence has 30 bits that identify the publishing node, and two bits for the kind. */
-enum sequence_kind { SEQUENCE_VALUES = 1, SEQUENCE_KEPT = 2, SEQUENCE_RETAINED = 3 };
+enum sequence_kind { SEQUENCE_VALUES = 1, SEQUENCE_HISTORY = 2, SEQUENCE_RETAINED = 3 };
 #define SEQUENCE_KIND_MASK UINT32_C(3)
 #define SEQUENCE_NODE_MASK (~SEQUENCE_KIND_MASK)
 
-static inline bool sequence_is_kept(uint32_t id)
+static inline bool sequence_is_history(uint32_t id)
 {
-    return (id & SEQUENCE_KIND_MASK) == SEQUENCE_KEPT;
+    return (id & SEQUENCE_KIND_MASK) == SEQUENCE_HISTORY;
 }
 
 /* Whether another node can have made this stamp. */
@@ -197,7 +197,7 @@ static inline uint64_t sequence_end_ns(const struct sequence *sequence,
 bool version_vector_align(struct version_vector *vector, const struct sequences *sequences);
 
 /* Returns the time after which a scan must begin to find all that an aligned vector lacks, or UINT64_MAX if it lacks
- * nothing. A reader wants only the kept sequences, up to sequence_end_ns(). Another node wants all that is known. */
+ * nothing. A reader wants only history sequences, up to sequence_end_ns(). Another node wants all that is known. */
 uint64_t version_vector_start(const struct version_vector *vector,
                               const struct sequences *sequences, bool is_reader,
                               const struct version_vector *end);

@@ -150,7 +150,7 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
 }
 
 /* Returns the oldest history message that is not the value, or NULL. */
-static struct entry *oldest_kept(const struct subject *s)
+static struct entry *oldest_in_history(const struct subject *s)
 {
     struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0));
 
@@ -161,7 +161,7 @@ void store_trim(struct store *store, struct subject *s)
 {
     struct entry *e;
 
-    while (s->kept_count > s->rule->keep && (e = oldest_kept(s)) != NULL)
+    while (s->history_count > s->rule->keep && (e = oldest_in_history(s)) != NULL)
         entry_remove(store, e);
 }
 
@@ -177,7 +177,7 @@ static void roll_up(struct store *store, const struct entry *added)
 
     if (!rollup->is_rollup)
         return;
-    while ((e = oldest_kept(s)) != NULL && entry_key_compare(entry_key_of(e), end) < 0)
+    while ((e = oldest_in_history(s)) != NULL && entry_key_compare(entry_key_of(e), end) < 0)
         entry_remove(store, e);
 }
 
@@ -349,7 +349,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
 static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
     const struct rule *rule = e->subject->rule;
-    const struct entry *old = e->is_kept ? NULL : e->subject->value;
+    const struct entry *old = e->is_history ? NULL : e->subject->value;
     const struct entry_set *share = share_find(&rule->shares, e->end_user);
     struct amount size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
     bool replaces = old != NULL && entry_set_of(old) == entry_set_of(e);
@@ -506,12 +506,12 @@ static uint32_t read_expiry_s(struct bytes headers)
 
 /* Copies a message into a new entry of the pinned subject. Makes the headers well-formed, and leaves out those that
  * the node adds when it sends the entry. Returns NULL when out of memory. */
-static struct entry *new_entry(const struct store *store, const struct addition *a, bool is_kept)
+static struct entry *new_entry(const struct store *store, const struct addition *a, bool is_history)
 {
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
                                           LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes body = bytes_after(a->message.payload, a->message.header_len);
-    bool is_bare = body.len == 0 && !is_kept;
+    bool is_bare = body.len == 0 && !is_history;
     struct bytes headers = bytes_of(a->message.payload.data, is_bare ? 0 : a->message.header_len);
     char *cleaned = headers.len == 0 ? NULL : malloc(headers_clean_room(headers));
     struct entry *e;
@@ -532,8 +532,8 @@ static struct entry *new_entry(const struct store *store, const struct addition 
                             .header_len = headers.len & (UINT32_MAX >> 3),
                             .may_have_replaced = store->pinned->value != NULL || a->is_fetched,
                             .expiry_s = read_expiry_s(headers),
-                            .is_kept = is_kept,
-                            .is_rollup = is_kept && asks_for_rollup(headers)};
+                            .is_history = is_history,
+                            .is_rollup = is_history && asks_for_rollup(headers)};
         memcpy(mempcpy(e->payload, headers.data, headers.len), body.data, body.len);
     }
     free(cleaned);
@@ -560,7 +560,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     if (a->refusal != share_limit && (s != NULL || a->stamp.end_user == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
-    if (sequence_is_kept(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
+    if (sequence_is_history(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
         !a->is_missing)
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
     /* Otherwise subscribers would show a value that the store does not have. */
@@ -587,7 +587,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
-    bool is_kept = rule->keep > 0 && sequence_is_kept(key.sequence_id);
+    bool is_history = rule->keep > 0 && sequence_is_history(key.sequence_id);
     int order = compare_with_value(s, a->stamp.version_ns,
                                    bytes_after(a->message.payload, a->message.header_len));
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
@@ -599,17 +599,17 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         refuse_addition(store, rule, a);
         return;
     }
-    if (sequence_is_kept(key.sequence_id) &&
-        !is_kept) /* a reader may come from a node with other rules */
+    if (sequence_is_history(key.sequence_id) &&
+        !is_history) /* a reader may come from a node with other rules */
         tombstone_add(store, s, key.sequence_id, key.time_ns);
     /* The message may be here already. Otherwise the version decides whether it wins, then the body, then the key. */
     e = find_same(s, key);
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
-    if (e != NULL || (!a->has_won && !is_kept))
+    if (e != NULL || (!a->has_won && !is_history))
         return;
-    e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_kept)
+    e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_history)
                                                                : NULL;
     a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->is_fetched);
     if (a->refusal != NULL) {
@@ -621,7 +621,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (a->has_won)
         s->publisher_cid = a->publisher_cid;
     entry_add(store, e, a->has_won);
-    if (is_kept)
+    if (is_history)
         roll_up(store, e);
     store_trim(store, s);
     while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||

@@ -68,8 +68,8 @@ struct entry {
     unsigned header_len : 29;
     /* It may have replaced another value, here or at the server that it was fetched from. */
     bool may_have_replaced : 1;
-    bool is_kept : 1;   /* it is in the history of its subject */
-    bool is_rollup : 1; /* it removes all earlier messages from that history */
+    bool is_history : 1; /* it is in the history of its subject */
+    bool is_rollup : 1;  /* it removes all earlier messages from that history */
     char payload[];
 };
 
@@ -102,7 +102,7 @@ struct subject {
     struct held *held;            /* see presence.h */
     uint64_t number;              /* the update number of <value> */
     _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
-    uint32_t kept_count;
+    uint32_t history_count;
     uint32_t publisher_cid; /* the low half of the cid of <value>'s publisher at this node, or 0 */
     uint16_t len;
     char name[];
@@ -130,7 +130,7 @@ struct rule {
     uint64_t evicted_ns; /* the highest version that was evicted */
     /* How many of its messages are in a history. Even with <keep>, some may not be: those from before a reload, or
      * from a node with other rules. */
-    uint64_t kept_count;
+    uint64_t history_count;
     uint32_t keep;    /* 0: no history */
     bool is_retained; /* the rule for retained messages of all other subjects */
     bool is_retired;  /* by a reload; it still has subjects */
@@ -154,7 +154,7 @@ enum gap_cause {
 struct figures {
     uint64_t values;
     uint64_t deletions;
-    uint64_t kept;
+    uint64_t history;
     uint64_t bytes;
     uint64_t evicted; /* this and the rest: since the start */
     uint64_t refused;
@@ -414,10 +414,10 @@ void shares_free(struct table *shares);
 /* Leaves the pinned subject <s> without a value. The entry is freed, unless it is also in the history. */
 void subject_drop_value(struct store *store, struct subject *s);
 
-/* Takes ownership of <e>, whose subject is pinned. The entry must be kept, or the new value, or both. */
+/* Takes ownership of <e>, whose subject is pinned. The entry must be in the history, the new value, or both. */
 void entry_add(struct store *store, struct entry *e, bool is_value);
 
-/* Frees <e>, and perhaps its subject. A kept one leaves a tombstone. Subscribers learn nothing. */
+/* Frees <e>, and perhaps its subject. A history message leaves a tombstone. Subscribers learn nothing. */
 void entry_remove(struct store *store, struct entry *e);
 
 /* Records that a history message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
@@ -500,7 +500,9 @@ void rules_free(struct rule *first);
 
 static inline enum sequence_kind rule_kind(const struct rule *rule)
 {
-    return rule->is_retained ? SEQUENCE_RETAINED : rule->keep > 0 ? SEQUENCE_KEPT : SEQUENCE_VALUES;
+    return rule->is_retained ? SEQUENCE_RETAINED
+           : rule->keep > 0  ? SEQUENCE_HISTORY
+                             : SEQUENCE_VALUES;
 }
 
 #endif

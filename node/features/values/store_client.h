@@ -27,7 +27,7 @@ struct publisher {
     struct store_client *owner;
     struct holder *holder; /* the subjects that it holds (presence.h), or NULL */
     uint64_t stored_ns;    /* the time of its last message that is not confirmed; 0: none */
-    bool has_kept;         /* an unconfirmed message is a history message */
+    bool has_history;      /* an unconfirmed message is a history message */
 };
 
 struct store_client {

@@ -163,7 +163,7 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     if (payload.len <= p->link.payload_max) {
         write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message",
                    numbers, payload);
-    } else if (e->is_kept) {
+    } else if (e->is_history) {
         write_tombstone(x, p, e->subject, e->sequence_id, e->time_ns);
     }
 }
@@ -346,7 +346,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
 
     sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
     if (is_tombstone || is_obsolete(x, rule, a)) {
-        if (sequence_is_kept(a->stamp.sequence_id))
+        if (sequence_is_history(a->stamp.sequence_id))
             tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }

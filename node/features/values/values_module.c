@@ -307,7 +307,8 @@ static const struct figure {
     FIGURE(evicted, "last_values_evicted_total", "counter",
            "Stored messages that were evicted at a limit."),
     FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
-    FIGURE(kept, "history_messages", "gauge", "Messages in the histories of subjects with keep."),
+    FIGURE(history, "history_messages", "gauge",
+           "Messages in the histories of subjects with keep."),
     FIGURE(fetched, "last_values_fetched_total", "counter",
            "Stored messages replicated from the store of another node."),
 };
@@ -370,7 +371,7 @@ static void put_metrics(const struct shard *home, struct buffer *out)
                        "Times that another node did not confirm stored messages within a second.",
                        node->skipped_nodes);
     metrics_put_single(
-        out, "natter_confirmations_alone_total", "counter",
+        out, "natter_confirmations_unreplicated_total", "counter",
         "Publishes confirmed without replication, because all other nodes were late or lost.",
         node->confirmed_alone);
 }
@@ -392,7 +393,7 @@ static void repeat_value(struct shard *shard, struct account *account, struct by
     dispatch_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
 }
 
-static void flush_kept(struct shard *home, struct account *account)
+static void flush_history(struct shard *home, struct account *account)
 {
     dispatch_publish(store_of(account), home, false);
 }
@@ -413,7 +414,7 @@ static const struct store_callbacks callbacks = {
     .put = arrivals_put,
     .check = arrivals_check,
     .repeat = repeat_value,
-    .flush = flush_kept,
+    .flush = flush_history,
     .subscribed = replay_begin,
     .request = replay_request,
     .begin_reader = reader_begin,

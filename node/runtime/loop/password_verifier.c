@@ -59,7 +59,7 @@ static enum status status_of(enum password_result result)
 {
     if (result == PASSWORD_RIGHT)
         return STATUS_OK;
-    return result == PASSWORD_REFUSED ? STATUS_NOT_JUDGED : STATUS_NOT_AUTHORIZED;
+    return result == PASSWORD_REFUSED ? STATUS_AUTH_UNAVAILABLE : STATUS_NOT_AUTHORIZED;
 }
 
 /* Once an address has too many failed logins, its other passwords are not checked any more. */

@@ -18,7 +18,7 @@ const issuer = new Key('A');
 const CALLOUT = `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP {} }
     authorization { timeout: 45, auth_callout { issuer: ${issuer.public}, account: AUTH, auth_users: [ auth ] } }`;
 
-async function assertUnjudged(port, members) {
+async function assertUnavailable(port, members) {
     const socket = listen(dial(port));
     socket.write(`CONNECT ${JSON.stringify(members)}\r\nPING\r\n`);
     await socket.closes();
@@ -38,7 +38,7 @@ async function serve(t, answer) {
 
 it('calls no login wrong while the callout service is absent', async (t) => {
     const node = await startMember(t, CALLOUT);
-    await assertUnjudged(node.port, { user: 'ann', pass: 'x' });
+    await assertUnavailable(node.port, { user: 'ann', pass: 'x' });
     await assert.rejects(mqtt.connect(node.mqttPort, { user: 'ann', password: 'x' }), /closed/);
     assert.equal((await fetch(`http://127.0.0.1:${node.websocketPort}/publish/a`, { method: 'POST' })).status, 503);
     assert.match((await node.page('varz')).natter.problems.logins, /could not check some logins/);
@@ -82,7 +82,7 @@ it('tells a failing resolver from an unknown account', async (t) => {
     let status = 503;
     const url = await serve(t, (path) => (path === '/' || path.includes(operator.system.public) ? operator.system.jwt : status));
     const node = await operatorServer(t, operator, { resolver: `URL(${url}/)`, preload: [], isEmpty: true });
-    await assertUnjudged(node.port, { jwt });
+    await assertUnavailable(node.port, { jwt });
     status = 404;
     assert.match((await logIn(node.port, { jwt })).text, /Authorization Violation/);
 });
@@ -111,7 +111,7 @@ it('revokes a user although the token has unusable parts, which allow nothing', 
         bob.write('SUB > 1\r\nPUB a 0\r\n\r\nPUB b 0\r\n\r\nPING\r\n');
         await bob.hears(/PONG[^]*PONG/);
         assert.equal(String(bob.text.match(/(?<=MSG )\S+/g) ?? ''), delivered, JSON.stringify(part));
-        assert.match(await node.metrics(), /^natter_flawed_accounts 1$/m);
+        assert.match(await node.metrics(), /^natter_accounts_incomplete 1$/m);
         await node.admin.push(shop.jwt);
     }
 });

@@ -181,7 +181,7 @@ it('publishers wait only once for a node that hangs, and that node catches up', 
     second.signal('SIGSTOP');
     await say([first], numbers(20));
     assert.equal(await metric(first, 'natter_confirmations_late_total'), 1);
-    assert.equal(await metric(first, 'natter_confirmations_alone_total'), 20);
+    assert.equal(await metric(first, 'natter_confirmations_unreplicated_total'), 20);
     second.signal('SIGCONT');
     await page.sees('19');
     assert.deepEqual(page.seen, ['live', ...numbers(20)]);

@@ -735,7 +735,7 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
         const { natter, deliver } = await connectWithTap(site);
         const plain = await subscribe(natter, 'plain.a');
         await publishAll(natter, 'plain.a', numbers(9).map((n) => (n % 3 === 1 ? new Blob([n]) : n)));
-        deliver('INFO {"headers":true}\r\n'); // as from an older node
+        deliver('INFO {"headers":true}\r\n'); // without acknowledgements
         await publishAll(natter, 'plain.a', numbers(2, 9));
         await receives(plain, numbers(11));
         assert.equal(countPosts(site), 5);

@@ -171,7 +171,7 @@ Test(lookupd, reload_applies_options_that_can_change)
     cr_expect(node_logs(lookupd, "reload.done"));
     node_configure(lookupd, "zones { nowhere: b }\n");
     node_signal(lookupd, SIGHUP);
-    cr_expect(node_logs(lookupd, "reload.complaint"));
+    cr_expect(node_logs(lookupd, "reload.warning"));
     cr_expect(node_logs(lookupd, "reload.failed reason=\"nothing was changed\""));
     cr_expect(response_contains("/ping", "200 OK"));
 }
@@ -200,11 +200,11 @@ Test(lookupd, reload_changes_zones_of_new_servers)
 Test(lookupd, warns_when_any_server_can_register)
 {
     start_lookupd("");
-    cr_expect(node_logs(lookupd, "lookupd.unguarded"));
+    cr_expect(node_logs(lookupd, "lookupd.unauthenticated"));
     stop_lookupd();
     start_lookupd("cluster { authorization { user: a, password: sesame } }");
     cr_expect(node_logs(lookupd, "lookupd.ready"));
-    cr_expect_eq(node_log_count(lookupd, "lookupd.unguarded"), 0);
+    cr_expect_eq(node_log_count(lookupd, "lookupd.unauthenticated"), 0);
 }
 
 Test(lookupd, sigusr1_reopens_the_log)

@@ -206,7 +206,7 @@ Test(operation, warns_if_only_the_cluster_has_no_password)
     struct node *node = node_start("authorization { user: u, password: p }\n"
                                    "cluster { listen: \"127.0.0.1:-1\" }\n");
 
-    cr_expect(node_is_reference() || node_logs(node, "cluster.unguarded"));
+    cr_expect(node_is_reference() || node_logs(node, "cluster.unauthenticated"));
     cr_expect(node_stop(node));
 }
 

@@ -25,7 +25,7 @@ enum kind {
     SECRET, /* denied to that subscriber */
     EXPORTED,
     VALUE,
-    KEPT,
+    HISTORY,
     QUEUED,
     JOB,
     REQUEST,                     /* and one more kind for each further node that responds */
@@ -35,10 +35,10 @@ enum kind {
 
 #define REQUESTS (BIT(CONFIRMED) - BIT(REQUEST))
 #define ALL_KINDS (BIT(KINDS) - 1)
-#define LEAF_KINDS (ALL_KINDS & ~(BIT(VALUE) | BIT(KEPT) | BIT(CONFIRMED)))
+#define LEAF_KINDS (ALL_KINDS & ~(BIT(VALUE) | BIT(HISTORY) | BIT(CONFIRMED)))
 #define MILL_KINDS (BIT(PLAIN) | BIT(WIDE) | BIT(QUEUED) | BIT(REQUEST) | BIT(REQUEST + LEAF))
 #define MIXED (BIT(OPEN) | BIT(SECRET))
-#define UNDER_T (BIT(PLAIN) | MIXED | BIT(VALUE) | BIT(KEPT) | BIT(QUEUED) | BIT(JOB))
+#define UNDER_T (BIT(PLAIN) | MIXED | BIT(VALUE) | BIT(HISTORY) | BIT(QUEUED) | BIT(JOB))
 #define COUNTED_ONCE (BIT(QUEUED) | BIT(JOB) | REQUESTS | BIT(CONFIRMED))
 
 enum fate { MAY_ARRIVE, MUST_ARRIVE, HAS_ARRIVED };
@@ -109,8 +109,8 @@ static const struct role {
     {0, "shop", "t.value.>", BIT(VALUE), CHANGES},
     {1, "shop", "t.value.>", BIT(VALUE), CHANGES},
     {2, "shop", "t.value.>", BIT(VALUE), CHANGES},
-    {0, "shop", "t.kept.>", BIT(KEPT), READS},
-    {1, "shop", "t.kept.>", BIT(KEPT), READS},
+    {0, "shop", "t.history.>", BIT(HISTORY), READS},
+    {1, "shop", "t.history.>", BIT(HISTORY), READS},
     {0, "shop", "t.queue.* group", BIT(QUEUED), SHARES},
     {0, "shop", "t.queue.* group", BIT(QUEUED), SHARES | CHANGES},
     {1, "shop", "t.queue.* group", BIT(QUEUED), SHARES | CHANGES},
@@ -175,8 +175,9 @@ static char padding[LARGE_BYTES + 26]; /* the alphabet, again and again */
 
 static void write_subject(char *out, size_t size, unsigned from, enum kind kind, unsigned key)
 {
-    static const char *const beginnings[] = {"t.plain", "wide",   "t.mixed", "t.mixed", "exported",
-                                             "t.value", "t.kept", "t.queue", "t.job"};
+    static const char *const beginnings[] = {"t.plain",   "wide",     "t.mixed",
+                                             "t.mixed",   "exported", "t.value",
+                                             "t.history", "t.queue",  "t.job"};
     unsigned number = publishers[from].streams[kind].sent;
 
     if (kind == CONFIRMED)

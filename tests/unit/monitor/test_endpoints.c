@@ -389,7 +389,7 @@ Test(endpoints, metrics_show_the_counters)
     expect_line("natter_in_msgs_total 1");
     expect_line("natter_out_bytes_total 18446744073709551615");
     expect_line("natter_slow_consumers_total 3");
-    expect_line("natter_quota_msgs_held_total 5");
+    expect_line("natter_rate_limit_delayed_msgs_total 5");
     expect_line("natter_certificate_expiry_time_seconds{port=\"clients\"} 1797596468");
     expect_line("natter_certificates_stale 1");
     cr_expect_eq(reply.status, 200);

@@ -269,7 +269,7 @@ groups:
       - alert: NatterClientsCutOff
         # Some phones and devices always lose their network, so this needs many clients, and a large part of them.
         expr: |
-          sum by (namespace, protocol) (increase(natter_protocol_cut_offs_total[10m]))
+          sum by (namespace, protocol) (increase(natter_protocol_forced_disconnects_total[10m]))
           > 10 + sum by (namespace, protocol) (natter_protocol_clients) / 2
         for: 15m
         labels:

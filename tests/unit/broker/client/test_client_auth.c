@@ -410,10 +410,10 @@ Test(client_auth, cancelled_check_closes_without_err)
     open(HASHED);
     c = connect_client(0);
     say(c, CONNECT);
-    checks[0].verdict = STATUS_NOT_JUDGED;
+    checks[0].verdict = STATUS_AUTH_UNAVAILABLE;
     finish_checks();
     cr_expect_str_eq(heard(c), "");
-    cr_expect_eq(c->peer.status, STATUS_NOT_JUDGED);
+    cr_expect_eq(c->peer.status, STATUS_AUTH_UNAVAILABLE);
 }
 
 /* The password of the decoy hash must not let unknown users in, before or after a reload. */

@@ -378,9 +378,9 @@ Test(callout, connection_ends_when_its_token_expires)
 
 /* --- a service that is absent or slow --- */
 
-static bool is_unjudged(struct client *c)
+static bool is_unavailable(struct client *c)
 {
-    return c->peer.status == STATUS_NOT_JUDGED && heard(c)[0] == '\0';
+    return c->peer.status == STATUS_AUTH_UNAVAILABLE && heard(c)[0] == '\0';
 }
 
 Test(callout, login_without_a_service_ends_at_once_and_counts_as_no_failure)
@@ -388,7 +388,7 @@ Test(callout, login_without_a_service_ends_at_once_and_counts_as_no_failure)
     fixture.options.max_failed_logins_per_ip = 1;
     say(service, "UNSUB 1\r\n");
     for (int i = 0; i < 3; i++)
-        cr_expect(is_unjudged(asks()));
+        cr_expect(is_unavailable(asks()));
     cr_expect_not_null(
         strstr(fixture_log(), "auth callout: no service subscribes to $SYS.REQ.USER.AUTH"), "%s",
         fixture_log());
@@ -407,7 +407,7 @@ Test(callout, nats_js_waits_for_a_service_that_reconnects)
     c = asks_with(0, NATS_JS);
     leave(asks_with(0, NATS_JS));
     pass(6);
-    cr_expect(is_unjudged(early));
+    cr_expect(is_unavailable(early));
     say(service, "SUB $SYS.REQ.USER.AUTH auth 1\r\n");
     pass(0.2);
     run_tasks();
@@ -429,7 +429,7 @@ Test(callout, request_for_nats_js_is_repeated_once_and_either_answer_counts)
     answer(&first, admission(&first, "'aud':'APP'", ""));
     cr_expect(is_in(c));
     pass(2.1);
-    cr_expect(is_unjudged(ignored));
+    cr_expect(is_unavailable(ignored));
 }
 
 Test(callout, refusal_by_the_service_counts_as_a_failed_login)
@@ -449,7 +449,7 @@ Test(callout, login_ends_after_the_timeout_and_a_late_answer_does_nothing)
     cr_expect_str_empty(heard(c));
     pass(0.2);
     answer(&r, admission(&r, "'aud':'APP'", ""));
-    cr_expect(is_unjudged(c));
+    cr_expect(is_unavailable(c));
     cr_expect_not_null(strstr(fixture_log(), "the service did not reply in time"));
     cr_expect_null(strstr(fixture_log(), "sesame"));
 }
@@ -494,7 +494,7 @@ Test(callout, ignored_logins_delay_no_other_and_end_in_time)
     pass(1.5);
     admitted("'aud':'APP'", "");
     pass(0.6);
-    cr_expect(is_unjudged(ignored));
+    cr_expect(is_unavailable(ignored));
 }
 
 Test(callout, client_may_leave_at_each_stage)

@@ -65,14 +65,14 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
     assert(s->value != NULL || s->history != NULL || s->tombstones != NULL || s->held != NULL);
     for (const struct entry *e; (e = entry_after(s->history, IN_HISTORY, key)) != NULL;
          key = entry_key_of(e)) {
-        assert(e->is_kept && e->subject == s);
+        assert(e->is_history && e->subject == s);
         sum->bytes += entry_bytes(e);
         kept++;
     }
-    assert(kept == s->kept_count);
+    assert(kept == s->history_count);
     sum->kept += kept;
     if (s->value != NULL) {
-        sum->bytes += s->value->is_kept ? 0 : entry_bytes(s->value);
+        sum->bytes += s->value->is_history ? 0 : entry_bytes(s->value);
         *(subject_has_value(s) ? &sum->values : &sum->deletions) += 1;
     }
 }
@@ -111,7 +111,7 @@ static inline void probe_check(const struct account *account)
             indexed_bytes += probe_check_set(&rule->sets[i]);
     }
     assert(sum.values == store->figures.values && sum.deletions == store->figures.deletions);
-    assert(sum.kept == store->figures.kept);
+    assert(sum.history == store->figures.history);
     assert(sum.bytes == store->figures.bytes && sum.bytes == indexed_bytes);
 }
 

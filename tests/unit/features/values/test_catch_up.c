@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #define CHAT "last_value: [ { subject: \"c.>\", keep: 3, max_age: 1m }, \"p.>\" ]\n"
-#define OF_B (1280u | SEQUENCE_KEPT) /* a sequence of another node */
+#define OF_B (1280u | SEQUENCE_HISTORY) /* a sequence of another node */
 
 static struct client *feed;
 static char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the last one that events() has seen */
@@ -309,7 +309,7 @@ Test(catch_up, id_stays_short_while_nodes_come_and_go)
         unsigned long long time_ns = start_ns + i;
 
         fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G c.a 1\r\nx\r\n", time_ns,
-                        i << 3 | SEQUENCE_KEPT, time_ns);
+                        i << 3 | SEQUENCE_HISTORY, time_ns);
     }
     fake_route_leaves(b);
     leave(feed);
@@ -508,7 +508,7 @@ Test(catch_up, reader_is_told_when_a_value_expires)
     cr_assert(strstr(text, "Nats-Last-Value-Deleted: expired\r\n") != NULL, "%s", text);
 }
 
-Test(catch_up, kept_deletion_has_its_reason)
+Test(catch_up, deletion_in_a_history_has_its_reason)
 {
     begin(CHAT);
     say(feed, "PUB c.a 0\r\n\r\n");

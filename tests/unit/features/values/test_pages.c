@@ -100,7 +100,7 @@ Test(pages_in_cluster, id_ahead_of_the_node_delays_only_its_subscription, .fini 
     char id[EVENT_ID_MAX + 1];
 
     begin(1, rule);
-    fake_route_sayf(met_node("b"), form, 1, in(0), sequence_of("b", SEQUENCE_KEPT), in(0),
+    fake_route_sayf(met_node("b"), form, 1, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
                     "RMSG $G c.a 1\r\n1\r\n");
     say(page = join(0), "SUB $SYS.READ.ALL.c.a 1\r\n");
     cr_assert_str_eq(bodies(page), "1 live ");
@@ -113,7 +113,7 @@ Test(pages_in_cluster, id_ahead_of_the_node_delays_only_its_subscription, .fini 
     sayf(page = join(0), "SUB $SYS.READ.AFTER.%s.c.a 1\r\nSUB $SYS.READ.ALL.c.b 2\r\n", id);
     publish(page, "c.b", "x");
     cr_expect_str_eq(bodies(page), "live x ");
-    fake_route_sayf(b, form, 2, in(0), sequence_of("b", SEQUENCE_KEPT), in(0),
+    fake_route_sayf(b, form, 2, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
                     "RMSG $G c.a 1\r\n1\r\nRMSG $G c.a 1\r\n2\r\n");
     pass(0.1);
     cr_expect_str_eq(bodies(page), "2 live ");

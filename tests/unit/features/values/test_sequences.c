@@ -3,8 +3,8 @@
 #include "tests/unit/features/values/value_lines.h"
 
 #define CHAT(more) "last_value: [ { subject: \"c.>\", keep: 1000" more " } ]\n"
-#define OF_B sequence_of("b", SEQUENCE_KEPT)
-#define OF_GONE sequence_of("z", SEQUENCE_KEPT)
+#define OF_B sequence_of("b", SEQUENCE_HISTORY)
+#define OF_GONE sequence_of("z", SEQUENCE_HISTORY)
 
 static struct fake_route *b;
 static unsigned long long start_ns;
@@ -218,7 +218,7 @@ static void add_sequences(unsigned first, unsigned last)
 {
     for (unsigned i = first; i <= last; i++) {
         fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G c.a 1\r\nx\r\n", at(i),
-                        4000000000U + 8 * i + SEQUENCE_KEPT, at(i));
+                        4000000000U + 8 * i + SEQUENCE_HISTORY, at(i));
         pass(0.001);
         fake_route_heard(b);
     }

@@ -5,7 +5,7 @@
 
 #define RULES                                                                                      \
     "last_value: [ {subject: \"c.>\", keep: 1000}, {subject: \"p.>\", ends_with_client: true} ]\n"
-#define OF_B sequence_of("b", SEQUENCE_KEPT)
+#define OF_B sequence_of("b", SEQUENCE_HISTORY)
 #define MEMORY_BYTES 400000
 /* A quarter, the slack of a 32nd, and a few messages. */
 #define STORED_BYTES_MAX (MEMORY_BYTES / 4 + MEMORY_BYTES / 32 + 5000)
