@@ -3,6 +3,7 @@
 #include "lib/json/read.h"
 #include "lookupd/console/api/endpoints.h"
 #include "lookupd/http/call.h"
+#include "lookupd/registry/choice/choice.h"
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
@@ -193,7 +194,7 @@ static void run_command(struct api_call *call, void (*act)(struct registry *, st
 
 void api_nodes_drain(struct api_call *call)
 {
-    run_command(call, registry_drain);
+    run_command(call, choice_drain);
 }
 
 void api_nodes_undrain(struct api_call *call)

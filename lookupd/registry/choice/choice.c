@@ -181,14 +181,25 @@ bool choice_has_room_elsewhere(const struct registry *registry, const struct mem
     return room > 0 && room >= member->load.connections;
 }
 
+static void move_clients_of(const struct registry *registry, struct member *member)
+{
+    if (member->is_drained && member_is_natter(member) &&
+        choice_has_room_elsewhere(registry, member))
+        registry_move_clients(member);
+}
+
+void choice_drain(struct registry *registry, struct member *member)
+{
+    registry_drain(registry, member);
+    move_clients_of(registry, member);
+}
+
 void choice_move_clients(struct registry *registry, uint64_t *due_ns)
 {
     if (registry->now_ns < *due_ns)
         return;
     *due_ns = registry->now_ns + CLOCK_NS_PER_SEC;
     split_mark(registry);
-    for (struct member *m = registry->members; m != NULL; m = m->next) {
-        if (m->is_drained && member_is_natter(m) && choice_has_room_elsewhere(registry, m))
-            registry_move_clients(m);
-    }
+    for (struct member *m = registry->members; m != NULL; m = m->next)
+        move_clients_of(registry, m);
 }

@@ -35,6 +35,10 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
 /* Whether the available nodes of its cluster together have room for all clients of <member>. */
 bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member);
 
+/* Drains <member>, and sends the first request of choice_move_clients() at once. Browsers leave a drained node
+ * immediately, so it must refuse them before they reconnect. */
+void choice_drain(struct registry *registry, struct member *member);
+
 /* Once per second, asks each drained natter node to move clients if there is room for them elsewhere. The caller keeps
  * *due_ns, which is 0 at first, and calls again at that time. */
 void choice_move_clients(struct registry *registry, uint64_t *due_ns);

@@ -52,6 +52,14 @@ Test(drained_nodes, node_is_asked_once_per_second_until_it_is_undrained)
     cr_expect_eq(moves_of(drained), 0);
 }
 
+Test(drained_nodes, first_request_comes_with_the_drain)
+{
+    other_node("b", 0, -1);
+    expect_part("POST /nodes/a/drain", "state", "\"draining\"");
+    cr_expect_eq(count_of(hears(drained), "DRAIN 0\r\n\r\n" MOVE), 1);
+    ask_fini();
+}
+
 Test(drained_nodes, node_without_clients_is_still_asked_so_that_it_refuses_new_ones)
 {
     other_node("b", 0, -1);
