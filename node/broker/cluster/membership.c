@@ -267,8 +267,10 @@ bool membership_set_drained(struct cluster *cluster, bool is_drained)
     struct broker *broker = cluster->home->broker;
     bool was_leaving = broker_is_leaving(broker);
 
-    if (atomic_exchange(&broker->is_drained, is_drained) == is_drained)
+    if (atomic_load(&broker->is_drained) == is_drained)
         return false;
+    atomic_store(&broker->drained_cid, atomic_load(&broker->last_cid));
+    atomic_store(&broker->is_drained, is_drained);
     if (broker_is_leaving(broker) != was_leaving)
         membership_urls_changed(cluster);
     return true;

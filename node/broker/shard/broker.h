@@ -117,6 +117,7 @@ struct broker {
     _Atomic uint32_t move_share;
     _Atomic bool is_handing_over; /* see struct shard_view */
     _Atomic bool is_drained;      /* clients are asked to use other nodes, until this is reset */
+    _Atomic uint64_t drained_cid; /* <last_cid> when the drain began */
 };
 
 /* Returns false if there is no memory or no random numbers. broker_fini() is then not needed, but
@@ -168,10 +169,11 @@ static inline bool broker_share_has(uint32_t share, uint64_t cid)
     return cid * 619 % BROKER_MOVE_ALL < share;
 }
 
-/* Whether INFO asks client <cid> to use another node. Any thread. */
+/* Whether INFO asks client <cid> to use another node. A drained node accepts new clients only if they may have nowhere
+ * else to go, so it does not ask those. Any thread. */
 static inline bool broker_asks_to_move(const struct broker *broker, uint64_t cid)
 {
-    return atomic_load(&broker->is_drained) ||
+    return (atomic_load(&broker->is_drained) && cid <= atomic_load(&broker->drained_cid)) ||
            (atomic_load(&broker->is_lame_duck) &&
             broker_share_has(atomic_load(&broker->move_share), cid));
 }
