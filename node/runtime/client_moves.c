@@ -58,8 +58,10 @@ void client_moves_end(struct node *node)
 {
     if (!ev_is_active(&node->client_moves.refusal))
         return;
+    ev_timer_stop(node->workers[SHARD_HOME].loop, &node->client_moves.refusal);
+    if (node->client_ports[PORT_NATS].acceptor.listener == NULL)
+        return; /* the node is stopping */
     log_event(LOG_INFO, "node.accepting_clients", "drained=%s",
               atomic_load(&node->broker.is_drained) ? "yes" : "no");
-    ev_timer_stop(node->workers[SHARD_HOME].loop, &node->client_moves.refusal);
     client_ports_resume(node);
 }

@@ -1,8 +1,9 @@
 /* client_moves: makes the clients of a drained node use other nodes. The node keeps running, unlike in lame_duck.h.
  *
- * Only a lookup daemon knows whether other nodes can take the clients. While they can, it sends the request MOVE once per
- * second. The node then closes a few clients, and refuses new connections on all client ports, so that no client can
- * come back and be closed again. Without further requests, the node accepts clients again, since it may be the last one.
+ * Only a lookup daemon knows whether other nodes can take the clients. While they can, it sends the request MOVE once
+ * per second. The node then closes a few clients, and refuses new connections on all client ports, so that no client
+ * can come back and be closed again. Without further requests, the node accepts clients again, since it may be the last
+ * one.
  *
  * The kernel refuses these connections, because a proxy can safely repeat a POST at another node only if it has not
  * connected at all.
