@@ -25,9 +25,9 @@ const struct command command_drain = {
     .summary = "move the clients of a node to others",
     .details = "Lookup daemons and other nodes stop sending clients to the node. Its clients\n"
                "move to other nodes, a few per second; 'natter nodes' shows how many are left.\n"
-               "Clients that keep returning for 30 seconds, because they cannot reach another\n"
-               "node, may stay. Then stop the node, or return it to service with\n"
-               "'natter undrain'.\n"
+               "The node refuses new clients, even those that cannot reach another node. It\n"
+               "keeps its clients only while the other nodes have no room for them. Then stop\n"
+               "the node, or return it to service with 'natter undrain'.\n"
                "\n"
                "A nats-server does not support this: only the daemon that you ask stops sending\n"
                "clients to it. Prints the node's new state.\n",

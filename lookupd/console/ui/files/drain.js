@@ -36,14 +36,14 @@ export function drainState(node) {
 }
 
 // Describes the problem "node_draining" with the clients and leaf nodes that are left, which the API does not include.
-export function drainProblem({ kind, node_id: id }) {
+export function drainProblem({ kind, text, node_id: id }) {
     const node = kind === 'node_draining' && cluster.nodes.find((one) => one.id === id);
     if (!node?.load) return null;
     const leafs = leafNodesLeft(node);
     if (leafs === 0) return { severity: 'ok', text: 'The node is empty and safe to stop.' };
     if (leafs > 0) return { text: `The node is draining, but is still the hub of ${plural(leafs, 'leaf node')}. Stopping it would disconnect ${leafs === 1 ? 'that one' : 'them'}.` };
-    return node.load.connections === 0 ? null
-        : { text: 'The node is draining, with', more: [' ', clientsLeft(node), '. Clients that know only its address can still connect, and stay.'] };
+    return node.load.connections === 0 || text.includes('keeps its clients') ? null
+        : { text: 'The node is draining, with', more: [' ', clientsLeft(node), '.'] };
 }
 
 // --- the action
@@ -58,7 +58,7 @@ function drainQuestion(node) {
     const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
     return { title: `Drain ${fullName(node)}?`, action: 'Drain', warning: isFew && rest,
         text: `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few per second. `
-            + `Clients that know only its address can still connect, and stay. ${isFew ? '' : rest}` };
+            + `Clients that can reach only this node will be locked out. ${isFew ? '' : rest}` };
 }
 
 async function change(node, name) {
