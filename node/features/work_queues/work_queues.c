@@ -586,8 +586,7 @@ static const struct option option_rows[] = {
      .is_reloadable = true,
      .help = "Work queues of the account $G, which hold jobs until a worker has capacity: a list "
              "of blocks with subject, group, max_wait, and optionally max_in_flight, max_work, "
-             "max_pending and "
-             "dead_letter. See [the guide](../guides/work-queues.md)"},
+             "max_pending and dead_letter. See [the guide](../guides/work-queues.md)"},
     {0}};
 
 const struct module work_queues_module = {
