@@ -79,11 +79,11 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
                          struct server_info *info)
 {
     const struct broker *broker = cluster->home->broker;
-    bool may_send_clients =
-        leads_to_lookupd(route) ? !info->unready : !cluster->home->options->no_advertise;
+    bool may_send_clients = leads_to_lookupd(route)
+                                ? !info->unready && !atomic_load(&broker->is_lame_duck)
+                                : !info->ldm && !cluster->home->options->no_advertise;
 
-    for (enum port_kind kind = 0; may_send_clients && !info->ldm && kind < client_protocol_count;
-         kind++)
+    for (enum port_kind kind = 0; may_send_clients && kind < client_protocol_count; kind++)
         client_protocol_set_urls(kind, info,
                                  broker_urls_for(&broker->own_urls[kind], route->peer.ip));
     if (broker->leafnode_url != NULL)
@@ -93,8 +93,8 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
 /* Sends this node's INFO. <export> describes the interest that this node accepts; NULL: all.
  *
  * Lookup daemons get the URLs for clients only once this node is ready, because they send clients there. They
- * get them even with no_advertise. Nodes get the URLs at once, because nats-servers ignore URLs in a later INFO. natter
- * nodes do not use them while the INFO says "unready". */
+ * get them even with no_advertise, and from a drained node, which may become the last one. Nodes get the URLs at once,
+ * because nats-servers ignore URLs in a later INFO. natter nodes do not use them while the INFO says "unready". */
 static void send_own_info(struct cluster *cluster, struct route *route, const char *export)
 {
     const struct broker *broker = cluster->home->broker;
