@@ -33,8 +33,6 @@ static const struct metric counters[] = {
     COUNTER("dns_refused_total", dns_refused,
             "DNS queries refused: invalid, unsupported, or for another domain."),
     COUNTER("dns_truncated_total", dns_truncated, "Truncated DNS responses."),
-    COUNTER("dns_limited_total", dns_limited,
-            "DNS responses truncated by the per-source rate limit on large responses."),
     COUNTER("dns_ignored_total", dns_ignored, "Messages to the DNS port that were not queries."),
 #undef COUNTER
 };

@@ -1,6 +1,5 @@
 #include "lookupd/discovery/dns/dns.h"
 
-#include "lib/net/address.h"
 #include "lookupd/discovery/directory/host_names.h"
 #include "lookupd/discovery/directory/instances.h"
 #include "lookupd/discovery/dns/names.h"
@@ -349,15 +348,6 @@ static int resolve(struct lookup *lookup, const struct dns_query *query)
     return code;
 }
 
-static bool may_get_large_answer(struct dns *dns, const char *ip)
-{
-    uint64_t network = address_network(ip);
-    uint32_t hash = bytes_hash(bytes_of((const char *)&network, sizeof network));
-
-    return token_bucket_take(&dns->large_answers[hash % DNS_SOURCES], dns->registry->now_ns, 1) ==
-           0;
-}
-
 /* CoreDNS passes SERVFAIL on, but asks again after a timeout. It then avoids the daemon while its health check,
  * a query for the root, gets no answer either. A daemon in doubt answers that check, since it may be the last one. */
 static bool leaves_to_others(const struct dns *dns, const struct dns_query *query, int code)
@@ -378,7 +368,6 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     struct target targets[DNS_INSTANCES_MAX];
     struct lookup lookup = {.dns = dns, .zone = zone == NULL ? "" : zone, .targets = targets};
     struct dns_query query;
-    size_t len;
     int code;
 
     if (!dns_query_read(&query, in)) {
@@ -391,22 +380,13 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     lookup.is_remote = !server_info_is_loopback(ip);
     code = query.error != 0 ? query.error : resolve(&lookup, &query);
     counts->dns_failed += code == ns_r_servfail;
-    /* HAProxy asks all daemons for SRV records over TCP, and acts on the error that arrives last. A SERVFAIL could
-     * therefore hide another daemon's NXDOMAIN, and HAProxy would keep a failed instance. */
-    if ((transport == DNS_UDP || query.type == ns_t_srv) && leaves_to_others(dns, &query, code))
+    if (transport == DNS_UDP && leaves_to_others(dns, &query, code))
         return 0;
-    len = dns_reply_end(&lookup.reply, code);
-    if (transport == DNS_UDP && len > NS_PACKETSZ && !may_get_large_answer(dns, ip)) {
-        counts->dns_limited++;
-        dns_reply_begin(&lookup.reply, &query, out, NS_PACKETSZ);
-        lookup.reply.is_truncated = true;
-        len = dns_reply_end(&lookup.reply, code);
-    }
     counts->dns_answers++;
     counts->dns_truncated += lookup.reply.is_truncated;
     counts->dns_not_found += code == ns_r_nxdomain;
     counts->dns_refused += code == ns_r_refused || query.error != 0;
-    return len;
+    return dns_reply_end(&lookup.reply, code);
 }
 
 /* --- options ---------------------------------------------------------------------------------- */
@@ -431,6 +411,4 @@ void dns_init(struct dns *dns, struct registry *registry, const struct dns_optio
 {
     dns->registry = registry;
     dns_set_options(dns, options);
-    for (size_t i = 0; i < DNS_SOURCES; i++)
-        token_bucket_init(&dns->large_answers[i], DNS_LARGE_PER_SEC, 0);
 }

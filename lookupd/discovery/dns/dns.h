@@ -3,27 +3,21 @@
  * A query comes in as bytes, and its answer goes out as bytes. names.h lists the names, and
  * docs/guides/service-discovery.md describes the answers. The daemon answers only for its own domain, and never asks
  * another server. While it misses some nodes, has none, or distrusts silence (directory.h), it is silent in place of
- * SERVFAIL: over UDP, and for SRV queries also over TCP.
+ * SERVFAIL over UDP, so that resolvers ask the next daemon.
  *
  * Ownership  Borrows the registry and the texts of the options.
  * Threads    The registry's thread.
- * Limits     Those below, and DNS_UDP_MAX. */
+ * Limits     Those below. A UDP answer is as large as the query's EDNS size allows, and has no rate limit, so the
+ *            port can amplify forged queries and must stay private. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DNS_DNS_H
 #define NATTER_LOOKUPD_DISCOVERY_DNS_DNS_H
 
-#include "lib/base/token_bucket.h"
 #include "lookupd/discovery/dns/message.h"
 #include "lookupd/registry/members/registry.h"
 
 #define DNS_DOMAIN_MAX 100    /* bytes */
 #define DNS_INSTANCES_MAX 512 /* in one answer; of a larger service, it has a random part */
 #define DNS_NEGATIVE_TTL_MAX_S 5
-
-/* The sender of a UDP query may be forged, to flood somebody with answers. So each source gets only this many answers
- * per second that have more than NS_PACKETSZ bytes. Further ones are empty and truncated, and real clients then use
- * TCP. A source is an IPv4 address or an IPv6 /64. Sources share DNS_SOURCES buckets by a secret hash. */
-#define DNS_LARGE_PER_SEC 100
-#define DNS_SOURCES 1024
 
 struct dns_options {
     const char *domain;   /* dns_domain_is_valid() */
@@ -36,7 +30,6 @@ struct dns {
     struct dns_options options;
     char domain[NS_MAXCDNAME]; /* in wire format */
     size_t domain_len;
-    struct token_bucket large_answers[DNS_SOURCES];
 };
 
 bool dns_domain_is_valid(const char *domain);

@@ -3,7 +3,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
-#include "lib/base/minmax.h"
 #include "lib/net/acceptor.h"
 #include "lib/net/channel/channel.h"
 #include "lookupd/discovery/dns/message.h"
@@ -21,7 +20,7 @@ struct datagram {
     /* the address that was asked */
     alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
     struct iovec data;
-    char query[DNS_UDP_MAX];
+    char query[DNS_QUERY_MAX];
     char answer[DNS_UDP_MAX];
 };
 
@@ -31,7 +30,6 @@ struct dns_client {
     struct dns_port *port;
     struct channel *channel;
     struct client_list *list;
-    bool has_unanswered_query;
 };
 
 struct client_list {
@@ -45,9 +43,7 @@ struct dns_port {
     struct acceptor acceptor;
     struct channels channels;
     struct client_list active;
-    struct client_list unused;  /* they have sent nothing yet, and so have no buffers */
     struct client_list dropped; /* to make room; they close at the end of the turn */
-    uint32_t unused_max;
     unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
     ev_io udp[LISTENER_SOCKETS_MAX];
@@ -179,16 +175,6 @@ static void move_to_list(struct dns_client *client, struct client_list *list)
     client->list = list;
 }
 
-/* Makes the client the newest of <list>, and drops the oldest if there are more than <max>. */
-static void admit(struct dns_client *client, struct client_list *list, uint32_t max)
-{
-    move_to_list(client, list);
-    if (list->count > max) {
-        channel_abort(list->oldest->channel);
-        move_to_list(list->oldest, &client->port->dropped);
-    }
-}
-
 /* Answers one query. Each message has its length before it (RFC 7766). */
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
@@ -199,8 +185,6 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     size_t query_len;
     size_t len;
 
-    if (client->list == &port->unused)
-        admit(client, &port->active, DNS_PORT_CONNECTIONS_MAX);
     if (in.len < NS_INT16SZ)
         return 0;
     query_len = (size_t)(unsigned char)in.data[0] << 8 | (unsigned char)in.data[1];
@@ -216,18 +200,11 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     len = dns_answer(&port->dns, bytes_of(in.data + NS_INT16SZ, query_len),
                      channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);
     port->tcp_ns += clock_now_ns() - begin_ns;
-    if (len == 0 &&
-        !dns_query_read(&(struct dns_query){0}, bytes_of(in.data + NS_INT16SZ, query_len))) {
+    if (len == 0) {
         channel_close(channel);
         return 0;
     }
-    if (!client->has_unanswered_query)
-        channel_set_deadline(channel,
-                             len == 0 ? DNS_PORT_UNANSWERED_SECONDS : DNS_PORT_IDLE_SECONDS);
-    if (len == 0) { /* it is left to other daemons, but further queries may follow */
-        client->has_unanswered_query = true;
-        return NS_INT16SZ + query_len;
-    }
+    channel_set_deadline(channel, DNS_PORT_IDLE_SECONDS);
     prefix = buffer_over(port->tcp_answer, NS_INT16SZ);
     dns_put_16(&prefix, len);
     channel_write(channel, bytes_of(port->tcp_answer, NS_INT16SZ + len));
@@ -262,8 +239,12 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
         return;
     }
     client->port = port;
-    admit(client, &port->unused, port->unused_max);
     channel_set_deadline(client->channel, DNS_PORT_IDLE_SECONDS);
+    move_to_list(client, &port->active);
+    if (port->active.count > DNS_PORT_CONNECTIONS_MAX) {
+        channel_abort(port->active.oldest->channel);
+        move_to_list(port->active.oldest, &port->dropped);
+    }
 }
 
 /* --- opening and closing ---------------------------------------------------------------------- */
@@ -301,8 +282,8 @@ static bool open_udp(struct dns_port *port, struct net_error *error)
 struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
                                const struct dns_options *options, const char *host, int number)
 {
-    static const struct channel_limits limits = {.input_max = NS_INT16SZ + DNS_UDP_MAX,
-                                                 .output_high = DNS_UDP_MAX,
+    static const struct channel_limits limits = {.input_max = NS_INT16SZ + DNS_QUERY_MAX,
+                                                 .output_high = DNS_QUERY_MAX,
                                                  .output_max = (size_t)2 * NS_MAXMSG,
                                                  .write_seconds = DNS_PORT_IDLE_SECONDS,
                                                  .close_seconds = DNS_PORT_IDLE_SECONDS};
@@ -328,10 +309,6 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
     dns_init(&port->dns, registry, options);
     acceptor_serve(&port->acceptor, accept_client, port);
     acceptor_reserve_files(&port->acceptor);
-    port->unused_max = DNS_PORT_UNUSED_MAX;
-    if (port->acceptor.fd_end > 0)
-        port->unused_max =
-            (uint32_t)min_of(DNS_PORT_UNUSED_MAX, (uint64_t)port->acceptor.fd_end / 4);
     log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
     return port;
 }
@@ -371,7 +348,6 @@ void dns_port_close(struct dns_port *port)
     acceptor_close(&port->acceptor);
     channels_fini(&port->channels);
     free_clients(&port->active);
-    free_clients(&port->unused);
     free_clients(&port->dropped);
     free(port);
 }

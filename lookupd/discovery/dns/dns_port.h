@@ -10,7 +10,7 @@
  *            loop.
  *            The kernel drops UDP queries that find no room meanwhile. Beyond DNS_PORT_CONNECTIONS_MAX, the connection
  *            that has been idle for longest is closed. A connection ends after DNS_PORT_IDLE_SECONDS without a whole
- *            query, and after anything that is no query of at most DNS_UDP_MAX bytes. */
+ *            query, and after anything that is no query of at most DNS_QUERY_MAX bytes. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
 #define NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
 
@@ -21,14 +21,6 @@
 #define DNS_PORT_NS_PER_TURN (UINT64_C(500) * 1000)
 #define DNS_PORT_CONNECTIONS_MAX 256
 #define DNS_PORT_IDLE_SECONDS 10.0
-
-/* HAProxy leaks a connection whose queries stay unanswered for five seconds. It never uses it again, but reopens it
- * whenever it is closed. So the daemon closes a connection this long after it has left a query to other daemons. */
-#define DNS_PORT_UNANSWERED_SECONDS 2.5
-
-/* A daemon that hangs still causes such leaks, and evicting them would start an endless loop of reconnects. So
- * connections that have sent nothing have their own limit: this many, or a quarter of the file descriptors. */
-#define DNS_PORT_UNUSED_MAX 8192
 
 struct dns_port;
 

@@ -152,7 +152,7 @@ size_t dns_reply_end(struct dns_reply *reply, int code)
     if (query->has_edns) {
         buffer_put(&reply->out, bytes_of("", 1));
         dns_put_16(&reply->out, ns_t_opt);
-        dns_put_16(&reply->out, DNS_UDP_MAX);
+        dns_put_16(&reply->out, DNS_QUERY_MAX);
         dns_put_16(&reply->out, (size_t)code >> 4 << 8); /* the rest of the code, and version 0 */
         dns_put_16(&reply->out, query->accepts_dnssec ? NS_OPT_DNSSEC_OK : 0);
         dns_put_16(&reply->out, 0);

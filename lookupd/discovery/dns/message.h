@@ -12,8 +12,8 @@
 
 #include <arpa/nameser.h>
 
-/* Bytes of a UDP message. It then fits into one packet on any network. */
-#define DNS_UDP_MAX 1232
+#define DNS_QUERY_MAX 1232 /* bytes */
+#define DNS_UDP_MAX 65507  /* bytes of an answer: the most that a datagram can carry over IPv4 */
 #define DNS_QUESTION_AT NS_HFIXEDSZ /* where the name of the question is in an answer */
 
 struct dns_query {

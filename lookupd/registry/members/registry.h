@@ -72,7 +72,7 @@ struct registry_counts {
     uint64_t loads; /* load reports read */
     /* /metrics explains these */
     uint64_t dns_answers, dns_not_found, dns_failed, dns_refused;
-    uint64_t dns_truncated, dns_limited, dns_ignored;
+    uint64_t dns_truncated, dns_ignored;
 };
 
 /* Servers whose login was refused. Anybody who reaches the port can cause this, so only the number and the last one are

@@ -122,54 +122,13 @@ describe('DNS', { concurrency: true }, () => {
         assert.deepEqual([...ids].sort(), [1, 2]);
     }));
 
-    test('unused connections, as HAProxy leaks them, displace no other connection', withCluster(async (cluster, t) => {
-        const daemon = await servingDaemon(cluster);
-        const active = await connection(t, daemon.dnsPort);
-        assert.ok(await isAnswered(active, 1));
-        const unused = await connections(t, daemon.dnsPort, 2 * CONNECTIONS_MAX);
-        assert.ok(await isAnswered(unused.at(-1), 2));
-        assert.ok(await isAnswered(unused[0], 3));
-        assert.ok(await isAnswered(active, 4));
-    }));
-
-    test('beyond the limit of active connections, the oldest is closed', withCluster(async (cluster, t) => {
+    test('beyond the limit of connections, the oldest is closed', withCluster(async (cluster, t) => {
         const daemon = await servingDaemon(cluster);
         const oldest = await connection(t, daemon.dnsPort);
         assert.ok(await isAnswered(oldest, 1));
         const others = await connections(t, daemon.dnsPort, CONNECTIONS_MAX);
         assert.ok((await Promise.all(others.map((socket) => isAnswered(socket, 2)))).every(Boolean));
         assert.ok(!await isAnswered(oldest, 3));
-    }));
-
-    test('unused connections get a quarter of the open files, and the oldest is closed', withCluster(async (cluster, t) => {
-        const files = 800;
-        const daemon = await servingDaemon(cluster);
-        await daemon.stop();
-        daemon.program = 'prlimit';
-        daemon.start([`--nofile=${files}`, programs.daemon, ...daemon.args]);
-        await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, 'natter', 'SOA')) || pause(100));
-
-        const oldest = await connection(t, daemon.dnsPort);
-        await connections(t, daemon.dnsPort, files / 4);
-        assert.ok(await isAnswered(await connection(t, daemon.dnsPort), 1));
-        assert.ok(!await isAnswered(oldest, 2));
-    }));
-
-    test('a busy connection is closed after an unanswered query, so that HAProxy does not leak it', withCluster(async (cluster, t) => {
-        const daemon = await dnsDaemon(cluster);
-        const node = await cluster.node();
-        await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, '+tcp', 'natter', 'SOA')));
-        await node.kill();
-        await until(async () => /status: SERVFAIL/.test(await dig(daemon.dnsPort, '+tcp', 'a.service.natter')));
-
-        const socket = await connection(t, daemon.dnsPort);
-        const srvQuery = Buffer.from([0, 34, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...Buffer.from('\x01a\x07service\x06natter'), 0, 0, 33, 0, 1]);
-        socket.write(Buffer.concat([srvQuery, query(2)]));
-        await until(() => {
-            socket.write(query(2));
-            return socket.destroyed;
-        }, 'the connection is closed');
-        assert.deepEqual([...new Set(socket.ids)], [2]);
     }));
 
     test('the daemon warns about accounts without a port', withCluster(async (cluster) => {

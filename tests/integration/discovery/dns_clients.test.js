@@ -1,5 +1,5 @@
 'use strict';
-// HAProxy, nginx and CoreDNS ask the daemons, with the lines of the guide. Only addresses and ports are replaced.
+// HAProxy, nginx, CoreDNS and dnsmasq ask the daemons, with the lines of the guides. Only addresses and ports are replaced.
 
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
@@ -11,7 +11,8 @@ const { test } = require('node:test');
 const { TIMEOUT_MS, freePort, newFolder, startProcess, until, withCluster, writeFile } = require('../../support/harness');
 const { dig, dnsDaemon, records, register } = require('./dns.js');
 
-const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/service-discovery.md'), 'utf8');
+const readGuide = (name) => fs.readFileSync(path.join(__dirname, `../../../docs/guides/${name}.md`), 'utf8');
+const guide = readGuide('service-discovery');
 
 function linesOfGuide(language, daemons) {
     return guide.match(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms'))[1]
@@ -26,19 +27,19 @@ async function portOfPeer(t, program, args, config) {
     return port;
 }
 
-function portOfHaproxy(t, daemons) {
+function portOfHaproxy(t, lines) {
     return portOfPeer(t, 'haproxy', ['-db', '-f'], (port) => `
         global\n maxconn 100\n nbthread 1
         defaults\n mode http\n timeout connect 45s\n timeout client 45s\n timeout server 45s
         frontend web\n bind 127.0.0.1:${port}\n default_backend billing
-        ${linesOfGuide('haproxy', daemons)}`);
+        ${lines}`);
 }
 
-// Waits until ten requests in a row reach exactly the web servers at <hosts>.
+// Waits until consecutive requests reach exactly the web servers at <hosts>.
 function reaches(port, hosts) {
     return until(async () => {
         const answers = new Set();
-        for (let i = 0; i < 10; i++)
+        for (let i = 0; i < Math.max(10, 2 * hosts.length); i++)
             answers.add(await (await fetch(`http://127.0.0.1:${port}/`, { signal: AbortSignal.timeout(TIMEOUT_MS) })).text());
         assert.deepEqual([...answers].sort(), hosts);
         return true;
@@ -58,7 +59,7 @@ test('HAProxy, nginx and CoreDNS follow a service, also after a daemon has died'
     const first = await addInstance('127.0.0.2');
     const second = await addInstance('127.0.0.3');
 
-    const haproxy = await portOfHaproxy(t, daemons);
+    const haproxy = await portOfHaproxy(t, linesOfGuide('haproxy', daemons));
     const nginx = await portOfPeer(t, 'nginx', ['-e', 'stderr', '-c'], (port, folder) => `
         daemon off; master_process off; pid ${folder}/pid; events {}
         http {
@@ -95,5 +96,26 @@ test('HAProxy uses all instances of one machine', withCluster(async (cluster, t)
         await once(server, 'listening');
         await register(t, node, 'billing', { address: '127.0.0.2', port: String(server.address().port) });
     }
-    await reaches(await portOfHaproxy(t, [daemon, daemon]), names);
+    await reaches(await portOfHaproxy(t, linesOfGuide('haproxy', [daemon, daemon])), names);
+}));
+
+test("HAProxy uses all of 40 instances over UDP, with a Consul user's lines", withCluster(async (cluster, t) => {
+    const daemon = await dnsDaemon(cluster);
+    const node = await cluster.node();
+    const hosts = Array.from({ length: 40 }, (_, i) => `127.0.1.${10 + i}`);
+    const server = http.createServer(({ socket }, response) => response.end(socket.localAddress)).listen(0, '0.0.0.0');
+    t.after(() => { server.close(); server.closeAllConnections(); });
+    await once(server, 'listening');
+    await register(t, node, 'billing', ...hosts.map((address) => ({ address, port: String(server.address().port) })));
+    await until(async () => (await records(daemon.dnsPort, '+tcp', 'billing.service.natter')).length === hosts.length);
+    await reaches(await portOfHaproxy(t, `
+        resolvers consul
+            nameserver consul 127.0.0.1:${daemon.dnsPort}
+            accepted_payload_size 8192
+            hold valid 5s
+        backend billing
+            balance roundrobin
+            server-template billing 50 _billing._tcp.service.natter resolvers consul resolve-opts allow-dup-ip resolve-prefer ipv4 init-addr none
+`), hosts);
+    assert.match((await daemon.get('/metrics')).body, /^natter_lookupd_dns_truncated_total 0$/m);
 }));

@@ -277,7 +277,7 @@ Test(dns, daemon_in_doubt_denies_no_service_and_stays_healthy_for_coredns)
     cr_expect_eq(code_of("", ns_t_ns), ns_r_refused);
     last.transport = DNS_TCP;
     expect("web.service.natter", ns_t_a, "SERVFAIL");
-    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1, "HAProxy's query");
+    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
 }
 
 Test(dns, daemon_denies_no_unknown_name_for_four_seconds_after_a_stall)
@@ -329,7 +329,7 @@ Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
     expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
     pass(10);
     expect("web.service.natter", ns_t_a, "SERVFAIL");
-    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1, "HAProxy's query");
+    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
 }
 
 Test(dns, order_is_random_with_near_instances_first)
@@ -408,7 +408,7 @@ Test(dns, node_that_advertises_a_host_name_has_an_address_record)
 
 Test(dns, udp_answer_is_truncated_only_if_its_own_records_do_not_fit)
 {
-    static const size_t sizes[][2] = {{0, 512}, {100, 512}, {600, 600}, {4096, DNS_UDP_MAX}};
+    static const size_t sizes[][2] = {{0, 512}, {100, 512}, {600, 600}, {4096, 4096}};
 
     runs_many(10);
     code_of("many.service.natter", ns_t_srv);
@@ -426,26 +426,14 @@ Test(dns, udp_answer_is_truncated_only_if_its_own_records_do_not_fit)
     cr_expect(count(ns_s_an) >= DNS_INSTANCES_MAX - 10 && (last.answer[2] & TC) == 0);
 }
 
-Test(dns, source_gets_few_large_udp_answers)
+Test(dns, every_udp_answer_is_as_large_as_the_query_allows)
 {
-    runs_many(40);
-    last.edns_bytes = DNS_UDP_MAX;
-    for (int i = 0; i < DNS_LARGE_PER_SEC; i++) {
-        code_of("many.service.natter", ns_t_a);
-        cr_assert_eq(count(ns_s_an), 40);
+    runs_many(DNS_INSTANCES_MAX);
+    last.edns_bytes = UINT16_MAX;
+    for (int i = 0; i < 200; i++) {
+        code_of("many.service.natter", ns_t_srv);
+        cr_assert(count(ns_s_an) == DNS_INSTANCES_MAX && (last.answer[2] & TC) == 0);
     }
-    code_of("many.service.natter", ns_t_a);
-    cr_expect((last.answer[2] & TC) != 0 && last.len == last.query_len);
-    expect("nodes.natter", ns_t_a, "10.0.0.1 10.0.0.2");
-    last.transport = DNS_TCP;
-    code_of("many.service.natter", ns_t_a);
-    last.transport = DNS_UDP;
-    last.ip = "192.0.2.2";
-    code_of("many.service.natter", ns_t_a);
-    last.ip = "192.0.2.1";
-    pass(0.1);
-    code_of("many.service.natter", ns_t_a);
-    cr_expect_eq(fixture.registry.counts.dns_limited, 1);
     cr_expect_eq(code_of("many.service.natter", ns_t_any), ns_r_noerror);
     cr_expect(count(ns_s_an) == 1 && record(ns_s_an, 0).type == ns_t_hinfo);
 }
@@ -466,7 +454,7 @@ Test(dns, other_domains_and_transfers_are_refused)
 
 Test(dns, answers_and_garbage_get_no_answer)
 {
-    last.edns_bytes = DNS_UDP_MAX;
+    last.edns_bytes = 1232;
     write_query("nodes.natter", ns_t_a);
     while (last.query_len-- > 0)
         cr_assert_eq(send_query(), -1);
@@ -489,7 +477,7 @@ Test(dns, unsupported_queries_get_their_error)
     last.query[5] = 0;
     last.query_len = NS_HFIXEDSZ;
     cr_expect_eq(send_query(), ns_r_formerr);
-    last.edns_bytes = DNS_UDP_MAX;
+    last.edns_bytes = 1232;
     write_query("natter", ns_t_soa);
     last.query[last.query_len - 5] = 1; /* the version of EDNS */
     cr_expect_eq(send_query(), 0);
