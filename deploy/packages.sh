@@ -67,6 +67,7 @@ packages_full=(
     python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
     python3-jwt python3-cryptography # tokens of another library
     nginx                 # a load balancer that finds services
+    dnsmasq-base          # a DNS forwarder, without its service
     libnginx-mod-stream   # nginx with the PROXY protocol
     libnginx-mod-nchan    # the benchmark of browsers
     dnsperf               # the benchmark of service discovery

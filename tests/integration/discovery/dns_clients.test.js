@@ -119,3 +119,20 @@ test("HAProxy uses all of 40 instances over UDP, with a Consul user's lines", wi
 `), hosts);
     assert.match((await daemon.get('/metrics')).body, /^natter_lookupd_dns_truncated_total 0$/m);
 }));
+
+test('dnsmasq answers the first query after either daemon has stopped', withCluster(async (cluster, t) => {
+    const daemons = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
+    await register(t, await cluster.node(), 'billing', { address: '10.0.0.7' });
+    const lines = readGuide('lookup-daemons').match(/In dnsmasq,.*?\n\n/s)[0].match(/(?<=`)\S+(?=`)/g);
+    const dnsmasq = await portOfPeer(t, 'dnsmasq', ['--no-daemon', '-C'], (port) => [`port=${port}`, 'listen-address=127.0.0.1',
+        'bind-interfaces', 'no-resolv', 'cache-size=0', ...new Set(daemons.flatMap(({ dnsPort }) =>
+            lines.map((line) => line.replace('10.0.0.1#4163', `127.0.0.1#${dnsPort}`))))].join('\n'));
+    const finds = async (port) => String(await records(port, '+tries=1', 'billing.service.natter')) === '10.0.0.7';
+
+    // By default, dnsmasq keeps asking the daemon that has answered first, until a client repeats its query.
+    for (const [stopped, other] of [daemons, [...daemons].reverse()]) {
+        await until(() => finds(other.dnsPort));
+        stopped.signal('SIGSTOP');
+        assert.ok(await finds(dnsmasq).finally(() => stopped.signal('SIGCONT')));
+    }
+}));
