@@ -315,7 +315,6 @@ bool server_open(struct server *server, struct ev_loop *loop, const struct optio
     if (!process_files_check(&options->process.files) || !create_registry(server))
         return false;
     instances_init(&server->instances, &server->registry);
-    server->instances.loop = loop;
     start_clock(server);
     if (!routes_open(&server->routes, loop, &server->registry, options->host, (int)options->port) ||
         !open_web(server) || !open_dns(server))

@@ -16,12 +16,12 @@ const table = (head, rows) => `${line(head)}|${'---|'.repeat(head.length)}\n${ro
 const seconds = (ms) => `${Math.ceil(ms / 100) / 10} s`;
 
 // What a failure may cost a row.
-function harm(row, { harms, blindDaemon, listsNodes }) {
+function harm(row, { harms, blindDaemon, hiddenNode, listsNodes }) {
     const way = harms.length > 1 ? 'across the link' : 'through that node';
     if (ROWS[row].isKept) return `only messages ${way} may be late or cause a \`gap\``;
     if (row !== 'instances') return `only traffic ${way} may be lost`;
     if (listsNodes) return 'sidecars with a list of nodes stay listed';
-    if (harms.length > 1) return 'all instances stay listed';
+    if (hiddenNode) return 'one daemon may omit instances behind its link, but denies no service';
     return blindDaemon ? 'only instances on the other side may be missing' : 'only instances on that node may be missing';
 }
 

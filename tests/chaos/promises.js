@@ -11,9 +11,9 @@ const PROBLEMS_MS = 30_000; // /problems is empty this long after the clients ha
 const HANG_MS = 20_000;
 const CUT_MS = 25_000; // a daemon needs 20 s to forget the other side
 const SILENCE_MS = 12_000; // a node closes a silent route by then
-const CHECK_MS = 11_000; // a check runs each second, and its result counts for ten
+const CHECK_MS = 11_000; // a check runs each second, and a lease lasts up to ten
 
-const [FIRST, SECOND] = ['natter-node-1', 'natter-node-2'];
+const [FIRST, SECOND, THIRD] = ['natter-node-1', 'natter-node-2', 'natter-node-3'];
 const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the client cannot tell which
 
 //   reconnects      the limit for each client. In an upgrade, a client can move to a node that stops later
@@ -25,6 +25,7 @@ const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the
 //   endsConnections, delaysConnections   what the failure does to the clients of its node
 //   listsNodes      all sidecars have the same list of nodes, which begins with the harmed one. Nothing may harm them
 //   problem         what /problems must show within <namedMs>, except at the <blindDaemon>
+//   hiddenNode      the <blindDaemon> has lost only its link to this node
 //   leaves          the kinds of problems that may stay. Losses stay in the list for a while, on purpose
 //   remains         the kind of problem that must stay for the harmed node
 const LOSSES = ['slow_consumers', 'lost_messages', 'jobs_lost'];
@@ -40,7 +41,7 @@ const COLUMNS = {
     hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
     partition: { ...CUT, title: 'a node and a daemon are partitioned' },
     isolate: { ...FAILURE, title: 'a node is isolated', avoidedAfterMs: SILENCE_MS, listsNodes: true },
-    link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], problem: 'no_route', namedMs: 50_000 },
+    link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], hiddenNode: THIRD, problem: 'no_route', namedMs: 50_000 },
 };
 
 // Each has a file in rows/, except for `problems`, which is part of every run. They connect in this order.

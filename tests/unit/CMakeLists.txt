@@ -121,7 +121,6 @@ endforeach()
 target_link_options(test_access PRIVATE LINKER:--wrap=password_fits_hash)
 target_sources(test_dns PRIVATE lookupd/discovery/services.c)
 target_sources(test_health PRIVATE lookupd/discovery/programs.c)
-target_sources(test_port_probes PRIVATE lookupd/discovery/programs.c)
 target_sources(test_silence PRIVATE lookupd/discovery/programs.c)
 target_sources(test_sidecars PRIVATE lookupd/discovery/programs.c)
 # These check documents generated from the tables of options.

@@ -89,7 +89,7 @@ static bool put_instance(void *arg, const struct instance *instance)
     json_put_str_if(out, LABEL "account_name",
                     account_names_get(call->registry, instance->service->account));
     json_put_text(out, LABEL "cluster", instance->service->cluster);
-    json_put_str(out, LABEL "node", instance->listed_node->name);
+    json_put_str(out, LABEL "node", instance->node->name);
     json_put_str(out, LABEL "zone", instance->zone);
     json_put_str(out, LABEL "status", instance_status_name(instance->status));
     json_put_text_if(out, LABEL "version", instance->profile.version);

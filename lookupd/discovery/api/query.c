@@ -60,9 +60,9 @@ bool query_read(struct api_call *call, struct query *query)
 
 bool query_is_known(struct api_call *call, const struct query *query)
 {
-    /* A client behind a TCP load balancer then tries another daemon, and stays with one that sees the majority. */
+    /* A client behind a TCP load balancer then tries another daemon, and stays with one that hears all nodes. */
     call->reply->is_last =
-        query != NULL && (query->directory->is_blind || query->directory->is_in_doubt);
+        query != NULL && (query->directory->is_partial || query->directory->is_in_doubt);
     if (query == NULL ? instances_can_judge(call->registry)
                       : directory_can_answer(query->directory, &query->selects))
         return true;

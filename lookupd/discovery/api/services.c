@@ -56,7 +56,7 @@ static bool is_same_node(const void *item, const void *key)
 static bool add_instance(void *arg, const struct instance *instance)
 {
     struct summary *summary = arg;
-    uint32_t hash = bytes_hash(bytes_of_str(instance->listed_node->id));
+    uint32_t hash = bytes_hash(bytes_of_str(instance->node->id));
 
     if (instance->service != summary->service) /* a cluster without a name selects all */
         return true;
@@ -68,8 +68,8 @@ static bool add_instance(void *arg, const struct instance *instance)
     summary->sums.processing_ns += instance->stats.processing_ns;
     if (instance->since_wall_ns < summary->since_wall_ns)
         summary->since_wall_ns = instance->since_wall_ns;
-    if (table_find(&summary->nodes, hash, is_same_node, instance->listed_node->id) == NULL)
-        summary->lacks_memory = !table_add(&summary->nodes, hash, instance->listed_node);
+    if (table_find(&summary->nodes, hash, is_same_node, instance->node->id) == NULL)
+        summary->lacks_memory = !table_add(&summary->nodes, hash, instance->node);
     return !summary->lacks_memory;
 }
 
@@ -122,9 +122,9 @@ static void put_origin(struct buffer *out, const struct instance *instance)
 {
     json_put_text(out, "cluster", instance->service->cluster);
     json_put_open(out, "node", '{');
-    json_put_str(out, "id", instance->listed_node->id);
-    json_put_str(out, "name", instance->listed_node->name);
-    json_put_str(out, "zone", instance->listed_node->zone);
+    json_put_str(out, "id", instance->node->id);
+    json_put_str(out, "name", instance->node->name);
+    json_put_str(out, "zone", instance->node->zone);
     json_put_close(out, '}');
     if (instance->client.cid == 0)
         return;

@@ -237,17 +237,18 @@ bool directory_instances(const struct directory *directory, const struct directo
            (query->near.len > 0 && directory_services(directory, query, walk_service, &far));
 }
 
-/* An instance also expires at a node that is well, if the daemon is late with asking or reading. If the daemon has
- * seen the last healthy instance fail or end, it must say so. Otherwise load balancers would keep that instance. */
+/* Stops at a silent instance that may be healthy out of the daemon's reach. */
 static bool until_doubted(void *arg, const struct instance *instance)
 {
-    const struct service *service = instance->service;
-    const bool *distrusts_silence = arg;
+    const struct directory *directory = arg;
 
-    if (*distrusts_silence && !service->is_loss_confirmed)
-        return false;
-    return !(instance->is_expired && (service->is_out_of_sight || service->was_healthy) &&
-             (instance->doubt_end_ns != 0 || instance->member != NULL));
+    /* A node reports its client before each answer. If even that is missing, the daemon may be behind with reading. */
+    if (!directory->distrusts_silence && !instance->is_unreported)
+        return true;
+    /* If the daemon has seen a check fail or an instance deregister since then, it must say so. Otherwise load
+     * balancers would keep that instance. */
+    return instance->may_not_answer || instance->lease_end_ns <= directory->distrust_from_ns ||
+           instance->lease_end_ns <= instance->service->last_loss_ns;
 }
 
 static bool until_service_doubted(void *arg, const struct instance *instance)
@@ -259,19 +260,19 @@ bool directory_can_answer(const struct directory *directory, const struct direct
 {
     struct directory_query healthy = *query;
     struct directory_query silent = *query;
-    bool distrusts_silence = directory->distrusts_silence;
+    void *arg = (void *)(uintptr_t)directory;
 
     healthy.statuses = DIRECTORY_HEALTHY;
     silent.statuses = DIRECTORY_STATUS(INSTANCE_SILENT);
     if (!directory->is_known ||
         (directory->is_blind && !directory_instances(directory, query, NULL, NULL)))
         return false;
-    if (query->name.len == 0) {
-        return query->statuses == 0 || !(directory->is_blind || directory->is_in_doubt) ||
-               !directory_instances(directory, &silent, until_service_doubted, &distrusts_silence);
-    }
-    return directory_instances(directory, &healthy, NULL, NULL) ||
-           !directory_instances(directory, &silent, until_doubted, &distrusts_silence);
+    if (query->name.len == 0)
+        return query->statuses == 0 ||
+               !directory_instances(directory, &silent, until_service_doubted, arg);
+    /* Without any node, the leases end one by one, and load balancers would be left with the last instance. */
+    return (!directory->is_blind && directory_instances(directory, &healthy, NULL, NULL)) ||
+           !directory_instances(directory, &silent, until_doubted, arg);
 }
 
 /* --- the index -------------------------------------------------------------------------------- */
@@ -324,9 +325,9 @@ static uint64_t digest_instance(const struct instance *instance)
                                   profile->version,
                                   profile->description,
                                   profile->metadata,
-                                  bytes_of_str(instance->listed_node->id),
-                                  bytes_of_str(instance->listed_node->name),
-                                  bytes_of_str(instance->listed_node->zone),
+                                  bytes_of_str(instance->node->id),
+                                  bytes_of_str(instance->node->name),
+                                  bytes_of_str(instance->node->zone),
                                   bytes_of_str(instance->zone),
                                   bytes_of_str(instance->client.name),
                                   bytes_of_str(instance->client.ip),

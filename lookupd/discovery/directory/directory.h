@@ -42,16 +42,15 @@ struct service {
     struct bytes cluster;
     uint32_t counts[INSTANCE_STATUSES]; /* of its instances */
     uint64_t down_since_wall_ns;        /* when it lost its last healthy instance; 0: it has not */
-    uint64_t last_loss_ns;              /* when an instance last failed or ended; 0: never */
+    uint64_t
+        last_loss_ns; /* when a check last began to fail, or a healthy instance deregistered; 0: never */
 
     /* The rest is for the directory and for instances.c. */
     struct directory_list instances;
     struct directory_account *owner;
     uint64_t digest; /* the sum of those of its instances */
     bool was_healthy;
-    bool is_out_of_sight;   /* the last instance that ceased to be healthy has only expired */
-    bool is_loss_confirmed; /* the latest one: a check failed, or a healthy instance ended */
-    bool has_lasted;        /* it has been down for long enough to be an incident */
+    bool has_lasted; /* it has been down for long enough to be an incident */
     bool has_incident;
     struct timer timer; /* while it is down */
     char text[];
@@ -71,9 +70,10 @@ struct directory {
     bool is_known;    /* the daemon has asked the instances that it found at its start */
     bool is_partial;  /* some nodes, or all, are out of the daemon's reach */
     bool is_blind;    /* all are */
-    bool is_in_doubt; /* about some cluster: see unseen.h */
-    /* In doubt, and for INSTANCES_RECOVERY_NS after a start, a stall or doubt. */
+    bool is_in_doubt; /* about some cluster: see reach.h */
+    /* While it is partial or in doubt, and for INSTANCES_RECOVERY_NS after that, a start or a stall. */
     bool distrusts_silence;
+    uint64_t distrust_from_ns;      /* that holds only for leases that have ended after this time */
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
     uint32_t instance_count;
@@ -100,10 +100,14 @@ struct directory_query {
     uint32_t rotation;
 };
 
-/* False if the directory is not known, or is blind and has nothing for the query. Also if a query with a name finds no
- * healthy instance, but one that may be healthy out of the daemon's sight. With <distrusts_silence> that is any silent
- * instance, unless the service's latest loss is confirmed. While the daemon is blind or in doubt, one such service
- * also fails a query for the statuses of all services. Answer 503 or SERVFAIL in these cases. */
+/* Whether the daemon knows enough to answer the query. Otherwise answer 503 or SERVFAIL, so that load balancers keep
+ * their servers. False if:
+ *
+ *   - the directory is not known;
+ *   - it is blind, and has nothing for the query;
+ *   - a service has no healthy instance for the query, but a silent one, and the daemon distrusts silence or gets no
+ *     timely reports from that instance's node. While it is blind, the silent one is enough. A query without a name
+ *     fails for this reason only if it selects by status. */
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query);
 
 /* Reads the name of a status, or "passing". False if it is neither. */

@@ -76,19 +76,6 @@ bool instance_has_tags(const struct instance *instance, struct bytes tags, bool 
     return true;
 }
 
-enum instance_status instance_find_status(const struct instance *instance)
-{
-    enum instance_status health = instance->health;
-
-    if (health == INSTANCE_FAILING)
-        return INSTANCE_FAILING;
-    if (instance->is_expired)
-        return INSTANCE_SILENT;
-    if (instance->member == NULL || instance->has_mute_node)
-        return INSTANCE_MOVING;
-    return health;
-}
-
 /* --- addresses -------------------------------------------------------------------------------- */
 
 static bool is_host_name(struct bytes text)
@@ -311,7 +298,6 @@ static void read_check(struct bytes data, struct instance_stats *stats,
     struct bytes members[2];
 
     json_scan_members(data, (const char *const[]){"check", "output", NULL}, members);
-    stats->has_check |= members[0].len > 0;
     if (!bytes_equal_str(members[0], "\"failing\""))
         return;
     stats->fails_check = true;
@@ -441,7 +427,7 @@ void instance_client_locate(struct instance_client *client, const struct member 
 
 void instance_update_zone(struct instance *instance)
 {
-    const struct instance_node *node = instance->listed_node;
+    const struct instance_node *node = instance->node;
     char ip[sizeof instance->client.ip];
     const char *zone;
 

@@ -20,7 +20,7 @@
 
 struct host_name;
 struct member;
-struct probe;
+struct question;
 struct registry;
 struct request;
 struct service;
@@ -32,9 +32,9 @@ struct service;
 enum instance_status {
     INSTANCE_NEW, /* has not answered yet */
     INSTANCE_OK,
-    INSTANCE_SILENT,  /* did not answer the last time; the statistics are older */
+    INSTANCE_SILENT,  /* its lease has ended */
     INSTANCE_FAILING, /* its check fails */
-    INSTANCE_MOVING, /* was healthy when its node went away or drained, and may come back elsewhere */
+    INSTANCE_MOVING,  /* no node has its subscription, but its lease has not ended */
     INSTANCE_STATUSES
 };
 
@@ -77,7 +77,6 @@ struct instance_stats {
      * out. */
     struct bytes details;
     struct bytes check_output; /* why its check fails; in the memory of <details> */
-    bool has_check;
     bool fails_check;
     bool has_metadata;         /* some libraries send it only with $SRV.INFO */
     uint64_t profile_digest;   /* of version and metadata, as they were sent */
@@ -99,12 +98,8 @@ struct instance_client {
 struct instance_node {
     struct registry *registry;
     uint32_t users;
-    uint64_t pinged_ns;
-    uint64_t lagged_ns; /* when a PING was last found unanswered */
-    bool is_lost;       /* its connection has ended without notice */
     bool has_named_cluster;
-    bool is_doubted; /* its cluster is, as of <judged_ns> */
-    uint64_t judged_ns;
+    uint64_t judged_ns; /* when the daemon last counted the nodes of its cluster */
     char id[64];
     char name[257];
     char zone[65];
@@ -117,14 +112,12 @@ struct instance {
     struct instance_address address; /* from the metadata, or else the client's IP address */
     /* That is a loopback address, which only the daemon's machine may get. */
     bool has_local_address;
-    char zone[65]; /* that of its address in the option "zones", or else that of <listed_node> */
+    char zone[65]; /* that of its address in the option "zones", or else that of <node> */
     struct host_name *host_name; /* see host_names.h; may be NULL */
     struct instance_profile profile;
     struct instance_stats stats;
     struct instance_client client;
-    struct instance_node *node; /* never NULL; while it is moving, the node that it had */
-    /* The node to show. That is <node>, unless the daemon has switched to a standby connection. */
-    struct instance_node *listed_node;
+    struct instance_node *node; /* that of <client>; never NULL, but the node may be gone */
     uint64_t since_wall_ns;
     bool may_not_answer; /* its node says that permissions keep it from answering */
 
@@ -135,25 +128,24 @@ struct instance {
     bool has_user;  /* it is no newcomer */
     bool may_stay;  /* its user has had room for it, with this profile */
     enum instance_status counted_as;
-    enum instance_status health; /* by its answers alone */
-    uint64_t answered_ns;
-    uint64_t deregistered_ns;      /* its last deregistration takes effect */
-    uint64_t end_ns;               /* while it is unseen: see unseen.h */
-    struct probe *probe;           /* the same; may be NULL */
-    uint64_t doubt_end_ns;         /* the same; 0: the daemon is not in doubt about it */
-    bool is_expired;               /* what the daemon knows of it is too old */
-    bool is_urgent;                /* it is asked before its turn */
-    uint32_t tried_members;        /* in a row, without an answer */
+    uint64_t renewed_ns; /* when the latest answered question was sent; 0: it has never answered */
+    uint64_t unanswered_ns; /* when its first questions ended without an answer; 0: they have not */
+    uint64_t deregistered_ns; /* when a deregistration arrived; 0: none is pending */
+    uint64_t grace_ns;        /* of that deregistration */
+    uint64_t lease_end_ns;    /* follows from these four: see find_lease_end() in instances.c */
+    uint64_t prompted_ns;     /* when there was last a reason to ask it before its turn */
     uint64_t status_since_wall_ns; /* when it began or ceased to be silent or failing */
-    struct member *member;         /* NULL: nobody subscribes to its subject, and <timer> ends it */
-    struct request *request;       /* for $SRV.STATS, while it waits for the answer */
+    struct question *questions;    /* for $SRV.STATS, while they wait for the answer */
     struct request *info_request;  /* the same for $SRV.INFO */
     struct timer timer;            /* when it is asked next */
     struct instance *older;        /* among those that are due */
     struct instance *newer;
     bool is_due;
     bool needs_info;
-    bool has_mute_node; /* its node has sent nothing since the last request */
+    bool is_urgent;         /* it is asked before its turn */
+    bool is_subscribed;     /* at any node */
+    bool is_node_answering; /* it has answered the last question at <node> */
+    bool is_unreported;     /* not even <node> has reacted to that question in time */
     bool has_incident;
     char text[];
 };
@@ -177,9 +169,6 @@ static inline struct bytes instance_copy_text(char **room, struct bytes text)
     *room += text.len;
     return bytes_of(*room - text.len, text.len);
 }
-
-/* Derives the status from the last answer of the instance, and from the state of its node. */
-enum instance_status instance_find_status(const struct instance *instance);
 
 /* Both read an answer, and return false if it is none. They take a few passes over the text, and no memory in
  * proportion to it. The caller frees out->memory, or out->details. A profile can be read from both kinds of answer,

@@ -4,8 +4,8 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lookupd/discovery/directory/host_names.h"
+#include "lookupd/discovery/directory/reach.h"
 #include "lookupd/discovery/directory/reports.h"
-#include "lookupd/discovery/directory/unseen.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -15,7 +15,8 @@
 
 #define SLOT_NS (50 * CLOCK_NS_PER_MS) /* instances are asked in batches, to save system calls */
 #define SWEEP_NS (500 * CLOCK_NS_PER_MS)
-#define RECONNECT_SECONDS 2
+#define STALL_NS CLOCK_NS_PER_SEC   /* a sweep is this late */
+#define CONFIRM_NS CLOCK_NS_PER_SEC /* to answer at another connection after a deregistration */
 /* When services take more, empty ones are not kept. */
 #define EMPTY_SERVICES_BYTES ((size_t)4 << 20)
 
@@ -31,9 +32,64 @@ enum refusal {
     REFUSED_LARGE_USER /* is tried again when everybody has room */
 };
 
+/* A request for $SRV.STATS at one node. */
+struct question {
+    struct question *next;
+    struct instance *instance;
+    struct request *request;
+    struct instance_client client; /* as the node has reported it */
+    uint64_t user;
+};
+
 static bool has_status(const struct instance *instance, unsigned statuses)
 {
     return (DIRECTORY_STATUS(instance->status) & statuses) != 0;
+}
+
+/* --- the lease -------------------------------------------------------------------------------- */
+
+/* An instance is served only until this time. The daemon does not try to find out why an answer is missing: a hung
+ * instance, a lost node, a broken link and a stall of the daemon itself all end the lease alike. */
+static uint64_t find_lease_end(const struct instance *instance)
+{
+    /* The lease counts from the question, because an answer may have waited in a buffer for any length of time. */
+    uint64_t end_ns = instance->renewed_ns + INSTANCES_LEASE_NS;
+
+    /* A new instance has no lease, and becomes silent when its first questions remain unanswered. */
+    if (instance->renewed_ns == 0)
+        return instance->unanswered_ns != 0 ? instance->unanswered_ns : UINT64_MAX;
+    if (instance->deregistered_ns == 0)
+        return end_ns;
+    /* A deregistration cuts the lease short. If a subscription remains, a sidecar may have closed only one of its
+     * connections, or a hung node may be unable to report the others. So the instance gets a moment to answer. */
+    return min_of(end_ns, instance->deregistered_ns + instance->grace_ns +
+                              (instance->is_subscribed ? CONFIRM_NS : 0));
+}
+
+static enum instance_status find_status(const struct instance *instance, uint64_t now_ns)
+{
+    if (now_ns >= find_lease_end(instance))
+        return INSTANCE_SILENT;
+    if (instance->renewed_ns == 0)
+        return INSTANCE_NEW;
+    if (instance->stats.fails_check)
+        return INSTANCE_FAILING;
+    return instance->is_subscribed ? INSTANCE_OK : INSTANCE_MOVING;
+}
+
+/* An instance is removed when it has neither a subscription nor a lease. While the daemon distrusts silence, it stays
+ * listed as silent, because it may be connected to a node that the daemon does not hear. */
+static bool is_gone(const struct registry *registry, const struct instance *instance)
+{
+    const struct directory *directory = directory_of(registry);
+    uint64_t end_ns = find_lease_end(instance);
+
+    if (instance->is_subscribed)
+        return false;
+    return instance->renewed_ns == 0 ||
+           (registry->now_ns >= end_ns &&
+            (instance->deregistered_ns != 0 || !directory->distrusts_silence ||
+             end_ns <= directory->distrust_from_ns));
 }
 
 /* --- the status of services and instances ----------------------------------------------------- */
@@ -91,20 +147,12 @@ static void review_instance(struct registry *registry, struct instance *instance
     enum instance_status before = instance->status;
     bool was_broken = has_status(instance, DIRECTORY_BROKEN);
 
-    instance->status = instance_find_status(instance);
-    if ((DIRECTORY_STATUS(before) & DIRECTORY_HEALTHY) != 0 &&
-        has_status(instance, DIRECTORY_BROKEN)) {
-        instance->service->is_out_of_sight = instance->is_expired;
-        instance->service->is_loss_confirmed = false;
-    }
-    if (instance->status == INSTANCE_FAILING && before != INSTANCE_FAILING &&
-        before != INSTANCE_NEW)
-        instance->service->is_loss_confirmed = true;
-    if (before != INSTANCE_NEW && before != instance->status &&
-        has_status(instance, DIRECTORY_BROKEN))
+    instance->lease_end_ns = find_lease_end(instance);
+    instance->status = find_status(instance, registry->now_ns);
+    if (instance->status != before && before != INSTANCE_NEW &&
+        (instance->status == INSTANCE_FAILING ||
+         (instance->status == INSTANCE_SILENT && instance->deregistered_ns != 0)))
         instance->service->last_loss_ns = registry->now_ns;
-    if (instance->status != INSTANCE_MOVING)
-        unseen_forget(instance);
     directory_update(directory_of(registry), instance);
     if (has_status(instance, DIRECTORY_BROKEN) != was_broken)
         instance->status_since_wall_ns = registry->wall_ns;
@@ -112,19 +160,6 @@ static void review_instance(struct registry *registry, struct instance *instance
         report_instance_changed(registry, instance);
     report_instance_incident(registry, instance);
     review_service(registry, instance->service);
-}
-
-/* Whether it stays listed for a while when its node cannot be reached. */
-static bool may_move(const struct instance *instance)
-{
-    return instance->is_expired ||
-           has_status(instance, DIRECTORY_HEALTHY | DIRECTORY_STATUS(INSTANCE_FAILING));
-}
-
-/* Whether it may be healthy, and connected to a node that the daemon has yet to hear from. */
-static bool may_be_elsewhere(const struct registry *registry, const struct instance *instance)
-{
-    return directory_of(registry)->distrusts_silence && instance->status == INSTANCE_SILENT;
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -138,25 +173,21 @@ static void set_due(struct instances *instances, struct instance *instance, bool
     instance->is_due = is_due;
 }
 
-static void stop_asking(struct registry *registry, struct instance *instance)
+/* Asks the instance after <delay_ns>, before its turn. Further calls do not delay the question. */
+static void ask_soon(struct registry *registry, struct instance *instance, uint64_t delay_ns)
 {
-    struct request **slots[] = {&instance->request, &instance->info_request};
-
-    for (size_t i = 0; i < 2; i++) {
-        if (*slots[i] != NULL)
-            requests_drop(registry, *slots[i]);
-        *slots[i] = NULL;
-    }
-    set_due(instances_of(registry), instance, false);
-}
-
-/* Further calls neither delay the question, nor end one that waits for its answer. */
-static void ask_soon(struct registry *registry, struct instance *instance)
-{
-    if (instance->member == NULL || instance->is_urgent || instances_of(registry)->is_passive)
+    if (instance->is_urgent || instances_of(registry)->is_passive)
         return;
     instance->is_urgent = true;
-    (void)timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + SLOT_NS);
+    (void)timers_set(&instances_of(registry)->timers, &instance->timer,
+                     registry->now_ns + delay_ns);
+}
+
+/* The same when something has changed that the answers to earlier questions may not show. */
+static void prompt(struct registry *registry, struct instance *instance, uint64_t delay_ns)
+{
+    instance->prompted_ns = registry->now_ns;
+    ask_soon(registry, instance, delay_ns);
 }
 
 /* --- nodes ------------------------------------------------------------------------------------ */
@@ -171,18 +202,27 @@ static void instances_member_changed(struct registry *registry, struct member *m
 
 /* --- whether the directory is known ----------------------------------------------------------- */
 
-static struct unseen_nodes review_nodes(struct registry *registry)
+static struct reach review_nodes(struct registry *registry)
 {
     struct instances *instances = instances_of(registry);
-    struct unseen_nodes nodes = unseen_find_nodes(registry);
-    bool is_blind = nodes.are_all || registry->now_ns < instances->blind_end_ns;
+    struct directory *directory = &instances->directory;
+    struct reach reach = reach_of_all(registry);
+    uint64_t now_ns = registry->now_ns;
+    bool is_blind = reach.misses_all || now_ns < instances->blind_end_ns;
 
-    if (!instances->directory.is_partial || nodes.are_all)
+    if (!directory->is_partial || reach.misses_all)
         instances->partial_since_wall_ns = registry->wall_ns;
-    instances->directory.changes += is_blind != instances->directory.is_blind;
-    instances->directory.is_blind = is_blind;
-    instances->directory.is_partial = is_blind || nodes.are_some;
-    return nodes;
+    directory->changes += is_blind != directory->is_blind;
+    directory->is_blind = is_blind;
+    directory->is_partial = is_blind || reach.misses_some;
+    /* When the trouble is over, the nodes have yet to announce their instances, and these have yet to answer. */
+    if (!directory->is_known || directory->is_partial || directory->is_in_doubt ||
+        reach.is_in_doubt || now_ns >= instances->sweep_ns + STALL_NS)
+        instances->recovery_end_ns = now_ns + INSTANCES_RECOVERY_NS;
+    directory->distrusts_silence = now_ns < instances->recovery_end_ns;
+    /* A daemon can miss a node for ever, but must not withhold a service for ever. */
+    directory->distrust_from_ns = now_ns - min_of(now_ns, REACH_DOUBT_NS);
+    return reach;
 }
 
 static void instances_member_joined(struct registry *registry)
@@ -205,11 +245,7 @@ static void instances_member_joined(struct registry *registry)
 
 static void instances_member_left(struct registry *registry, struct member *member)
 {
-    struct instance_node *node = member->watcher_state;
-
-    if (node != NULL)
-        node->is_lost = !member->is_shutting_down;
-    instance_node_release(node);
+    instance_node_release(member->watcher_state);
     member->watcher_state = NULL;
     review_nodes(registry);
 }
@@ -221,7 +257,7 @@ static void settle(struct registry *registry)
     uint64_t now_ns = registry->now_ns;
 
     if ((now_ns < instances->first_join_ns + INSTANCES_LATE_NODES_NS &&
-         unseen_find_nodes(registry).are_some) ||
+         reach_of_all(registry).misses_some) ||
         (now_ns < instances->settle_end_ns &&
          directory_instances(&instances->directory, &unasked, NULL, NULL))) {
         instances->settle_due_ns = now_ns + SLOT_NS;
@@ -238,26 +274,27 @@ static void settle(struct registry *registry)
 /* Leaves its service, even if that is empty. */
 static void free_instance(struct registry *registry, struct instance *instance)
 {
-    stop_asking(registry, instance);
+    for (struct question *question; (question = instance->questions) != NULL; free(question)) {
+        instance->questions = question->next;
+        requests_drop(registry, question->request);
+    }
+    if (instance->info_request != NULL)
+        requests_drop(registry, instance->info_request);
+    set_due(instances_of(registry), instance, false);
     timers_cancel(&instances_of(registry)->timers, &instance->timer);
-    unseen_forget(instance);
     host_name_forget(instance);
     instance_node_release(instance->node);
-    instance_node_release(instance->listed_node);
     directory_remove(directory_of(registry), instance);
 }
 
-static void remove_instance(struct registry *registry, struct instance *instance)
+static void remove_instance(struct registry *registry, struct instance *instance, bool is_reported)
 {
     struct service *service = instance->service;
 
-    if (instance->member == NULL || !instance->member->needs_reset)
+    if (is_reported)
         report_instance(registry, instance, "service.removed");
-    if (has_status(instance, DIRECTORY_HEALTHY)) {
-        service->is_out_of_sight = false;
-        service->is_loss_confirmed = true;
-    }
-    service->last_loss_ns = registry->now_ns;
+    if (has_status(instance, DIRECTORY_HEALTHY) && instance->deregistered_ns != 0)
+        service->last_loss_ns = registry->now_ns;
     free_instance(registry, instance);
     review_service(registry, service);
 }
@@ -282,32 +319,16 @@ static bool is_first_node(const struct instance *instance, const char *id)
     return instance->stats.first_node == bytes_digest(bytes_of_str(id), 0);
 }
 
-/* The node of <member> must have been prepared, and the timer be set or reserved. */
-static void place_instance(struct registry *registry, struct instance *instance,
-                           struct member *member)
+/* The node of <member> must have been prepared. */
+static void set_node(struct registry *registry, struct instance *instance,
+                     const struct member *member)
 {
     struct instance_node *node = member->watcher_state;
 
-    stop_asking(registry, instance);
     node->users++;
     instance_node_release(instance->node);
     instance->node = node;
-    instance->member = member;
-    instance->has_mute_node = false;
-    /* The connections of a killed sidecar end one by one, so only an answer cancels its deregistration. */
-    if (instance->stats.first_node == 0 || instance->deregistered_ns > registry->now_ns)
-        instance->deregistered_ns = 0;
-    if (instance->listed_node == NULL || is_first_node(instance, node->id) ||
-        !is_first_node(instance, instance->listed_node->id)) {
-        node->users++;
-        instance_node_release(instance->listed_node);
-        instance->listed_node = node;
-        instance->since_wall_ns = registry->wall_ns / CLOCK_NS_PER_SEC * CLOCK_NS_PER_SEC;
-    }
-    if (!instances_of(registry)->is_passive)
-        (void)timers_set(&instances_of(registry)->timers, &instance->timer,
-                         registry->now_ns + INSTANCES_DELAY_NS);
-    review_instance(registry, instance);
+    instance->since_wall_ns = registry->wall_ns / CLOCK_NS_PER_SEC * CLOCK_NS_PER_SEC;
 }
 
 /* <subject> may be NULL. */
@@ -337,7 +358,7 @@ static bool limit_growth(struct registry *registry, struct instance *instance)
                     BYTES_ARG(service->account), BYTES_ARG(service->name), instance->client.ip);
     mark_refused(registry, find_subject(registry, instance),
                  directory->shares[instance->share] > DIRECTORY_RESERVE_BYTES / 3);
-    remove_instance(registry, instance);
+    remove_instance(registry, instance, true);
     return false;
 }
 
@@ -369,7 +390,10 @@ static void add_instance(struct registry *registry, struct subject *subject)
         return;
     }
     subject->mark = NOT_REFUSED;
-    place_instance(registry, instance, member);
+    instance->is_subscribed = true;
+    set_node(registry, instance, member);
+    ask_soon(registry, instance, INSTANCES_DELAY_NS);
+    review_instance(registry, instance);
     report_instance(registry, instance, "service.added");
 }
 
@@ -394,32 +418,30 @@ static void retry_refused(struct registry *registry)
     }
 }
 
-/* Nobody subscribes to its subject any more. For its own clients, a natter node sends a deregistration if the program
- * has ended, just before or after this. For others, assume that if the node is well. */
-static void lose_instance(struct registry *registry, struct instance *instance)
+/* A deregistration of a silent instance is ignored: its client may only have given up a node that was partitioned. */
+static void deregister(struct registry *registry, struct instance *instance, uint64_t seconds)
 {
-    const struct member *member = instance->member;
+    if (instance->status == INSTANCE_SILENT)
+        return;
+    instance->deregistered_ns = registry->now_ns;
+    instance->grace_ns = seconds * CLOCK_NS_PER_SEC;
+}
+
+/* The last subscription has ended, at <member>. A natter node sends a deregistration just before or after this, if its
+ * own client has left by itself. */
+static void lose_subscription(struct registry *registry, struct instance *instance,
+                              const struct member *member)
+{
     bool is_node_leaving = member->session->is_closing || member->is_lame_duck ||
                            member->is_drained || member->is_shutting_down;
 
-    instance->is_expired |= may_be_elsewhere(registry, instance);
-    if (!instance->has_mute_node || instance->stats.has_check || instance->is_expired)
-        instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
+    /* Leaf nodes and nats-servers send none, so assume one if the node is well. */
+    if (instance->client.cid == 0 && !is_node_leaving)
+        deregister(registry, instance, 0);
     /* A sidecar that was connected until its node stopped has only closed a standby connection. */
-    if (member->is_shutting_down && instance->stats.first_node != 0)
+    if (member->is_shutting_down && instance->stats.first_node != 0 &&
+        instance->status != INSTANCE_SILENT)
         instance->deregistered_ns = 0;
-    if (instance->deregistered_ns != 0 &&
-        registry->now_ns < instance->deregistered_ns + REQUESTS_WAIT_NS)
-        instance->end_ns = instance->deregistered_ns;
-    if (!(is_node_leaving || instance->client.cid != 0) || !may_move(instance) ||
-        instance->end_ns <= registry->now_ns ||
-        !timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns)) {
-        remove_instance(registry, instance);
-        return;
-    }
-    stop_asking(registry, instance);
-    instance->member = NULL;
-    review_instance(registry, instance);
 }
 
 /* <text> is "<seconds> $SRV.PING.NAME.ID". */
@@ -434,20 +456,14 @@ static void instances_deregister(struct registry *registry, const struct member 
     if (bytes_take_u64(&text, 9, &seconds) && bytes_take_word(&text, &subject) &&
         subjects_service(subject, &service.name, &id))
         instance = directory_find(directory_of(registry), &service, id);
-    if (instance == NULL)
+    /* Anybody may have subscribed at another node, unless the instance is known to have several connections. */
+    if (instance == NULL ||
+        (instance->stats.first_node == 0 && instance->node != member->watcher_state))
         return;
-    if (instance->stats.first_node != 0 && instance->member != NULL && seconds == 0)
-        ask_soon(registry, instance); /* it may have closed only one of its connections */
-    else if (instance->node != member->watcher_state)
-        return;
-    /* A client also closes its connection when it gives up a node that stalls or is partitioned. */
-    if (may_be_elsewhere(registry, instance) ||
-        (instance->node == member->watcher_state && instance->node->lagged_ns != 0 &&
-         registry->now_ns < instance->node->lagged_ns + REQUESTS_WAIT_NS))
-        seconds = max_of(seconds, RECONNECT_SECONDS);
-    instance->end_ns = instance->deregistered_ns = registry->now_ns + seconds * CLOCK_NS_PER_SEC;
-    if (instance->member == NULL)
-        (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
+    deregister(registry, instance, seconds);
+    prompt(registry, instance, SLOT_NS);
+    if (is_gone(registry, instance))
+        remove_instance(registry, instance, true);
 }
 
 static bool has_nodes(const struct registry *registry, struct bytes cluster)
@@ -471,7 +487,7 @@ static bool look_for_former(void *arg, const struct service *service)
     const struct service_name name = {service->account, service->name, service->cluster};
     struct instance *instance = directory_find(directory_of(search->registry), &name, search->id);
 
-    if (instance != NULL && instance->member == NULL &&
+    if (instance != NULL && !instance->is_subscribed &&
         !has_nodes(search->registry, service->cluster))
         search->found = instance;
     return search->found == NULL;
@@ -490,56 +506,7 @@ static void remove_former(struct registry *registry, const struct instance *inst
         return;
     if (search.found->service->instances.count == 1)
         search.found->service->was_healthy = false; /* it has moved, and is not down */
-    remove_instance(registry, search.found);
-}
-
-/* Returns a node with the subscription, if possible <preferred>. NULL if there is none. */
-static struct member *choose_member(const struct subject *subject, const struct member *preferred)
-{
-    struct member *chosen = NULL;
-
-    for (const struct holding *h = subject == NULL ? NULL : subject->holdings; h != NULL;
-         h = h->next) {
-        if (chosen == NULL || h->member == preferred)
-            chosen = h->member;
-    }
-    return chosen;
-}
-
-/* An instance that has reconnected is at two nodes, until the old one notices. So one that has not answered moves to
- * the next node with its subscription. False if all have been tried. Libraries use no queue group for this subject. */
-static bool try_next_member(struct registry *registry, struct instance *instance)
-{
-    const struct subject *subject = find_subject(registry, instance);
-    struct member *next = NULL;
-    uint32_t others = 0;
-
-    for (const struct holding *h = subject == NULL ? NULL : subject->holdings;
-         h != NULL && h->queue_len == 0; h = h->next) {
-        if (h->member != instance->member && (others++ == 0 || h->prev->member == instance->member))
-            next = h->member;
-    }
-    if (instance->tried_members++ >= others || !instance_node_prepare(next))
-        return false;
-    place_instance(registry, instance, next);
-    return true;
-}
-
-/* Moves an instance to the node that its answer names as its first, so that all daemons list the same connection. */
-static void follow_first_node(struct registry *registry, struct instance *instance)
-{
-    const struct subject *subject = find_subject(registry, instance);
-    struct member *first = instance->member;
-
-    for (const struct holding *h = subject == NULL ? NULL : subject->holdings;
-         h != NULL && h->queue_len == 0; h = h->next) {
-        if (is_first_node(instance, h->member->info.server_id) && member_is_heard(h->member) &&
-            instance_node_prepare(h->member))
-            first = h->member;
-    }
-    if (first != instance->member || (instance->listed_node != instance->node &&
-                                      !is_first_node(instance, instance->listed_node->id)))
-        place_instance(registry, instance, first);
+    remove_instance(registry, search.found, true);
 }
 
 /* Returns the instance of a subject $SRV.CHECK.NAME.ID, or NULL. */
@@ -560,75 +527,88 @@ static void instances_interest(struct registry *registry, struct member *member,
 {
     struct service_name service = {.account = name->account, .cluster = name->cluster};
     struct instance *instance = find_by_check(registry, name);
+    struct subject *subject;
     struct bytes id;
 
     if (instance != NULL)
-        ask_soon(registry, instance);
+        prompt(registry, instance, SLOT_NS);
     if (!subjects_service(name->pattern, &service.name, &id))
         return;
     instance = directory_find(directory_of(registry), &service, id);
-    if (instance != NULL && instance->member != member)
-        ask_soon(registry, instance);
-    /* Anybody may have subscribed at another node, so an instance stays at its own while that node answers. */
-    if (instance != NULL && !instance->has_mute_node)
-        member = instance->member;
-    member = choose_member(subjects_find(&registry->subjects, name), member);
-    if (instance == NULL && member != NULL)
-        add_instance(registry, subjects_find(&registry->subjects, name));
-    if (instance == NULL || instance->member == member)
+    subject = subjects_find(&registry->subjects, name);
+    if (instance == NULL) {
+        if (subject != NULL && subject->holdings != NULL)
+            add_instance(registry, subject);
         return;
-    if (member == NULL)
-        lose_instance(registry, instance);
-    else if (instance_node_prepare(member))
-        place_instance(registry, instance, member);
+    }
+    instance->is_subscribed = subject != NULL && subject->holdings != NULL;
+    instance->is_node_answering &= instance->node != member->watcher_state;
+    if (instance->is_subscribed)
+        prompt(registry, instance, INSTANCES_DELAY_NS);
     else
-        remove_instance(registry, instance);
+        lose_subscription(registry, instance, member);
+    if (is_gone(registry, instance))
+        remove_instance(registry, instance, !member->needs_reset);
+    else
+        review_instance(registry, instance);
 }
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
+static void take_client(struct registry *registry, const struct question *question)
+{
+    question->instance->client = question->client;
+    directory_set_user(directory_of(registry), question->instance, question->user);
+}
+
 /* The answer follows, or the request ends at once. */
 static void on_client(void *arg, uint32_t tag, const struct request_client *client)
 {
-    struct instance *instance = arg;
-    struct instance_client *own = &instance->client;
-    struct registry *registry = instance->member->session->registry;
+    struct question *question = arg;
+    struct instance *instance = question->instance;
+    struct instance_client *own = &question->client;
+    struct registry *registry = instance->node->registry;
+    const struct member *member = question->request->member;
 
     (void)tag;
-    instance->may_not_answer = client->is_denied;
-    if (client->is_denied && may_move(instance))
-        return; /* this may be another client than the one that has answered */
-    if (instance->listed_node != instance->node)
-        return; /* this is a standby connection */
+    if (member == NULL)
+        return;
+    question->user = client->user;
     own->cid = client->cid;
     snprintf(own->name, sizeof own->name, "%.*s", BYTES_ARG(client->name));
     snprintf(own->ip, sizeof own->ip, "%.*s", BYTES_ARG(client->ip));
-    instance_client_locate(own, instance->member);
-    directory_set_user(directory_of(registry), instance, client->user);
+    instance_client_locate(own, member);
+    if (member->watcher_state != instance->node)
+        return;
+    instance->may_not_answer = client->is_denied;
+    /* Anybody may have subscribed, so a client counts only when it answers, unless none ever has. */
+    if (instance->renewed_ns != 0)
+        return;
+    take_client(registry, question);
     review_instance(registry, instance);
+    /* Its timer refuses it, which this callback must not do. */
     if (!instance->may_stay &&
         !directory_has_room(directory_of(registry), instance->service->account, instance->share, 0))
-        ask_soon(registry, instance); /* its timer refuses it, which this callback must not do */
+        ask_soon(registry, instance, SLOT_NS);
 }
 
-/* <verb> is "STATS" or "INFO". <via> is its node, or a relay. NULL if there are too many requests, or memory runs
- * out. */
-static struct request *send_request(struct registry *registry, struct instance *instance,
-                                    struct member *via, const char *verb,
-                                    request_answered_fn *answered)
+/* Sends $SRV.STATS for a question, or $SRV.INFO if <question> is NULL. NULL if there are too many requests, or memory
+ * runs out. */
+static struct request *send_request(struct instance *instance, struct question *question,
+                                    struct member *member, request_answered_fn *answered)
 {
+    struct registry *registry = instance->node->registry;
     char memory[SUBJECTS_WORD_MAX + 16];
     struct buffer subject = buffer_over(memory, sizeof memory);
     struct request_text text = {.account = instance->service->account,
                                 .payload = "",
-                                .is_relayed = via != instance->member};
+                                .introduced = question != NULL ? on_client : NULL};
 
-    if (!text.is_relayed && strcmp(verb, "STATS") == 0)
-        text.introduced = on_client;
-    BUFFER_FORMAT(&subject, "$SRV.%.%.%", bytes_of_str(verb), instance->service->name,
-                  instance->id);
+    BUFFER_FORMAT(&subject, "$SRV.%.%.%", bytes_of_str(question != NULL ? "STATS" : "INFO"),
+                  instance->service->name, instance->id);
     text.subject = buffer_bytes(&subject);
-    if (!requests_send(registry, via, &text, answered, instance, 0))
+    if (!requests_send(registry, member, &text, answered,
+                       question != NULL ? (void *)question : instance, 0))
         return NULL;
     return registry->requests.newest;
 }
@@ -656,7 +636,7 @@ static bool take_profile(struct instance *instance, struct bytes json)
 static void on_info(void *arg, uint32_t tag, struct bytes json)
 {
     struct instance *instance = arg;
-    struct registry *registry = instance->member->session->registry;
+    struct registry *registry = instance->node->registry;
 
     (void)tag;
     instance->info_request = NULL;
@@ -668,7 +648,8 @@ static void on_info(void *arg, uint32_t tag, struct bytes json)
     (void)limit_growth(registry, instance);
 }
 
-static void take_stats(struct registry *registry, struct instance *instance,
+/* Takes over <stats>, which has arrived through <member>. */
+static void take_stats(struct instance *instance, struct member *member,
                        const struct instance_stats *stats, struct bytes json)
 {
     if (stats->profile_digest != instance->stats.profile_digest) {
@@ -679,183 +660,175 @@ static void take_stats(struct registry *registry, struct instance *instance,
     }
     free((char *)(uintptr_t)instance->stats.details.data);
     instance->stats = *stats;
-    if (stats->first_node != 0)
-        instance->deregistered_ns = 0;
-    instance->health = stats->fails_check ? INSTANCE_FAILING : INSTANCE_OK;
-    if (instance->needs_info && instance->info_request == NULL && instance->member != NULL)
-        instance->info_request =
-            send_request(registry, instance, instance->member, "INFO", on_info);
+    if (instance->needs_info && instance->info_request == NULL)
+        instance->info_request = send_request(instance, NULL, member, on_info);
+}
+
+/* Whether to list the instance at the node through which it has just answered. A sidecar is listed at its first
+ * connection, even while that is out of reach, so that all daemons agree. Others stay where they answer. */
+static bool is_node_to_list(const struct instance *instance, const struct instance_node *node)
+{
+    if (node == instance->node || is_first_node(instance, node->id))
+        return true;
+    return !instance->is_node_answering && !is_first_node(instance, instance->node->id);
+}
+
+static uint64_t sent_ns_of(const struct question *question)
+{
+    return question->request->due_ns - REQUESTS_WAIT_NS;
+}
+
+static void take_answer(struct registry *registry, const struct question *question,
+                        const struct instance_stats *stats, struct bytes json)
+{
+    struct instance *instance = question->instance;
+    struct member *member = question->request->member;
+    uint64_t sent_ns = sent_ns_of(question);
+    bool is_first = instance->renewed_ns == 0;
+
+    /* Answers through different nodes can overtake each other, and an older one must not undo a failed check. */
+    if (sent_ns > instance->renewed_ns) {
+        instance->renewed_ns = sent_ns;
+        if (sent_ns > instance->deregistered_ns)
+            instance->deregistered_ns = 0;
+        if (sent_ns <= instance->prompted_ns)
+            ask_soon(registry, instance, SLOT_NS);
+        take_stats(instance, member, stats, json);
+    } else {
+        free((char *)(uintptr_t)stats->details.data);
+    }
+    if (is_first || is_node_to_list(instance, member->watcher_state)) {
+        if (member->watcher_state != instance->node)
+            set_node(registry, instance, member);
+        take_client(registry, question);
+        instance->is_node_answering = true;
+        instance->may_not_answer = instance->is_unreported = false;
+    }
+    review_instance(registry, instance);
+    host_name_resolve(instances_of(registry)->resolver, instance);
+    if (is_first)
+        remove_former(registry, instance);
+}
+
+/* The lease just runs on. */
+static void miss_answer(struct registry *registry, const struct question *question)
+{
+    struct instance *instance = question->instance;
+    const struct request *request = question->request;
+
+    if (instance->questions == NULL && instance->unanswered_ns == 0)
+        instance->unanswered_ns = registry->now_ns;
+    if (request->member != NULL && request->member->watcher_state == instance->node) {
+        /* If it has answered at another node instead, the next answer will list it there. */
+        if (instance->is_node_answering && instance->renewed_ns >= sent_ns_of(question))
+            ask_soon(registry, instance, SLOT_NS);
+        instance->is_node_answering = false;
+        instance->is_unreported = !request->is_introduced && instance->client.cid != 0;
+    }
+    review_instance(registry, instance);
 }
 
 static void on_stats(void *arg, uint32_t tag, struct bytes json)
 {
-    struct instance *instance = arg;
-    const struct server_session *session = instance->member->session;
-    struct registry *registry = session->registry;
-    uint64_t due_ns = instance->request->due_ns;
-    bool is_first = instance->health == INSTANCE_NEW;
-    bool is_retry = instance->tried_members > 0;
-    /* Waiting for its third connection, too, would keep a hung sidecar listed for longer. */
-    bool is_hung = is_retry && instance->stats.first_node != 0 && json.data == NULL &&
-                   registry->now_ns >= due_ns &&
-                   instance->node->lagged_ns + REQUESTS_WAIT_NS <= due_ns;
+    struct question *question = arg;
+    struct instance *instance = question->instance;
+    struct registry *registry = instance->node->registry;
+    struct question **link = &instance->questions;
     struct instance_stats stats;
-    bool is_mute;
 
     (void)tag;
-    instance->request = NULL;
-    if (json.data == NULL && registry->now_ns > due_ns + REQUESTS_WAIT_NS / 2)
-        return; /* the daemon was suspended, and may not have read the answer yet */
+    while (*link != question)
+        link = &(*link)->next;
+    *link = question->next;
     if (!instance->has_user)
         directory_set_user(directory_of(registry), instance, 0);
-    if (json.len == 0 && !is_hung && try_next_member(registry, instance))
-        return;
-    instance->tried_members = 0;
-    if (instance->is_urgent) /* the answer may be older than the reason to ask */
-        (void)timers_set(&instances_of(registry)->timers, &instance->timer,
-                         registry->now_ns + SLOT_NS);
-    is_mute = json.data == NULL && may_move(instance) &&
-              instance->node->lagged_ns + REQUESTS_WAIT_NS > due_ns;
-    if (is_mute && !instance->has_mute_node)
-        instance->end_ns = session->heard_ns + INSTANCES_MOVING_NS;
-    instance->has_mute_node = is_mute;
     if (instance_stats_read(json, &stats))
-        take_stats(registry, instance, &stats, json);
-    else if (!is_mute)
-        instance->health = INSTANCE_SILENT;
-    if (!is_mute) {
-        instance->answered_ns = registry->now_ns;
-        instance->is_expired = false;
-    }
-    review_instance(registry, instance);
-    host_name_resolve(instances_of(registry)->resolver, instance);
-    if (is_first && may_move(instance))
-        remove_former(registry, instance);
-    if (json.len > 0 && !is_retry && instance->stats.first_node != 0)
-        follow_first_node(registry, instance);
+        take_answer(registry, question, &stats, json);
+    else
+        miss_answer(registry, question);
+    free(question);
     (void)limit_growth(registry, instance);
 }
 
-/* The lack of an answer proves nothing here, so the instance only grows older. */
-static void on_relayed_stats(void *arg, uint32_t tag, struct bytes json)
+/* Does nothing while an earlier question waits at that node. Without memory, the question counts as lost. */
+static void ask_at(struct registry *registry, struct instance *instance, struct member *member)
 {
-    struct instance *instance = arg;
-    struct registry *registry = instance->node->registry;
-    struct instance_stats stats;
+    struct question *question;
+    uint32_t count = 0;
 
-    (void)tag;
-    instance->request = NULL;
-    if (!instance_stats_read(json, &stats))
+    for (question = instance->questions; question != NULL; question = question->next) {
+        if (question->request->member == member || ++count == INSTANCES_QUESTIONS_MAX)
+            return;
+    }
+    if (!instance_node_prepare(member) || (question = malloc(sizeof *question)) == NULL)
         return;
-    take_stats(registry, instance, &stats, json);
-    unseen_forget(instance);
-    instance->answered_ns = registry->now_ns;
-    instance->end_ns = registry->now_ns + INSTANCES_MOVING_NS;
-    instance->is_expired = false;
-    if (instance->member == NULL)
-        (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
-    review_instance(registry, instance);
-    host_name_resolve(instances_of(registry)->resolver, instance);
-    (void)limit_growth(registry, instance);
+    *question = (struct question){.next = instance->questions, .instance = instance};
+    question->request = send_request(instance, question, member, on_stats);
+    if (question->request == NULL) {
+        free(question);
+        return;
+    }
+    instance->questions = question;
+    instances_of(registry)->batch_count++;
 }
 
+/* Asks at its own node, so that other subscribers cannot displace that, and then at the latest subscriptions. */
 static void ask_instance(struct registry *registry, struct instance *instance)
 {
-    struct member *relay = unseen_find_relay(registry, instance);
-    struct member *via = relay != NULL ? relay : instance->member;
+    const struct subject *subject = find_subject(registry, instance);
+    const struct holding *holdings = subject == NULL ? NULL : subject->holdings;
 
     set_due(instances_of(registry), instance, false);
-    if (via == NULL || instance->request != NULL)
-        return;
     instance->is_urgent = false;
-    instance->request =
-        send_request(registry, instance, via, "STATS", relay != NULL ? on_relayed_stats : on_stats);
-}
-
-/* A node with instances gets a PING in each sweep. If it stalls at any time, the instance is not to blame.
- * Only the PONG counts, because other input may be old if the daemon is behind with reading. */
-static void ping_node(struct instance *instance, uint64_t now_ns)
-{
-    struct instance_node *node = instance->node;
-
-    if (instance->member == NULL || !may_move(instance) || node->pinged_ns == now_ns)
-        return;
-    if (instance->member->session->ponged_ns < node->pinged_ns) {
-        node->lagged_ns = now_ns;
-        return;
+    for (const struct holding *h = holdings; h != NULL; h = h->next) {
+        if (h->member->watcher_state == instance->node)
+            ask_at(registry, instance, h->member);
+        if (h->queue_len > 0)
+            break; /* these come last, and anybody can create thousands of them */
     }
-    node->pinged_ns = now_ns;
-    server_session_send(instance->member->session, bytes_of_str("PING\r\n"));
+    for (const struct holding *h = holdings; h != NULL; h = h->next) {
+        ask_at(registry, instance, h->member);
+        if (h->queue_len > 0)
+            break;
+    }
 }
 
 /* --- time ------------------------------------------------------------------------------------- */
 
-/* Whether a sidecar has closed all its connections but one, and does not answer there. The node of that connection may
- * be hung or isolated, and then cannot report that the sidecar has exited. */
-static bool has_sidecar_exited(const struct registry *registry, const struct instance *instance)
+static void review_lease(struct registry *registry, struct instance *instance)
 {
-    const struct subject *subject;
+    struct instance_node *node = instance->node;
 
-    if (instance->stats.first_node == 0 || instance->deregistered_ns == 0 ||
-        registry->now_ns < instance->deregistered_ns + SWEEP_NS)
-        return false;
-    subject = find_subject(registry, instance);
-    return subject != NULL && subject->holdings != NULL && subject->holdings->next == NULL;
-}
-
-static void review_age(struct registry *registry, struct instance *instance,
-                       struct unseen_nodes nodes)
-{
-    uint64_t now_ns = registry->now_ns;
-    bool is_moving = instance->status == INSTANCE_MOVING;
-
-    if (has_status(instance, DIRECTORY_HEALTHY) && has_sidecar_exited(registry, instance)) {
-        instance->health = INSTANCE_SILENT;
-        review_instance(registry, instance);
+    /* Only its instances remind the daemon of a cluster that it has lost entirely. One without a configured name
+     * returns under another name, so the daemon does not wait for it. */
+    if (!instance->is_subscribed && node->has_named_cluster &&
+        node->judged_ns != registry->now_ns) {
+        node->judged_ns = registry->now_ns;
+        directory_of(registry)->is_in_doubt |=
+            reach_of_cluster(registry, instance->service->cluster).is_in_doubt;
     }
-    ping_node(instance, now_ns);
-    unseen_review(registry, instance, nodes);
-    directory_of(registry)->is_in_doubt |= instance->doubt_end_ns != 0;
-    if (instance->request == NULL && now_ns >= instance->answered_ns + INSTANCES_INTERVAL_NS &&
-        unseen_find_relay(registry, instance) != NULL)
-        set_due(instances_of(registry), instance, true);
-    if (instance->member == NULL)
-        (void)timers_set(&instances_of(registry)->timers, &instance->timer, instance->end_ns);
-    if (has_status(instance, DIRECTORY_HEALTHY) &&
-        (instance->stats.has_check
-             ? now_ns + SWEEP_NS >= instance->answered_ns + INSTANCES_CHECK_NS
-             : is_moving && instance->member != NULL && now_ns >= instance->end_ns)) {
-        instance->is_expired = true;
+    if (is_gone(registry, instance))
+        remove_instance(registry, instance, true);
+    else if (instance->status != find_status(instance, registry->now_ns))
         review_instance(registry, instance);
-    }
 }
 
 static void sweep(struct registry *registry)
 {
     const struct directory_list *services = &directory_of(registry)->services;
-    struct unseen_nodes nodes = review_nodes(registry);
+    struct reach reach = review_nodes(registry);
 
     if (!directory_of(registry)->is_in_doubt)
         instances_of(registry)->doubt_since_wall_ns = registry->wall_ns;
-    directory_of(registry)->is_in_doubt = nodes.are_half;
-    for (uint32_t at = 0; at < services->count; at++) {
+    directory_of(registry)->is_in_doubt = reach.is_in_doubt;
+    /* Backwards, because an instance may be removed, and its service with the last one. */
+    for (uint32_t at = services->count; at-- > 0;) {
         const struct service *service = services->items[at];
 
-        for (uint32_t i = 0; i < service->instances.count; i++)
-            review_age(registry, service->instances.items[i], nodes);
+        for (uint32_t i = service->instances.count; i-- > 0;)
+            review_lease(registry, service->instances.items[i]);
     }
-    unseen_end_sweep(instances_of(registry), registry->now_ns);
     instances_of(registry)->sweep_ns = registry->now_ns + SWEEP_NS;
-}
-
-/* Whether the daemon may only be partitioned from the instance's node, or from the one to which it has moved. */
-static bool may_be_partitioned(struct registry *registry, const struct instance *instance)
-{
-    return instance->doubt_end_ns != 0 ||
-           (may_be_elsewhere(registry, instance) && !instance->node->is_lost &&
-            instance->deregistered_ns == 0) ||
-           (registry->now_ns < instance->answered_ns + UNSEEN_NS_MAX &&
-            unseen_find_relay(registry, instance) != NULL);
 }
 
 static void on_instance_timer(struct registry *registry, struct instance *instance)
@@ -869,19 +842,10 @@ static void on_instance_timer(struct registry *registry, struct instance *instan
         return;
     if (wait_ns < SLOT_NS)
         wait_ns += INSTANCES_INTERVAL_NS; /* the two clocks differ a little */
-    if ((instance->member == NULL && !may_be_partitioned(registry, instance)) ||
-        !timers_set(&instances_of(registry)->timers, &instance->timer,
-                    registry->now_ns + wait_ns)) {
-        remove_instance(registry, instance);
-    } else if (instance->member != NULL) {
-        /* Probing many instances that never reply would build up a backlog on the connection to their node. */
-        if (may_move(instance) || instance->member->session->ponged_ns >= instance->node->lagged_ns)
-            set_due(instances_of(registry), instance, true);
-    } else {
-        instance->end_ns = registry->now_ns + wait_ns;
-        instance->is_expired = true;
-        review_instance(registry, instance);
-    }
+    if (timers_set(&instances_of(registry)->timers, &instance->timer, registry->now_ns + wait_ns))
+        set_due(instances_of(registry), instance, true);
+    else
+        remove_instance(registry, instance, true);
 }
 
 static void instances_tick(struct registry *registry)
@@ -903,8 +867,7 @@ static void instances_tick(struct registry *registry)
         instances->batch_end_ns = registry->now_ns + SLOT_NS;
         instances->batch_count = 0;
     }
-    for (; instances->due.oldest != NULL && instances->batch_count < INSTANCES_BATCH_MAX;
-         instances->batch_count++)
+    while (instances->due.oldest != NULL && instances->batch_count < INSTANCES_BATCH_MAX)
         ask_instance(registry, instances->due.oldest);
     if (instances->settle_due_ns != 0 && instances->settle_due_ns <= registry->now_ns)
         settle(registry);
@@ -969,8 +932,7 @@ void instances_check(const struct registry *registry)
         for (uint32_t i = 0; i < service->instances.count; i++) {
             const struct instance *instance = service->instances.items[i];
 
-            assert(instance->status == instance_find_status(instance));
-            assert(instance->member != NULL || timer_is_set(&instance->timer));
+            assert(instances_of(registry)->is_passive || timer_is_set(&instance->timer));
         }
     }
 }

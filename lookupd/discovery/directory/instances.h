@@ -1,14 +1,17 @@
 /* instances: finds the instances of services, asks them, and decides their status.
  *
- *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok, failing or silent
- *     RS- $G $SRV.PING.adder.42  -->  removed after a deregistration; otherwise moving for a while
+ *     RS+ $G $SRV.PING.adder.42  -->  new  --$SRV.STATS.adder.42, every 4 s-->  ok or failing
+ *     RS- $G $SRV.PING.adder.42  -->  removed after a deregistration; otherwise moving until its lease ends
  *     RS+ $G $SRV.CHECK.adder.42 -->  it is asked at once, and after RS- too
+ *
+ * Each answer renews the instance's *lease*. An instance whose lease has ended is silent, whatever the reason.
+ * find_lease_end() in instances.c has the rule.
  *
  * The results are in the directory (directory.h). The wall clock and the instance's ID decide when it is asked.
  * So the requests are spread evenly, and all daemons see the same counters at the same time.
  *
- * A sidecar also subscribes at other nodes, through standby connections (MICRO_FIRST_NODE). The daemon asks there while
- * the first node does not answer, but keeps listing the node, zone and address of the first connection.
+ * A sidecar subscribes at several nodes. The daemon asks it at all of them, but lists the node, zone and address of its
+ * first connection (MICRO_FIRST_NODE).
  *
  * Threads    The registry's thread.
  * Limits     A full directory drops statistics, and then refuses the growth of the users who hold most. No instance
@@ -19,13 +22,15 @@
 #include "lookupd/discovery/directory/directory.h"
 #include "lookupd/registry/members/registry.h"
 
-/* So many are asked in 50 ms, so a full directory takes less than the interval. */
+/* Questions in 50 ms. That is enough for a full directory of sidecars in each interval. */
 #define INSTANCES_BATCH_MAX 1000
 #define INSTANCES_INTERVAL_NS (4 * CLOCK_NS_PER_SEC)
 /* A client library subscribes to several subjects for a service. All of them exist after this time. */
 #define INSTANCES_DELAY_NS (100 * CLOCK_NS_PER_MS)
-#define INSTANCES_MOVING_NS (10 * CLOCK_NS_PER_SEC)
-#define INSTANCES_CHECK_NS (10 * CLOCK_NS_PER_SEC) /* the result of a check counts for so long */
+/* More than two intervals, so one question may be lost. The next sweep ends the lease within ten seconds. */
+#define INSTANCES_LEASE_NS (9500 * CLOCK_NS_PER_MS)
+/* An instance is asked at so many nodes at a time. A sidecar uses three, and one more may have a stale connection. */
+#define INSTANCES_QUESTIONS_MAX 4
 /* After the first node has registered, the others follow within this time: they try at least once a second. */
 #define INSTANCES_SETTLE_NS (1500 * CLOCK_NS_PER_MS)
 #define INSTANCES_SETTLE_MAX_NS (4 * CLOCK_NS_PER_SEC) /* even if some instances are still new */
@@ -52,13 +57,9 @@ struct instances {
     uint64_t batch_end_ns;
     uint32_t refused_count; /* of instances; exact after each sweep */
     uint64_t refused_since_wall_ns;
-    struct ev_loop *loop;      /* for the probes of unseen.h; NULL: none */
     struct resolver *resolver; /* for host_names.h; may be NULL. The caller owns it */
-    uint32_t probe_count;
-    uint64_t probe_round;    /* no instance is probed twice in one round */
-    bool has_waiting_probes; /* the round goes on in the next sweep */
-    uint64_t sweep_ns;       /* when to look at the age of all instances */
-    uint64_t blind_end_ns;   /* a moment after it has a node again */
+    uint64_t sweep_ns;         /* when to look at the leases of all instances */
+    uint64_t blind_end_ns;     /* a moment after it has a node again */
     uint64_t recovery_end_ns;
     uint64_t doubt_since_wall_ns;
     uint64_t partial_since_wall_ns; /* since when it hears only some nodes */

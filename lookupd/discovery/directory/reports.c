@@ -25,9 +25,9 @@ static void begin_instance_event(struct buffer *data, const struct instance *ins
     begin_service_event(data, instance->service);
     json_put_text(data, "id", instance->id);
     json_put_open(data, "node", '{');
-    json_put_str(data, "id", instance->listed_node->id);
-    json_put_str(data, "name", instance->listed_node->name);
-    json_put_str(data, "zone", instance->listed_node->zone);
+    json_put_str(data, "id", instance->node->id);
+    json_put_str(data, "name", instance->node->name);
+    json_put_str(data, "zone", instance->node->zone);
     json_put_close(data, '}');
 }
 
@@ -75,8 +75,8 @@ static void record_service(struct registry *registry, struct incident incident,
 
     if (instance != NULL) {
         parts[INCIDENT_INSTANCE] = instance->id;
-        parts[INCIDENT_NODE] = bytes_of_str(instance->listed_node->name);
-        parts[INCIDENT_NODE_ID] = bytes_of_str(instance->listed_node->id);
+        parts[INCIDENT_NODE] = bytes_of_str(instance->node->name);
+        parts[INCIDENT_NODE_ID] = bytes_of_str(instance->node->id);
         parts[INCIDENT_REASON] = instance_reason(instance, reason);
     }
     for (size_t i = 0; i < INCIDENT_TEXTS; i++) {

@@ -118,15 +118,14 @@ static void send_request(struct registry *registry, const struct request *reques
 {
     const char *inbox = request->account_len == 0 ? SYSTEM_INBOX : CLIENT_INBOX;
     const char *infix = request->account_len == 0 ? "" : SERVER_INFO_LOOKUPD_INBOX;
-    const char *id = text->is_relayed ? request->member->info.server_id : registry->server_id;
     struct buffer line;
 
     if (request->account_len > 0)
         open_inbox(registry, request->member, text->account);
     buffer_init(&line, SERVER_SESSION_LINE_MAX);
     BUFFER_FORMAT(&line, "RMSG % % ", text->account, text->subject);
-    buffer_printf(&line, "%s%s.%s%016" PRIx64 " %zu\r\n%s\r\n", inbox, id, infix, request->token,
-                  strlen(text->payload), text->payload);
+    buffer_printf(&line, "%s%s.%s%016" PRIx64 " %zu\r\n%s\r\n", inbox, registry->server_id, infix,
+                  request->token, strlen(text->payload), text->payload);
     if (!line.has_failed)
         server_session_send(request->member->session, buffer_bytes(&line));
     buffer_fini(&line);
@@ -228,9 +227,7 @@ static struct request *find_by_inbox(const struct server_session *session, struc
     uint64_t token;
 
     if (!bytes_skip(&inbox, is_for_node ? SYSTEM_INBOX : CLIENT_INBOX) ||
-        !(bytes_skip(&inbox, registry->server_id) ||
-          bytes_skip(&inbox, session->member->info.server_id)) ||
-        !bytes_skip(&inbox, ".") ||
+        !bytes_skip(&inbox, registry->server_id) || !bytes_skip(&inbox, ".") ||
         !bytes_skip(&inbox, is_for_node ? "" : SERVER_INFO_LOOKUPD_INBOX) ||
         !read_token(inbox, &token))
         return NULL;

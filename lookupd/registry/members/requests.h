@@ -78,7 +78,6 @@ struct request_text {
     /* Counts requests that have not ended, for those who wait for several. May be NULL. */
     uint32_t *waiting;
     request_introduced_fn *introduced; /* for $SRV.STATS and $SRV.INFO; may be NULL */
-    bool is_relayed; /* the member, a natter node, passes it on to the other nodes */
 };
 
 /* Sends a request to <member>. <arg> and <tag> are passed to <answered>. False if there are too many requests, or

@@ -395,7 +395,6 @@ static enum status handle_operation(struct server_session *session, const struct
         return STATUS_OK;
     case ROUTE_PONG:
         session->pings_out = 0;
-        session->ponged_ns = session->registry->now_ns;
         return STATUS_OK;
     default:
         return STATUS_OK; /* only nodes need the others */

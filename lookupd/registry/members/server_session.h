@@ -54,7 +54,6 @@ struct server_session {
     bool is_leaving;  /* server_session_free() was called, and registry_tick() continues */
     bool was_dropped; /* for the runtime: closed to make room for another unregistered server */
     uint64_t opened_ns;
-    uint64_t ponged_ns; /* when its last PONG was read */
     uint64_t heard_ns;
     uint64_t ping_due_ns;
     uint32_t pings_out;

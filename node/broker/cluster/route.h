@@ -80,7 +80,6 @@ struct route {
     bool was_sent_keys;   /* see key_sharing.h */
     /* The other node has token keys from a source from which this node has none. */
     bool has_other_keys;
-    struct relay_inbox *relay_inboxes; /* see session/service_checks.h */
     uint64_t registered_ns;
     struct lane *lane;   /* NULL, unless this connection is a lane of another route: see lane.h */
     struct lanes *lanes; /* see lanes.h; NULL: it can have none, or has closed */

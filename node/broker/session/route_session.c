@@ -181,8 +181,7 @@ static enum status on_route_message(struct link *link, const struct route_event 
         }
         kind = SOURCE_REFUSED; /* members on other nodes may receive it */
     }
-    if (!route->is_lookupd || !service_checks_relay(route, account, &e->message))
-        delivery_publish_routed(&route->peer, account, kind, e, input_block);
+    delivery_publish_routed(&route->peer, account, kind, e, input_block);
     return STATUS_OK;
 }
 
@@ -358,7 +357,6 @@ static void route_session_free(struct peer *p)
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     while (!link_shed(p))
         continue;
-    service_checks_end_relays(route);
     traffic = peer_traffic(p);
     usage_sum(&route->cluster->past, &traffic);
     LIST_REMOVE(route);

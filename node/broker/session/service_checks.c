@@ -30,19 +30,12 @@ static bool skip_inbox(const char *server_id, struct bytes *subject)
            bytes_skip(subject, ".");
 }
 
-static bool is_for_relay(const struct route *route, struct bytes inbox)
-{
-    return skip_inbox(route->peer.shard->broker->server_id, &inbox) &&
-           bytes_skip(&inbox, SERVER_INFO_LOOKUPD_INBOX);
-}
-
 bool service_checks_allow(const struct route *route, const struct route_event *e)
 {
     struct bytes subject = e->message.subject;
     struct bytes inbox = e->kind == ROUTE_MESSAGE ? e->message.reply : subject;
 
-    if (!(e->kind == ROUTE_MESSAGE && is_for_relay(route, inbox)) &&
-        !skip_inbox(route->info.server_id, &inbox))
+    if (!skip_inbox(route->info.server_id, &inbox))
         return false;
     if (e->kind == ROUTE_MESSAGE)
         return skip_operation(&subject) && e->message.payload.len == 0 && e->queues.len == 0;
@@ -184,80 +177,6 @@ bool service_checks_refuse(struct leaf *hub, const struct event *message)
     if (is_denied)
         delivery_publish_own(hub->peer.shard, hub->account, &answer);
     return is_denied;
-}
-
-/* --- requests for other nodes ----------------------------------------------------------------- */
-
-struct relay_inbox {
-    struct node_subscription sub; /* first */
-    struct relay_inbox *next;
-    char pattern[128];
-};
-
-/* Passes an answer to all daemons, since they share the inbox. */
-static bool on_relayed_answer(struct node_subscription *sub, const struct event *answer)
-{
-    struct bytes body = bytes_after(answer->payload, answer->header_len);
-    struct buffer text;
-
-    buffer_init(&text, INSTANCE_MAX + body.len);
-    BUFFER_FORMAT(&text, "RMSG % % ", account_name(sub->account), answer->subject);
-    buffer_put_u64(&text, body.len);
-    BUFFER_FORMAT(&text, "\r\n%\r\n", body);
-    for (struct route *r = sub->shard->broker->cluster->routes; r != NULL; r = r->next) {
-        if (r->is_lookupd && r->link.is_registered && !text.has_failed &&
-            body.len <= r->link.sent_payload_max && link_has_room(&r->link, text.len))
-            peer_send(&r->peer, buffer_bytes(&text));
-    }
-    buffer_fini(&text);
-    return true;
-}
-
-/* Subscribes the node to the answers to relayed requests, unless it has done so in this account for any daemon. Without
- * memory, the request gets no answer. */
-static void open_relay_inbox(struct route *route, struct account *account)
-{
-    const struct node_subscription *sub;
-    struct relay_inbox *inbox;
-
-    account_read(account);
-    sub = account->node_subscriptions;
-    while (sub != NULL && sub->on_message != on_relayed_answer)
-        sub = sub->next;
-    account_read_end(account);
-    if (sub != NULL || (inbox = malloc(sizeof *inbox)) == NULL)
-        return;
-    snprintf(inbox->pattern, sizeof inbox->pattern, "_INBOX.%s." SERVER_INFO_LOOKUPD_INBOX "*",
-             route->peer.shard->broker->server_id);
-    inbox->sub = (struct node_subscription){.shard = route->peer.shard,
-                                            .account = account,
-                                            .pattern = inbox->pattern,
-                                            .on_message = on_relayed_answer};
-    inbox->next = route->relay_inboxes;
-    route->relay_inboxes = inbox;
-    delivery_flush(route->peer.shard);
-    (void)node_subscribe(&inbox->sub);
-}
-
-bool service_checks_relay(struct route *route, struct account *account, const struct event *request)
-{
-    if (!is_for_relay(route, request->reply))
-        return false;
-    open_relay_inbox(route, account);
-    delivery_publish_own(route->peer.shard, account,
-                         &(struct event){.kind = EVENT_PUBLISH,
-                                         .subject = request->subject,
-                                         .reply = request->reply,
-                                         .payload = bytes_of("", 0)});
-    return true;
-}
-
-void service_checks_end_relays(struct route *route)
-{
-    for (struct relay_inbox *inbox; (inbox = route->relay_inboxes) != NULL; free(inbox)) {
-        route->relay_inboxes = inbox->next;
-        node_unsubscribe(&inbox->sub);
-    }
 }
 
 /* --- deregistrations -------------------------------------------------------------------------- */

@@ -36,13 +36,6 @@ bool service_checks_allow(const struct route *route, const struct route_event *e
 bool service_checks_introduce(struct route *route, struct account *account,
                               const struct event *request);
 
-/* If the inbox of <request> has this node's id, the daemon cannot reach the node of the instance. This node then
- * publishes the request as its own, passes the answers on to its daemons, and returns true. It stays subscribed to
- * that inbox until service_checks_end_relays(), when the route is freed. */
-bool service_checks_relay(struct route *route, struct account *account,
-                          const struct event *request);
-void service_checks_end_relays(struct route *route);
-
 /* For a message from a hub. If it is such a request, and permissions keep the instance from answering, answers
  * "denied" in its place and returns true. The caller then drops the message. */
 bool service_checks_refuse(struct leaf *hub, const struct event *message);

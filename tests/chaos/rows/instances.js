@@ -1,5 +1,5 @@
 'use strict';
-// instances: pods with `natter register` and nats.js, found through CoreDNS, HAProxy and Traefik.
+// instances: pods with `natter register` and nats.js, found through CoreDNS, HAProxy (over UDP) and Traefik.
 // Ports tell the instances apart.
 //
 // The service `web` has instances at all nodes. Each of three databases has one instance. So has `web_primary`,
@@ -14,7 +14,7 @@ const { REQUEST_TIMEOUT_MS, connectNats, several } = require('../clients.js');
 const { ANY_NODE, CHECK_MS, COLUMNS } = require('../promises.js');
 
 const CLOSED_PORT = 1;
-const GOODBYE_MS = 5000; // half of the time that a daemon gives an instance to move
+const GOODBYE_MS = 5000; // less than what remains of a lease
 const [STALL_MS, SILENT_MS] = [1500, 8000];
 const DEMOTION_AFTER_MS = 1000;
 const BALANCER_MS = 8000; // a load balancer follows the daemons within this time
@@ -56,18 +56,18 @@ async function addInstance(site, name, start) {
 
 module.exports = async (row, site) => {
     lastPort = 20_000 + 1000 * Object.values(COLUMNS).findIndex(({ title }) => title === row.column.title);
-    const { listsNodes } = row.column;
+    const { blindDaemon, hiddenNode, listsNodes } = row.column;
     const sidecars = listsNodes ? { ...site, nats: site.nodeList } : site;
     const byName = { ...site, nats: site.allNodes ?? site.nats };
-    const isPartition = row.column.blindDaemon && row.column.harms.length === 1;
+    const isPartition = blindDaemon && !hiddenNode;
     const newResolver = (options) => {
         const resolver = new Resolver(options);
         resolver.setServers([site.dns]);
         return resolver;
     };
-    // CoreDNS waits 2 s for a daemon in doubt. A resolver that has had fast answers gives up earlier, unlike glibc.
+    // CoreDNS waits 2 s for a daemon that misses nodes. A resolver that has had fast answers gives up earlier, unlike glibc.
     const shared = newResolver();
-    const lookUp = async (name) => (await (isPartition ? newResolver({ timeout: 5000, tries: 1 }) : shared)
+    const lookUp = async (name) => (await (blindDaemon ? newResolver({ timeout: 5000, tries: 1 }) : shared)
         .resolveSrv(`${name}.service.natter`)).map(({ port }) => port);
     const addMicroService = async (port) => new Svcm(await connectNats(row, site, 'web.front'))
         .add({ name: 'web', version: '1.0.0', metadata: { port: `${port}`, tags: tagsOf('web').join() } });
@@ -106,11 +106,11 @@ module.exports = async (row, site) => {
     row.repeat('lookups', { everyMs: 100, burst: 50 }, async () => {
         const at = Date.now();
         const ports = latest = await lookUp('web');
-        // A daemon that is partitioned with its node serves what it sees: no instance with a check from another node.
-        const seen = new Set(healthy.slice(0, 3).filter(({ port }) => ports.includes(port)).map(({ node }) => node));
-        const side = isPartition ? seen : [];
+        // A daemon that is partitioned with its node serves what it sees: no instance from another node.
+        const seen = new Set(healthy.filter(({ port }) => ports.includes(port)).map(({ node }) => node));
+        const sideOf = (node) => (isPartition ? seen : node !== undefined && node === hiddenNode ? row.column.harms : []);
         for (const { port, node } of healthy)
-            if (!ports.includes(port)) row.fault('instances missing', `port ${port}`, { at, nodes: [node, ...side], isExcused: hasStalled() });
+            if (!ports.includes(port)) row.fault('instances missing', `port ${port}`, { at, nodes: [node, ...sideOf(node)], isExcused: hasStalled() });
         if (ports.some((port) => at > failingFrom.get(port))) row.fault('failing instances served', `${ports}`, { at });
         if (ports.some((port) => at > stoppedFrom.get(port))) row.fault('stopped instances served', `${ports}`, { at });
     });
@@ -126,7 +126,7 @@ module.exports = async (row, site) => {
     }
 
     for (const [title, balancerPort] of balancers) {
-        const isFrozen = title === 'Traefik' && isPartition; // it keeps what it had, and so loses no service
+        const isFrozen = title === 'Traefik' && blindDaemon !== undefined; // it keeps what it had, and so loses no service
         for (const { name, node } of [{ name: 'web' }, ...databases, primary]) {
             row.repeat(`requests through ${title}`, { everyMs: name === 'web' ? 200 : 500 }, async () => {
                 const at = Date.now();

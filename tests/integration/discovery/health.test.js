@@ -37,7 +37,7 @@ it('both daemons notice instances that hang, fail, lose their node and end', wit
         connections.push(await startService(b.url, 'mover', (error, message) => message.respond()));
         await Promise.all(['adder', 'faulty', 'mover'].map((name) => bothSay(name, 'ok')));
 
-        // The status lasts ten seconds. The event cannot be missed, however slow the machine is.
+        // The status lasts only until the lease ends. The event cannot be missed, however slow the machine is.
         const events = await openEvents();
         await b.kill();
         let text = '';
@@ -89,7 +89,7 @@ it('a switchover of the primary never returns a replica', withCluster(async (clu
     }
 }));
 
-it('a daemon with DNS is ready only while it has answers, also without nodes', withCluster(async (cluster, t) => {
+it('a daemon with DNS is ready only while it has answers', withCluster(async (cluster, t) => {
     const daemon = await dnsDaemon(cluster);
     const ask = async (target) => (await fetch(daemon.url + target)).json();
     assert.equal((await ask('/readyz')).status, 'no_dns_answers');
@@ -98,7 +98,9 @@ it('a daemon with DNS is ready only while it has answers, also without nodes', w
     await until(async () => (await records(daemon.dnsPort, 'db.service.natter')).length === 1);
     await node.kill();
     await until(async () => (await ask('/services/other')).message === 'NOT_KNOWN_YET');
-    assert.deepEqual(await records(daemon.dnsPort, 'db.service.natter'), ['10.0.0.7']);
+    await until(async () => (await ask('/services/db?status=passing')).message === 'NOT_KNOWN_YET', 'the lease ends');
+    await until(async () => (await ask('/readyz')).status === 'no_dns_answers');
+    await cluster.node();
     await until(async () => (await ask('/readyz')).status === 'ok');
 }));
 

@@ -624,19 +624,13 @@ Test(lookup_daemon, node_with_lookupd_listens_for_routes_on_any_free_port)
     cr_expect_eq(options_route_port(&options), 6222);
 }
 
-#define PASSED_ON "RMSG $G $SRV.STATS.adder.1 + _INBOX.id-m.lookupd.7 _sys_. 0\r\n\r\n"
-#define RELAYED "RMSG $G $SRV.STATS.adder.1 _INBOX.id-m.lookupd.7 0\r\n\r\n"
-
-Test(lookup_daemon, asks_an_instance_of_another_node_with_the_inbox_of_this_one)
+Test(lookup_daemon, cannot_ask_an_instance_of_another_node)
 {
     struct fake_route *l = daemon_answers();
     struct fake_route *b = fake_route_dials_in("b");
 
     fake_route_say(b, "RS+ $G >\r\n");
     fake_route_heard(b);
-    fake_route_say(l, ASK_STATS "RMSG $G orders _INBOX.id-m.lookupd.7 0\r\n\r\n" RELAYED RELAYED);
-    cr_expect_str_eq(fake_route_heard(b), "RS+ $G _INBOX.id-m.lookupd.*\r\n" PASSED_ON PASSED_ON);
-    fake_route_heard(l);
-    fake_route_say(b, "RMSG $G _INBOX.id-m.lookupd.7 2\r\n{}\r\n");
-    cr_expect_str_eq(fake_route_heard(l), "RMSG $G _INBOX.id-m.lookupd.7 2\r\n{}\r\n");
+    fake_route_say(l, ASK_STATS "RMSG $G $SRV.STATS.adder.1 _INBOX.id-m.lookupd.7 0\r\n\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "");
 }

@@ -13,7 +13,7 @@ struct program {
     struct server *intruder; /* there, a client that may not answer has the same subscription */
     const char *first_node;  /* the server ID that a sidecar reports; may be NULL */
     bool hangs;
-    bool is_reached; /* also through another node */
+    bool is_reached; /* also at other nodes, as a sidecar is */
     bool is_denied;
     unsigned requests;
     unsigned errors;

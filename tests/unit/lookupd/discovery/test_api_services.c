@@ -300,7 +300,8 @@ Test(api_services, invalid_statistics_count_as_silence)
     for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
         answers_next_request(a, STATS);
         expect_part("/services", "services.0.silent", "0");
-        answers_next_request(a, answers[i]);
+        for (int question = 0; question < 4; question++) /* until the lease has ended */
+            answers_next_request(a, answers[i]);
         expect_part("/services", "services.0.silent", "1");
     }
 }

@@ -325,7 +325,7 @@ Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
     cr_expect_eq(code_of("primary.web.service.natter", ns_t_a), -1);
     last.transport = DNS_TCP;
     expect("db.service.natter", ns_t_a, "SERVFAIL");
-    pass(7); /* the instance does not answer, and load balancers must learn that */
+    says(east, "RS- $G $SRV.PING.web.0\r\n"); /* load balancers must learn that */
     expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
     pass(10);
     expect("web.service.natter", ns_t_a, "SERVFAIL");

@@ -7,14 +7,15 @@
 
 #include <criterion/criterion.h>
 #include <ev.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #define NATTER ",\"version\":\"" NATTER_VERSION "\",\"natter_proto\":1"
 #define PASSING_CHECK "\"data\":{\"check\":\"passing\"}"
 #define FAILING_CHECK "\"data\":{\"check\":\"failing\",\"output\":\"disk full\"}"
+#define ROUTES_TO_A_AND_C                                                                          \
+    "{\"server\":{\"id\":\"b\"},\"statsz\":{\"routes\":[{\"name\":\"name-a\"},{\"name\":\"name-"   \
+    "c\"}]}}"
 
 static struct server *a;
 static struct server *b;
@@ -27,8 +28,6 @@ static void run_for(double seconds)
         pass(0.1);
         programs_answer(a);
         programs_answer(b);
-        if (fixture.instances.loop != NULL)
-            ev_run(fixture.instances.loop, 0); /* until all probes have ended */
     }
 }
 
@@ -117,11 +116,10 @@ static const char *served(void)
     return directory_can_answer(directory, &query) ? list_of(query) : "unknown";
 }
 
-static void reports_route_to_a(bool is_silent)
+static void reports_route_to_a(void)
 {
-    const char *json = text_of(
-        "{\"server\":{\"id\":\"b\"},\"statsz\":{\"routes\":[{\"name\":\"name-a\",\"silent\":%s}]}}",
-        is_silent ? "true" : "false");
+    const char *json =
+        "{\"server\":{\"id\":\"b\"},\"statsz\":{\"routes\":[{\"name\":\"name-a\"}]}}";
 
     says(b, "RMSG $SYS $SYS.SERVER.b.STATSZ %zu\r\n%s\r\n", strlen(json), json);
 }
@@ -134,6 +132,13 @@ static const struct instance *first_instance(void)
 
     cr_assert_not_null(instance);
     return instance;
+}
+
+/* Lets time pass until the daemon has sent a question to node a, which has not answered it yet. */
+static void pass_until_asked(void)
+{
+    while (memmem(a->session->out.data, a->session->out.len, "$SRV.STATS", 10) == NULL)
+        pass(0.05);
 }
 
 static void expect_text(struct bytes text, const char *expected)
@@ -251,14 +256,14 @@ Test(health, killed_instance_is_gone_at_once)
     expect_event("service.removed");
 }
 
-Test(health, hung_instance_is_silent_within_six_seconds_and_recovers)
+Test(health, hung_instance_is_silent_within_ten_seconds_and_recovers)
 {
     struct program *one = starts(a, 1, "");
 
     starts(a, 2, "");
     run_for(1);
     one->hangs = true;
-    run_for(6.1);
+    run_for(10);
     cr_expect_str_eq(list_of(ALL), "1:silent 2:ok");
     cr_expect_str_eq(list_of(PASSING), "2:ok");
     expect_event("\"status\":\"silent\",\"reason\":\"it does not reply\"");
@@ -314,6 +319,17 @@ Test(health, subscriptions_at_another_node_do_not_take_an_instance_over)
     }
 }
 
+Test(health, subscriptions_at_many_nodes_do_not_displace_the_questions_to_an_instance)
+{
+    starts(a, 1, "");
+    run_for(1);
+    for (const char *id = "c\0d\0e\0f\0g\0"; *id != '\0'; id += 2)
+        says(server_registers_with(id, "shop", NATTER), "RS+ $G $SRV.PING.web.1\r\n");
+    run_for(30);
+    cr_expect_str_eq(served(), "1:ok");
+    cr_expect_eq(count_of(new_events(), "silent"), 0);
+}
+
 Test(health, instance_is_found_although_another_client_has_subscribed_first)
 {
     says(b, "RS+ $G $SRV.PING.web.1\r\n");
@@ -322,52 +338,82 @@ Test(health, instance_is_found_although_another_client_has_subscribed_first)
     cr_expect_str_eq(served(), "1:ok");
     expect_text(first_instance()->address.text, "10.1.1.1");
     programs[1].hangs = true;
-    run_for(6.3);
+    run_for(10);
     cr_expect_str_eq(served(), "");
 }
 
-Test(health, result_of_a_check_counts_for_ten_seconds)
+Test(health, lease_ends_although_the_node_may_be_to_blame)
 {
-    starts(a, 1, "")->endpoint = PASSING_CHECK;
+    starts(a, 1, "");
     run_for(0.1);
     a->is_silent = true;
-    reports_route_to_a(false);
+    reports_route_to_a();
     run_for(9);
-    cr_expect_str_eq(served(), "1:moving");
+    cr_expect_str_eq(served(), "1:ok");
     run_for(1);
     cr_expect_str_eq(served(), "unknown");
     server_leaves(a);
     starts(b, 1, "")->endpoint = FAILING_CHECK;
-    cr_expect_str_eq(list_of(PASSING), "", "a reconnect does not revive the old result");
+    cr_expect_str_eq(list_of(PASSING), "", "a reconnect does not renew the lease");
 }
 
-Test(health, instances_behind_a_broken_link_are_asked_through_another_node)
+Test(health, lease_counts_from_the_question)
 {
-    starts(a, 1, "")->endpoint = PASSING_CHECK;
-    starts(a, 2, "");
-    programs[1].is_reached = programs[2].is_reached = true;
+    starts(a, 1, "");
     run_for(1);
-    a->is_silent = true;
-    for (int step = 0; step < 1400; step++) {
-        reports_route_to_a(false);
-        run_for(0.5);
-        if (step == 18)
-            server_leaves(a);
-        cr_assert_eq(count_of(served(), ":"), 2, "step %d", step);
-    }
+    pass_until_asked();
+    pass(1.9);
+    programs_answer(a);
+    programs[1].hangs = true;
+    run_for(7.4);
+    cr_expect_str_eq(list_of(ALL), "1:ok");
+    run_for(0.7);
+    cr_expect_str_eq(list_of(ALL), "1:silent");
+}
+
+Test(health, one_lost_question_costs_no_instance)
+{
+    starts(a, 1, "");
+    run_for(1);
+    pass_until_asked();
+    new_events();
+    programs[1].hangs = true;
+    run_for(3.8);
+    programs[1].hangs = false;
+    run_for(12);
+    cr_expect_eq(count_of(new_events(), "service.changed"), 0);
+}
+
+Test(health, check_that_fails_while_a_question_waits_takes_effect_at_once)
+{
+    starts(a, 1, "");
+    run_for(1);
+    pass_until_asked();
+    says(a, "RS+ $G $SRV.CHECK.web.1\r\n");
+    pass(0.2);
+    programs_answer(a); /* with the earlier result */
+    programs[1].endpoint = FAILING_CHECK;
+    run_for(0.1);
+    cr_expect_str_eq(list_of(ALL), "1:failing");
+}
+
+Test(health, service_behind_a_broken_link_is_unknown_for_ten_minutes)
+{
+    server_registers_with("c", "shop", NATTER);
+    starts(a, 1, "");
+    run_for(1);
+    says(b, "RMSG $SYS $SYS.SERVER.b.STATSZ %zu\r\n%s\r\n", strlen(ROUTES_TO_A_AND_C),
+         ROUTES_TO_A_AND_C);
+    server_leaves(a);
+    run_for(600);
+    cr_expect_str_eq(served(), "unknown");
     cr_expect_eq(count_of(ask_text("/metrics"), "services_incomplete 1\n"), 1);
     cr_expect_eq(count_of(ask_text("/problems"), "services_incomplete"), 1);
     cr_expect_eq(count_of(ask_text("/problems"), "services_in_doubt"), 0);
     cr_expect_eq(ask("/v1/health/service/other")->status, 200);
-    programs[1].endpoint = FAILING_CHECK;
-    run_for(5);
-    cr_expect_str_eq(served(), "2:moving");
-    programs[2].hangs = true;
-    run_for(11);
-    cr_expect_str_eq(served(), "");
-    programs[2].hangs = false;
-    run_for(5);
-    cr_expect_str_eq(served(), "2:moving");
+    cr_expect(ask("/v1/health/service/other")->is_last, "Traefik must try another daemon");
+    run_for(10);
+    cr_expect_str_eq(list_of(ALL), "");
 }
 
 static void expect_doubt(bool is_in_doubt)
@@ -481,43 +527,34 @@ Test(health, failed_check_and_deregistration_count_in_doubt)
     cr_expect_str_eq(served(), "");
 }
 
+Test(health, lost_primary_does_not_hide_the_failure_of_the_new_one)
+{
+    const struct directory_query primary =
+        QUERY(.tags = bytes_of_str("primary"), .statuses = DIRECTORY_HEALTHY);
+
+    starts(a, 1, "\"tags\":\"primary\"");
+    starts(b, 2, "");
+    run_for(1);
+    server_leaves(a);
+    run_for(20);
+    cr_expect_not(directory_can_answer(directory, &primary));
+    starts(b, 3, "\"tags\":\"primary\"");
+    run_for(1);
+    programs[3].endpoint = FAILING_CHECK;
+    run_for(4);
+    cr_expect(directory_can_answer(directory, &primary));
+    cr_expect_str_eq(list_of(primary), "");
+}
+
 Test(health, instance_that_has_ended_unseen_leaves_when_its_node_is_back)
 {
-    starts(a, 1, "")->is_reached = true;
+    starts(a, 1, "");
     run_for(1);
-    reports_route_to_a(false);
+    reports_route_to_a();
     server_leaves(a);
     run_for(30);
     a = server_registers_with("a", "shop", NATTER);
     run_for(10);
-    cr_expect_str_eq(served(), "");
-}
-
-Test(health, only_an_instance_with_an_open_port_outlasts_the_machine_of_its_node)
-{
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    char metadata[64];
-
-    cr_assert(bind(fd, (struct sockaddr *)&at, sizeof at) == 0 && listen(fd, 100) == 0);
-    getsockname(fd, (struct sockaddr *)&at, &(socklen_t){sizeof at});
-    snprintf(metadata, sizeof metadata, "\"address\":\"127.0.0.1\",\"port\":%u",
-             ntohs(at.sin_port));
-    fixture.instances.loop = EV_DEFAULT;
-    starts(a, 1, metadata)->ip = "127.0.0.1";
-    starts(a, 2, metadata); /* it has connected from another address */
-    reports_route_to_a(false);
-    run_for(1);
-    a->is_silent = true;
-    run_for(9); /* b needs up to four seconds to notice, and five to report it */
-    server_leaves(a);
-    reports_route_to_a(true);
-    run_for(2.5);
-    cr_expect_str_eq(served(), "1:moving");
-    run_for(60);
-    cr_expect_str_eq(served(), "1:moving");
-    close(fd);
-    run_for(3.5);
     cr_expect_str_eq(served(), "");
 }
 
@@ -554,6 +591,7 @@ Test(health, services_of_a_whole_cluster_that_is_lost_are_in_doubt_for_ten_minut
 
 Test(health, doubt_ends_when_a_lost_cluster_is_back)
 {
+    member_of(b)->is_shutting_down = true;
     server_leaves(b);
     b = server_registers_with("c", "farm", NATTER);
     starts(a, 1, "")->endpoint = PASSING_CHECK;
@@ -606,39 +644,42 @@ Test(health, instance_that_may_not_answer_does_not_pass_and_is_a_problem)
     expect_text(first_instance()->address.text, "10.1.1.1");
 }
 
-Test(health, instances_of_a_lost_node_have_ten_seconds_to_come_back)
+Test(health, instances_of_a_lost_node_can_come_back_until_their_lease_ends)
 {
     starts(a, 1, "");
     starts(a, 2, "");
-    run_for(1);
+    run_for(0.1);
     new_events();
     server_leaves(a);
-    run_for(9.9);
-    cr_expect_str_eq(list_of(PASSING), "1:moving 2:moving");
-    starts(b, 1, "");
-    cr_expect_str_eq(first_instance()->node->id, "b");
-    cr_expect_eq(count_of(new_events(), "service.removed"), 0);
-    run_for(0.1);
-    cr_expect_str_eq(list_of(PASSING), "1:ok");
-    cr_expect_eq(count_of(new_events(), "service.down"), 0);
-}
-
-Test(health, ten_seconds_to_come_back_begin_when_there_is_a_node_again)
-{
-    starts(a, 1, "");
-    starts(a, 2, "");
-    run_for(1);
-    server_leaves(a);
-    server_leaves(b);
-    pass(65);
-    cr_expect_str_eq(served(), "1:moving 2:moving");
-    register_nodes();
-    run_for(9.4);
-    cr_expect(directory->is_known);
+    run_for(9.3);
     cr_expect_str_eq(list_of(PASSING), "1:moving 2:moving");
     starts(b, 1, "");
     run_for(0.7);
     cr_expect_str_eq(list_of(PASSING), "1:ok");
+    cr_expect_str_eq(first_instance()->node->id, "b");
+    cr_expect_eq(count_of(new_events(), "service.down"), 0);
+}
+
+Test(health, daemon_without_nodes_serves_all_instances_or_none)
+{
+    for (unsigned id = 1; id <= 3; id++) {
+        starts(a, id, "");
+        run_for(1);
+    }
+    server_leaves(a);
+    server_leaves(b);
+    for (int step = 0; step < 130; step++) {
+        const char *list = served();
+
+        cr_assert(count_of(list, "moving") == 3 || strcmp(list, "unknown") == 0, "%s", list);
+        pass(0.5);
+    }
+    register_nodes();
+    run_for(4);
+    cr_expect_str_eq(served(), "unknown");
+    starts(b, 1, "");
+    run_for(0.1);
+    cr_expect_str_eq(served(), "1:ok");
 }
 
 Test(health, only_healthy_instances_move_from_a_draining_node)
@@ -653,7 +694,7 @@ Test(health, only_healthy_instances_move_from_a_draining_node)
     cr_expect_str_eq(list_of(ALL), "1:moving");
 }
 
-Test(health, deregistration_counts_at_once_and_a_move_has_ten_seconds)
+Test(health, deregistration_counts_at_once_and_a_move_lasts_as_long_as_the_lease)
 {
     for (unsigned id = 1; id <= 4; id++)
         starts(a, id, "");
@@ -667,7 +708,7 @@ Test(health, deregistration_counts_at_once_and_a_move_has_ten_seconds)
     is_closed_by_node(4);
     run_for(0.1);
     cr_expect_str_eq(served(), "1:moving 4:moving");
-    run_for(1);
+    run_for(1.4);
     cr_expect_str_eq(served(), "1:moving");
     run_for(9);
     cr_expect_str_eq(served(), "");
@@ -686,7 +727,7 @@ Test(health, instance_stays_at_its_new_node_when_the_old_one_notices)
     cr_expect_str_eq(list_of(ALL), "1:ok");
 }
 
-Test(health, instance_that_leaves_a_vanished_node_is_asked_before_its_check_expires)
+Test(health, instance_that_leaves_a_vanished_node_is_asked_before_its_lease_ends)
 {
     starts(a, 1, "")->endpoint = PASSING_CHECK;
     run_for(0.1);
@@ -695,23 +736,6 @@ Test(health, instance_that_leaves_a_vanished_node_is_asked_before_its_check_expi
     starts(b, 1, "")->endpoint = PASSING_CHECK;
     run_for(0.2);
     cr_expect_str_eq(served(), "1:ok");
-}
-
-Test(health, deregistration_after_a_stall_of_the_node_leaves_two_seconds_to_reconnect)
-{
-    starts(a, 1, "");
-    run_for(1);
-    while (first_instance()->request == NULL)
-        pass(0.05);
-    run_for(0.1); /* no question is due during the stall */
-    a->is_silent = true;
-    run_for(2);
-    a->is_silent = false;
-    ends(1);
-    run_for(1.9);
-    cr_expect_str_eq(served(), "1:moving");
-    run_for(0.2);
-    cr_expect_str_eq(served(), "");
 }
 
 Test(health, instance_is_listed_once_when_its_cluster_returns_with_another_name)
@@ -742,43 +766,6 @@ Test(health, same_id_in_another_cluster_ends_no_instance_of_a_cluster_with_nodes
     cr_expect_str_eq(list_of(ALL), "1:ok 2:ok 1:moving 2:ok");
 }
 
-Test(health, silence_of_the_node_is_not_blamed_on_its_instances)
-{
-    starts(a, 1, "");
-    run_for(1);
-    a->is_silent = true;
-    run_for(6.1);
-    cr_expect_str_eq(list_of(PASSING), "1:moving");
-    a->is_silent = false;
-    run_for(4);
-    cr_expect_str_eq(list_of(PASSING), "1:ok");
-}
-
-Test(health, node_that_stalls_after_it_has_got_the_request_costs_no_instance)
-{
-    starts(a, 1, "");
-    run_for(1);
-    while (first_instance()->request == NULL)
-        pass(0.05);
-    says(a, "PONG\r\n");
-    a->is_silent = true;
-    run_for(2.5);
-    cr_expect_str_eq(list_of(PASSING), "1:moving");
-}
-
-Test(health, daemon_that_is_behind_with_reading_does_not_blame_instances)
-{
-    starts(a, 1, "")->is_reached = true;
-    run_for(1);
-    a->is_silent = true; /* its answers wait behind the subscriptions */
-    for (int step = 0; step < 120; step++) {
-        says(a, "RS+ $G orders.%d\r\n", step);
-        reports_route_to_a(false);
-        run_for(0.1);
-        cr_assert_eq(count_of(served(), "1:"), 1, "step %d", step);
-    }
-}
-
 Test(health, daemon_that_is_behind_with_reading_does_not_deny_an_expired_instance)
 {
     starts(a, 1, "")->endpoint = PASSING_CHECK;
@@ -791,15 +778,18 @@ Test(health, daemon_that_is_behind_with_reading_does_not_deny_an_expired_instanc
     cr_expect_str_eq(served(), "unknown");
 }
 
-Test(health, suspended_daemon_does_not_blame_instances)
+Test(health, suspended_daemon_neither_serves_nor_denies_an_instance_until_it_answers)
 {
     starts(a, 1, "");
     run_for(1);
-    while (first_instance()->request == NULL)
-        pass(0.05);
+    pass_until_asked();
     says(a, "PONG\r\n");
-    sleep_through(60);
-    cr_expect_str_eq(list_of(ALL), "1:ok");
+    says(b, "PONG\r\n");
+    sleep_through(20);
+    cr_expect_str_eq(served(), "unknown");
+    says(a, "PONG\r\n");
+    run_for(0.2);
+    cr_expect_str_eq(served(), "1:ok");
 }
 
 Test(health, instances_of_a_tombstoned_node_stay)

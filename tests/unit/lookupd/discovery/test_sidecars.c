@@ -190,15 +190,29 @@ Test(sidecars, closing_a_standby_just_before_the_last_node_stops_does_not_deregi
     cr_expect_str_eq(served(), "1:moving");
 }
 
-Test(sidecars, hung_sidecar_is_silent_before_its_check_expires)
+Test(sidecars, hung_sidecar_is_silent_within_ten_seconds)
 {
-    struct server *c = server_registers_with("c", "shop", NATTER);
+    sidecar_starts()->hangs = true;
+    run_for(10);
+    cr_expect_str_eq(served(), "");
+}
+
+Test(sidecars, late_answer_through_another_node_does_not_undo_a_failed_check)
+{
     struct program *one = sidecar_starts();
 
-    says(c, "RS+ $G $SRV.PING.web.1\r\n");
-    one->hangs = true;
-    run_for(5); /* the subscription has made the daemon ask */
-    cr_expect_str_eq(served(), "");
+    b->is_silent = true;
+    says(a, "RS+ $G $SRV.CHECK.web.1\r\n");
+    run_for(0.2);
+    one->endpoint = "\"data\":{\"check\":\"failing\"}";
+    says(a, "RS- $G $SRV.CHECK.web.1\r\n");
+    run_for(0.1);
+    cr_expect_str_eq(list_of(ALL), "1:failing");
+    one->endpoint = PASSING_CHECK;
+    b->is_silent = false;
+    cr_assert_gt(b->session->out.len, 0);
+    programs_answer(b);
+    cr_expect_str_eq(list_of(ALL), "1:failing");
 }
 
 Test(sidecars, silent_standby_node_does_not_keep_a_killed_sidecar_listed)
@@ -209,8 +223,10 @@ Test(sidecars, silent_standby_node_does_not_keep_a_killed_sidecar_listed)
     one->server = a;
     one->hangs = true;
     ends(1);
-    run_for(1.1);
-    cr_expect_str_eq(list_of(PASSING), "");
+    run_for(1.5);
+    cr_expect_str_eq(served(), "");
+    run_for(6);
+    cr_expect_str_eq(served(), "", "the daemon misses a node, but has seen the deregistration");
 }
 
 Test(sidecars, silent_first_node_does_not_keep_a_killed_sidecar_listed)
@@ -221,8 +237,10 @@ Test(sidecars, silent_first_node_does_not_keep_a_killed_sidecar_listed)
     run_for(1.1);
     one->hangs = true;
     ends(1);
-    run_for(1.1);
-    cr_expect_str_eq(list_of(PASSING), "");
+    run_for(1.5);
+    cr_expect_str_eq(served(), "");
+    run_for(6);
+    cr_expect_str_eq(served(), "", "the daemon misses a node, but has seen the deregistration");
 }
 
 Test(sidecars, sidecar_that_replaces_a_standby_with_its_first_connection_stays_listed)

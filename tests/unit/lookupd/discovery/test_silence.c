@@ -60,7 +60,7 @@ static void partition_instance_from_its_node(void)
     run_for(10);
     server_leaves(a);
     programs[1].hangs = true;
-    run_for(7);
+    run_for(10);
 }
 
 Test(silence, silence_means_unknown_in_doubt_and_for_four_seconds_afterwards)
@@ -78,21 +78,19 @@ Test(silence, silent_instance_that_its_node_closes_stays_unknown_in_doubt)
 {
     partition_instance_from_its_node();
     says(b, "RS- $G $SRV.PING.web.1\r\n");
-    run_for(40);
+    run_for(37);
     cr_expect_str_eq(ask_text("/v1/catalog/services"), "{\"web\":[]}");
     expect_unknown();
     run_for(25);
     expect_none();
 }
 
-Test(silence, silent_instance_that_disconnects_in_doubt_has_two_seconds_to_appear_elsewhere)
+Test(silence, silent_instance_that_disconnects_in_doubt_may_be_elsewhere)
 {
     partition_instance_from_its_node();
     ends(1);
-    run_for(1.9);
+    run_for(10);
     expect_unknown();
-    run_for(0.2);
-    expect_none();
 }
 
 Test(silence, silent_instance_hides_no_later_failed_check_or_deregistration)
@@ -108,7 +106,7 @@ Test(silence, silent_instance_hides_no_later_failed_check_or_deregistration)
     starts(3);
     run_for(1);
     programs[3].hangs = true;
-    run_for(7);
+    run_for(10);
     expect_unknown();
     starts(4);
     run_for(1);
