@@ -71,13 +71,14 @@ static bool may_answer(struct peer *instance, const struct event *request)
 
 /* Returns the client or leaf node that has subscribed to the instance's $SRV.PING subject, or NULL. The account must be
  * locked. A subscription that another account has imported is no instance of this account. Among several, those that
- * may answer come first, and of these a client. */
+ * may answer come first, and of these the newest client: an older connection may be dead, and have an old address. */
 static struct peer *find_instance(const struct account *account, const struct event *request)
 {
     char memory[sizeof MICRO_PING_PREFIX + INSTANCE_MAX];
     struct buffer ping = buffer_over(memory, sizeof memory);
     struct bytes name = request->subject;
     struct interest_entry *first;
+    struct peer *newest = NULL; /* client that may answer */
     struct peer *found = NULL;
 
     if (!skip_operation(&name) || name.len > INSTANCE_MAX)
@@ -93,12 +94,12 @@ static struct peer *find_instance(const struct account *account, const struct ev
             link != NULL && link->account == account && !link->is_gone && !link->source.is_hub;
         bool is_allowed = (is_client || is_leaf) && may_answer(sub->peer, request);
 
-        if (is_client && is_allowed)
-            return sub->peer;
+        if (is_client && is_allowed && (newest == NULL || sub->peer->cid > newest->cid))
+            newest = sub->peer;
         if (is_allowed || (found == NULL && (is_client || is_leaf)))
             found = sub->peer;
     }
-    return found;
+    return newest != NULL ? newest : found;
 }
 
 /* Writes "[ user <hash>] <cid> <ip> <name>". A long name is cut between two characters. The interface of a link-local

@@ -289,6 +289,20 @@ Test(lookup_daemon, learns_the_client_of_an_instance_and_the_beginning_of_its_na
     cr_expect_str_eq(fake_route_heard(l), "", "a client cannot forge that");
 }
 
+Test(lookup_daemon, learns_the_newest_connection_of_an_instance)
+{
+    struct fake_route *l = daemon_answers();
+    struct client *clients[] = {join(0), join(0), join(0)};
+    const char *newest = text_of("\r\nallowed %llu ", (unsigned long long)clients[2]->peer.cid);
+
+    say(clients[0], "SUB $SRV.PING.adder.1 1\r\n");
+    say(clients[2], "SUB $SRV.PING.adder.1 1\r\n");
+    say(clients[1], "SUB $SRV.PING.adder.1 1\r\n");
+    fake_route_heard(l);
+    fake_route_say(l, "RS+ $G " INBOX "*\r\n" ASK_STATS);
+    cr_expect_not_null(strstr(fake_route_heard(l), newest));
+}
+
 Test(lookup_daemon, learns_no_client_for_an_instance_at_another_node)
 {
     struct fake_route *l = daemon_answers();
