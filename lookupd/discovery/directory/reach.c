@@ -4,11 +4,27 @@
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
+/* Whether a registered node reports that it hears the lost one. */
+static bool is_heard_by_others(const struct registry *registry, const struct tombstone *lost)
+{
+    uint32_t name = bytes_hash(bytes_of_str(lost->name));
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (!member_is_natter(m) || strcmp(m->cluster, lost->cluster) != 0)
+            continue;
+        for (uint32_t i = 0; i < m->routes.heard_count; i++) {
+            if (m->routes.names[i] == name)
+                return true;
+        }
+    }
+    return false;
+}
+
 struct reach reach_of_cluster(const struct registry *registry, struct bytes cluster)
 {
     uint32_t heard = 0, silent = 0, lost = 0;
     uint64_t reported = 0; /* the most nodes that one of them hears, with itself */
-    bool is_recent = false;
+    bool is_recent = false, is_link_broken = false;
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
         if (!bytes_equal_str(cluster, m->cluster))
@@ -25,11 +41,12 @@ struct reach reach_of_cluster(const struct registry *registry, struct bytes clus
         if (tombstone_is_missing(t) && !tombstone_is_leaf(t) &&
             bytes_equal_str(cluster, t->cluster)) {
             lost += age_ns < REACH_DOUBT_NS;
+            is_link_broken = is_link_broken || is_heard_by_others(registry, t);
             is_recent |= age_ns < REACH_HALF_DOUBT_NS;
         }
     }
     return (struct reach){.misses_all = heard == 0,
-                          .misses_some = silent > 0 || reported > heard,
+                          .misses_some = silent > 0 || reported > heard || is_link_broken,
                           .is_in_doubt = silent + lost > heard ||
                                          (silent + lost == heard && (silent > 0 || is_recent))};
 }

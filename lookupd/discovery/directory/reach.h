@@ -1,6 +1,6 @@
 /* reach: how many of a cluster's nodes the daemon hears.
  *
- * The daemon *misses nodes* while a registered node is silent, or a node hears more nodes than the daemon does.
+ * The daemon *misses nodes* while a registered node is silent, or a node hears one that the daemon does not.
  *
  * It is *in doubt* while it hears at most half of the nodes of a cluster, because it cannot tell dead nodes from being
  * on the minority side of a partition. The other nodes are the silent ones, and those that went missing (lost_nodes.h)
@@ -22,7 +22,7 @@ struct reach {
     bool is_in_doubt;
 };
 
-/* <cluster> need not have a registered node. Takes time in proportion to the members and tombstones. */
+/* <cluster> need not have a registered node. Looks at all members, and at their routes for each missing node. */
 struct reach reach_of_cluster(const struct registry *registry, struct bytes cluster);
 
 /* Combines the clusters of all registered nodes. Without any, the daemon misses all nodes, but is not in doubt. */

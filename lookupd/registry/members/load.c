@@ -102,10 +102,14 @@ static struct load_routes read_routes(const json_t *statsz)
     routes.is_known = routes.names != NULL;
     for (size_t i = 0; i < count && routes.is_known; i++) {
         const char *name = json_read_text(json_array_get(list, i), "name");
+        uint32_t hash = bytes_hash(bytes_of_str(name));
 
         routes.is_known = name[0] != '\0';
-        routes.names[routes.count++] = bytes_hash(bytes_of_str(name));
-        routes.heard_count += !json_is_true(json_object_get(json_array_get(list, i), "silent"));
+        routes.names[routes.count++] = hash;
+        if (!json_is_true(json_object_get(json_array_get(list, i), "silent"))) {
+            routes.names[i] = routes.names[routes.heard_count];
+            routes.names[routes.heard_count++] = hash;
+        }
     }
     return routes;
 }

@@ -56,7 +56,7 @@ struct load {
 struct load_routes {
     uint32_t *names; /* on the heap; the owner frees them */
     uint32_t count;
-    uint32_t heard_count; /* the other routes have left a PING unanswered */
+    uint32_t heard_count; /* these come first; the other routes have left a PING unanswered */
     bool is_known;        /* false: it has not listed them, or not all have a name */
 };
 

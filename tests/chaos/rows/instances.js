@@ -30,10 +30,15 @@ async function openPort() {
     return { port, server };
 }
 
+// Each instance of `web` has its own address, as pods do. HAProxy would lose all servers for a second whenever the
+// daemons of a partition name different ports of a single address.
+const addressOf = (port) => `127.1.${port >> 8}.${port & 255}`;
+
 const tagsOf = (name) => ['traefik.enable=true', `traefik.http.routers.${name}.rule=Path("/${name}")`];
 
 function register(site, port, name = 'web', pod = 'web.front') {
     return spawnChild('natter', ['register', name, '--port', port, '--check-http', `http://127.0.0.1:${port}/health`, '--check-timeout', '30s',
+        ...(name === 'web' ? ['--address', addressOf(port)] : []),
         ...tagsOf(name).flatMap((tag) => ['--tag', tag]), '--server', site.nats, '--token-file', `${site.tokens}/${pod}`], { stdio: 'ignore' });
 }
 
@@ -70,7 +75,7 @@ module.exports = async (row, site) => {
     const lookUp = async (name) => (await (blindDaemon ? newResolver({ timeout: 5000, tries: 1 }) : shared)
         .resolveSrv(`${name}.service.natter`)).map(({ port }) => port);
     const addMicroService = async (port) => new Svcm(await connectNats(row, site, 'web.front'))
-        .add({ name: 'web', version: '1.0.0', metadata: { port: `${port}`, tags: tagsOf('web').join() } });
+        .add({ name: 'web', version: '1.0.0', metadata: { address: addressOf(port), port: `${port}`, tags: tagsOf('web').join() } });
 
     const healthy = await several(6, (i) => addInstance(site, 'web', i < 3 ? (port) => register(sidecars, port) : addMicroService));
     const demoted = await several(3, () => addInstance(site, 'web', (port) => register(sidecars, port)));

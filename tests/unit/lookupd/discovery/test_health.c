@@ -416,6 +416,17 @@ Test(health, service_behind_a_broken_link_is_unknown_for_ten_minutes)
     cr_expect_str_eq(list_of(ALL), "");
 }
 
+Test(health, daemon_misses_a_node_that_only_one_other_node_hears)
+{
+    server_registers_with("c", "shop", NATTER);
+    starts(a, 1, "");
+    run_for(1);
+    server_leaves(a);
+    reports_route_to_a();
+    run_for(30);
+    cr_expect_str_eq(served(), "unknown");
+}
+
 static void expect_doubt(bool is_in_doubt)
 {
     cr_expect_str_eq(served(), is_in_doubt ? "unknown" : "");
