@@ -44,7 +44,7 @@ struct dns_port {
     struct channels channels;
     struct client_list active;
     struct client_list dropped; /* to make room; they close at the end of the turn */
-    unsigned tcp_turn; /* of the loop, in which TCP queries have taken <tcp_ns> */
+    unsigned tcp_turn;          /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
     ev_io udp[LISTENER_SOCKETS_MAX];
     size_t udp_count; /* 0: it does not serve yet */

@@ -70,7 +70,7 @@ module.exports = async (row, site) => {
         resolver.setServers([site.dns]);
         return resolver;
     };
-    // CoreDNS waits 2 s for a daemon that misses nodes. A resolver that has had fast answers gives up earlier, unlike glibc.
+    // CoreDNS waits 2 s for a daemon that misses nodes. After fast answers, this resolver gives up earlier.
     const shared = newResolver();
     const lookUp = async (name) => (await (blindDaemon ? newResolver({ timeout: 5000, tries: 1 }) : shared)
         .resolveSrv(`${name}.service.natter`)).map(({ port }) => port);
@@ -131,7 +131,7 @@ module.exports = async (row, site) => {
     }
 
     for (const [title, balancerPort] of balancers) {
-        const isFrozen = title === 'Traefik' && blindDaemon !== undefined; // it keeps what it had, and so loses no service
+        const isFrozen = title === 'Traefik' && blindDaemon; // it keeps what it had, and so loses no service
         for (const { name, node } of [{ name: 'web' }, ...databases, primary]) {
             row.repeat(`requests through ${title}`, { everyMs: name === 'web' ? 200 : 500 }, async () => {
                 const at = Date.now();

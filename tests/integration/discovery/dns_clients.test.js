@@ -1,5 +1,5 @@
 'use strict';
-// HAProxy, nginx, CoreDNS and dnsmasq ask the daemons, with the lines of the guides. Only addresses and ports are replaced.
+// HAProxy, nginx, CoreDNS and dnsmasq ask the daemons, with the guides' lines. Only addresses and ports are replaced.
 
 const assert = require('node:assert/strict');
 const { once } = require('node:events');

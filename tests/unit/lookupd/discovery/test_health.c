@@ -137,7 +137,9 @@ static const struct instance *first_instance(void)
 /* Lets time pass until the daemon has sent a question to node a, which has not answered it yet. */
 static void pass_until_asked(void)
 {
-    while (memmem(a->session->out.data, a->session->out.len, "$SRV.STATS", 10) == NULL)
+    const struct buffer *out = &a->session->out;
+
+    while (out->len == 0 || memmem(out->data, out->len, "$SRV.STATS", 10) == NULL)
         pass(0.05);
 }
 
