@@ -19,9 +19,9 @@ enum status_fate {
 
 /* X(status, -ERR text or NULL if the peer receives none, fate, reason shown for the closed connection)
  *
- * A remark such as "text names the account" means that the caller composes the -ERR itself. STATUS_AUTH_UNAVAILABLE means
- * that the node could not check a login, for example because keys were missing. It has no -ERR, so that the client
- * tries again, and does not take its credentials for wrong. */
+ * A remark such as "text names the account" means that the caller composes the -ERR itself. STATUS_AUTH_UNAVAILABLE
+ * means that the node could not check a login, for example because keys were missing. It has no -ERR, so that the
+ * client tries again, and does not take its credentials for wrong. */
 #define STATUS_TABLE(X)                                                                            \
     X(STATUS_OK, NULL, STAYS_OPEN, "")                                                             \
     X(STATUS_MORE, NULL, STAYS_OPEN, "") /* the parser needs more bytes; not an error */           \

@@ -105,7 +105,7 @@ struct option {
     bool skips_unsupported_words;
     bool splits_words; /* one string may contain several words, or none */
 
-    bool is_unstable;   /* it tunes an inner mechanism: see docs/reference/status.md#compatibility */
+    bool is_unstable; /* it tunes an inner mechanism: see docs/reference/status.md#compatibility */
     bool is_reloadable; /* SIGHUP changes it; otherwise it needs a restart */
     const char *help;   /* sentences, without the last full stop. --help shows the first one only */
 };

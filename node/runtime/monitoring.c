@@ -41,8 +41,8 @@ static const char *find_unreadiness(struct node *node)
     return broker_find_unready_module(&node->workers[SHARD_HOME].shard);
 }
 
-/* Authentication is unavailable if the node cannot check a login, for example because too many checks were queued. The node
- * reports that as a problem for this long, so that lookup daemons, which ask once per minute, cannot miss it. */
+/* Authentication is unavailable if the node cannot check a login, for example because too many checks were queued. The
+ * node reports that as a problem for this long, so that lookup daemons, which ask once per minute, cannot miss it. */
 #define AUTH_UNAVAILABLE_NS (90 * CLOCK_NS_PER_SEC)
 
 static const char *find_login_problem(struct node *node)

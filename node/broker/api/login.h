@@ -48,7 +48,8 @@ void login_wait(struct peer *p, struct slow_task *task);
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
  *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
- *   STATUS_AUTH_UNAVAILABLE     the check was not completed. Only nats.py gets an error, because other libraries give up
+ *   STATUS_AUTH_UNAVAILABLE
+ *                         the check was not completed. Only nats.py gets an error, because other libraries give up
  *                         after two. It counts as no failed login */
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
                   const char *reason);

@@ -92,6 +92,7 @@ Test(last_value_read, invalid_entries_are_rejected)
 Test(last_value_read, subjects_of_an_imported_stream_are_rejected)
 {
     cr_expect_null(build_auth(IMPORTER_KEEPS("x.*.tea")));
-    cr_expect_not_null(strstr(complaints, "let A publish through a service import"), "%s", complaints);
+    cr_expect_not_null(strstr(complaints, "let A publish through a service import"), "%s",
+                       complaints);
     cr_expect_not_null(build_auth(IMPORTER_KEEPS("p.>")), "%s", complaints);
 }

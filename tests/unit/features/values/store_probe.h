@@ -70,7 +70,7 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
         kept++;
     }
     assert(kept == s->history_count);
-    sum->kept += kept;
+    sum->history += kept;
     if (s->value != NULL) {
         sum->bytes += s->value->is_history ? 0 : entry_bytes(s->value);
         *(subject_has_value(s) ? &sum->values : &sum->deletions) += 1;
