@@ -11,6 +11,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/authority.h"
 #include "node/config/certificate.h"
 #include "node/config/credentials.h"
 
@@ -167,14 +168,15 @@ static enum status refuse_unavailable(struct peer *p, const char *reason)
 }
 
 /* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
- * Web clients often send an expired token, or nothing at all, which must not lock out their address. */
+ * Web clients often send an expired or revoked token, or nothing, which must not lock out their address. */
 static enum status refuse_login(struct peer *p, const char *reason)
 {
     struct shard *shard = p->shard;
     struct login *login = login_of(p);
 
     login->has_expired = reason == jwt_result_text(JWT_EXPIRED);
-    if (login->has_password || (login->has_other_secret && !login->has_expired))
+    if (login->has_password || (login->has_other_secret && !login->has_expired &&
+                                !text_equal(reason, AUTHORITY_USER_REVOKED)))
         address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                     shard->now_ns);
     return log_refusal(p, reason);

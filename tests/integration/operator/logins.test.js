@@ -129,6 +129,17 @@ it('answers each login of the vectors as nats-server does, and logs no token', a
     assert.doesNotMatch(server.log, /eyJ/);
 });
 
+it('does not let a revoked user lock out its address', async () => {
+    const operator = await Operator.create();
+    const account = await operator.account('SHOP');
+    const [ann, bob] = [await account.user('ann'), await account.user('bob')];
+    await account.update({ revocations: { [ann.public]: now() + 60 } });
+    const server = await operatorNode(() => `${operator.config()}\nmax_failed_logins_per_ip: 2`);
+    for (let i = 0; i < 3; i++) assert.equal(await open(server.port, ann).state(), VIOLATION);
+    await join(server.port, bob);
+    await server.stop();
+});
+
 describe('a node with a memory resolver', () => {
     let operator, server, admin, bystander;
     let more = '';

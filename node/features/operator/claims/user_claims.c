@@ -1,6 +1,7 @@
 #include "node/features/operator/claims/user_claims.h"
 
 #include "lib/base/clock.h"
+#include "node/config/authority.h"
 #include "node/config/credentials.h"
 #include "node/features/operator/claims/operator.h"
 #include "node/features/operator/claims/user_rights.h"
@@ -265,7 +266,7 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
     if (rights->is_bearer && account->disallows_bearer)
         return "the account does not allow bearer tokens";
     return nats_jwt_is_revoked(account->revocations, jwt->subject, jwt->issued_s)
-               ? "the user is revoked"
+               ? AUTHORITY_USER_REVOKED
                : NULL;
 }
 
