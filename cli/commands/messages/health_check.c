@@ -17,6 +17,7 @@
 struct checker {
     struct health_check check;
     char failure[OUTPUT_SIZE]; /* empty: it passes */
+    bool has_warning;
 };
 
 static struct {
@@ -28,8 +29,9 @@ static struct {
     bool is_failing;
 } health = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-/* libcurl limits the time for TCP and HTTP, including DNS. */
-static void check_network(const struct health_check *c, char failure[OUTPUT_SIZE])
+/* This function and the next return true if the failure is one that Consul takes for a warning. libcurl limits the time
+ * for TCP and HTTP, including DNS. */
+static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE])
 {
     long http_status = 0;
     CURL *curl = curl_easy_init();
@@ -50,18 +52,19 @@ static void check_network(const struct health_check *c, char failure[OUTPUT_SIZE
         snprintf(failure, OUTPUT_SIZE, "no answer in time");
     else if (code != CURLE_OK)
         snprintf(failure, OUTPUT_SIZE, "%s", curl_easy_strerror(code));
-    else if (c->url != NULL && http_status / 100 != 2 &&
-             !(c->allows_warning && http_status == HTTP_TOO_MANY_REQUESTS))
+    else if (c->url != NULL && http_status / 100 != 2)
         snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", http_status);
+    return code == CURLE_OK && http_status == HTTP_TOO_MANY_REQUESTS;
 }
 
 /* The reason is the first line that the command has printed, or else how it has ended. */
-static void check_command(const struct health_check *c, char failure[OUTPUT_SIZE])
+static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE])
 {
+    int exit_status = 0;
     const struct shell_command command = {.command = c->command,
                                           .program = c->program,
                                           .timeout_ms = c->timeout_ms,
-                                          .status_max = c->allows_warning ? 1 : 0,
+                                          .exit_status = &exit_status,
                                           .captures_errors = true,
                                           .leaves_nothing = true};
     struct buffer output;
@@ -79,25 +82,32 @@ static void check_command(const struct health_check *c, char failure[OUTPUT_SIZE
             snprintf(failure, OUTPUT_SIZE, "%.*s", (int)len, rest.data);
     }
     buffer_fini(&output);
+    return exit_status == 1;
 }
 
-static bool passes(const struct health_check *c, char failure[OUTPUT_SIZE])
+static bool passes(const struct health_check *c, char failure[OUTPUT_SIZE], bool *has_warning)
 {
     *failure = '\0';
-    (c->tcp != NULL || c->url != NULL ? check_network : check_command)(c, failure);
+    *has_warning = (c->tcp != NULL || c->url != NULL ? check_network : check_command)(c, failure) &&
+                   c->allows_warning;
+    if (*has_warning)
+        *failure = '\0';
     return *failure == '\0';
 }
 
 /* The first failing check gives the instance its reason. */
-static void set_result(struct checker *checker, const char failure[OUTPUT_SIZE])
+static void set_result(struct checker *checker, const char failure[OUTPUT_SIZE], bool has_warning)
 {
     const char *reason = "";
 
     pthread_mutex_lock(&health.lock);
     memcpy(checker->failure, failure, OUTPUT_SIZE);
-    for (size_t i = 0; i < HEALTH_CHECKS_MAX && *reason == '\0'; i++)
+    checker->has_warning = has_warning;
+    for (size_t i = 0; i < HEALTH_CHECKS_MAX && *reason == '\0'; i++) {
         reason = health.checkers[i].failure;
-    micro_service_set_check(reason);
+        has_warning |= health.checkers[i].has_warning;
+    }
+    micro_service_set_check(reason, has_warning);
     if (*reason != '\0' && !health.is_failing)
         report_error("the check of %s fails: %s", health.label, reason);
     else if (*reason == '\0' && health.is_failing)
@@ -114,17 +124,18 @@ static void *keep_checking(void *arg)
     uint64_t deadline_ns = clock_now_ns() + health.patience_ms * CLOCK_NS_PER_MS;
     char failure[OUTPUT_SIZE];
     uint64_t failures = 0;
+    bool has_warning;
 
-    while (!passes(c, failure) && clock_now_ns() < deadline_ns)
+    while (!passes(c, failure, &has_warning) && clock_now_ns() < deadline_ns)
         nats_Sleep(INTERRUPT_POLL_MS);
-    set_result(checker, failure);
+    set_result(checker, failure, has_warning);
     pthread_barrier_wait(&health.first_results);
     for (;;) {
         /* nats_Sleep() overflows at 72 minutes. */
         nanosleep(&(struct timespec){c->interval_ms / 1000, c->interval_ms % 1000 * 1000000}, NULL);
-        failures = passes(c, failure) ? 0 : failures + 1;
+        failures = passes(c, failure, &has_warning) ? 0 : failures + 1;
         if (failures == 0 || failures >= c->failures)
-            set_result(checker, failure);
+            set_result(checker, failure, has_warning);
     }
     return NULL;
 }

@@ -20,7 +20,7 @@ struct health_check {
     char *const *program; /* the same without a shell: a name and arguments, and then NULL */
     const char *ca_file;  /* for <url>; NULL: the system's CAs */
     bool skips_verify;    /* <url> may have any certificate */
-    bool allows_warning;  /* HTTP status 429 and exit status 1 pass, too */
+    bool allows_warning;  /* HTTP status 429 and exit status 1 pass with a warning */
     uint32_t failures;    /* in a row, until a passing check counts as failed; 0 is like 1 */
     int64_t interval_ms;  /* from the end of one run to the start of the next */
     int64_t timeout_ms;

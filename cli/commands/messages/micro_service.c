@@ -265,12 +265,12 @@ const char *micro_service_id(void)
     return service.id;
 }
 
-void micro_service_set_check(const char *failure)
+void micro_service_set_check(const char *failure, bool has_warning)
 {
     pthread_mutex_lock(&service.lock);
     json_decref(service.check);
     service.check = *failure == '\0'
-                        ? json_pack("{s:s}", "check", "passing")
+                        ? json_pack("{s:s}", "check", has_warning ? "warning" : "passing")
                         : json_pack("{s:s, s:s}", "check", "failing", "output", failure);
     service.is_failing = *failure != '\0';
     pthread_mutex_unlock(&service.lock);

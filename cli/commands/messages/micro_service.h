@@ -48,8 +48,8 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
 const char *micro_service_id(void);
 
 /* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed.
- * Any thread may call it. */
-void micro_service_set_check(const char *failure);
+ * <has_warning> counts only then, and only for Consul's API. Any thread may call it. */
+void micro_service_set_check(const char *failure, bool has_warning);
 
 /* Tells the lookup daemons at once whether the check fails, unless the connection is lost. Of the first
  * connection, it also notes the node and the address, which all connections report. Call it regularly. */

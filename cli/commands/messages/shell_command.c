@@ -238,6 +238,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
 {
     struct child child = {
         .command = c, .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_PER_MS};
+    bool has_exited = false;
     bool is_complete;
     pid_t guard;
     int status;
@@ -266,9 +267,11 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out");
     else if (!WIFEXITED(status))
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d killed the command", WTERMSIG(status));
-    else if (code > c->status_max)
-        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command failed with status %d", code);
     else
-        return true;
-    return false;
+        has_exited = true;
+    if (has_exited && c->exit_status != NULL)
+        *c->exit_status = code;
+    if (has_exited && code != 0)
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command failed with status %d", code);
+    return has_exited && code == 0;
 }

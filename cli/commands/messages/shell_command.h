@@ -17,10 +17,9 @@
 
 struct shell_command {
     const char *command;
-    char *const
-        *program;   /* in place of <command>, without a shell: a name, its arguments, and NULL */
-    int status_max; /* the highest exit status that counts as success */
-    const char *subject; /* NULL: there is no request */
+    char *const *program; /* instead, without a shell: a name, its arguments, and NULL */
+    int *exit_status;     /* receives that of a command that has exited in time; may be NULL */
+    const char *subject;  /* NULL: there is no request */
     struct bytes payload;
     int64_t timeout_ms;
     bool leaves_nothing;  /* its process group is killed when it ends, or when natter does */

@@ -18,11 +18,27 @@ struct answer {
     struct query query;
     struct buffer *out;
     const char *datacenter;
-    json_t *listed; /* the names so far, in a list without repeats */
+    const char *only_status; /* of the checks to list; NULL: any */
+    json_t *listed;          /* the names so far, in a list without repeats */
 };
 
+/* As in Consul, DNS serves an instance with a warning, but a query for "passing" omits it. GitLab relies on that to
+ * tell its primary database from the replicas. */
+static const char *check_status_of(const struct instance *instance)
+{
+    if ((DIRECTORY_STATUS(instance->status) & DIRECTORY_HEALTHY) == 0)
+        return "critical";
+    return instance->stats.has_warning ? "warning" : "passing";
+}
+
+static bool is_omitted(const struct answer *answer, const struct instance *instance)
+{
+    return answer->only_status != NULL &&
+           strcmp(answer->only_status, check_status_of(instance)) != 0;
+}
+
 /* "passing" without a value means true. */
-static bool read_passing(struct api_call *call, struct query *query)
+static bool read_passing(struct api_call *call, struct answer *answer)
 {
     char text[8];
     enum http_parameter found = http_request_parameter(call->request, "passing", text, sizeof text);
@@ -31,7 +47,8 @@ static bool read_passing(struct api_call *call, struct query *query)
     if (found == HTTP_PARAMETER_MISSING || bytes_equal_str(value, "0") ||
         bytes_equal_nocase(value, "false"))
         return true;
-    query->selects.statuses = DIRECTORY_HEALTHY;
+    answer->query.selects.statuses = DIRECTORY_HEALTHY;
+    answer->only_status = "passing";
     if (value.len == 0 || bytes_equal_str(value, "1") || bytes_equal_nocase(value, "true"))
         return true;
     call_refuse(call, 400, "INVALID_ARG_PASSING");
@@ -68,7 +85,7 @@ static bool begin_answer(struct api_call *call, struct answer *answer, unsigned 
         return false;
     answer->query.selects.statuses = statuses;
     answer->query.selects.ignores_case = true;
-    if (!read_passing(call, &answer->query) || !read_datacenter(call, answer) ||
+    if (!read_passing(call, answer) || !read_datacenter(call, answer) ||
         !query_is_due(call, &answer->query))
         return false;
     /* Consul's client for Go refuses an answer without the last two. */
@@ -78,12 +95,15 @@ static bool begin_answer(struct api_call *call, struct answer *answer, unsigned 
     return true;
 }
 
-static void list_instances(struct api_call *call, directory_instance_fn *put, unsigned statuses)
+static void list_instances(struct api_call *call, directory_instance_fn *put, unsigned statuses,
+                           const char *only_status)
 {
     struct answer answer;
 
     if (!begin_answer(call, &answer, statuses))
         return;
+    if (only_status != NULL)
+        answer.only_status = only_status;
     json_put_open(answer.out, NULL, '[');
     directory_instances(answer.query.directory, &answer.query.selects, put, &answer);
     json_put_close(answer.out, ']');
@@ -208,7 +228,7 @@ static bool put_catalog_entry(void *arg, const struct instance *instance)
 
 void api_consul_catalog(struct api_call *call)
 {
-    list_instances(call, put_catalog_entry, 0);
+    list_instances(call, put_catalog_entry, 0, NULL);
 }
 
 /* --- GET /v1/health/checks/NAME, state/STATE, service/NAME ------------------------------------ */
@@ -220,13 +240,14 @@ static bool put_check(void *arg, const struct instance *instance)
     char reason[INSTANCE_REASON_SIZE];
     char id[sizeof "service:" + SUBJECTS_WORD_MAX];
 
+    if (is_omitted(answer, instance))
+        return true;
     snprintf(id, sizeof id, "service:%.*s", BYTES_ARG(instance->id));
     json_put_open(out, NULL, '{');
     json_put_text(out, "Node", machine_of(instance));
     json_put_str(out, "CheckID", id);
     json_put_str(out, "Name", "natter");
-    json_put_str(out, "Status",
-                 DIRECTORY_STATUS(instance->status) & DIRECTORY_HEALTHY ? "passing" : "critical");
+    json_put_str(out, "Status", check_status_of(instance));
     json_put_str(out, "Notes", instance_status_name(instance->status));
     json_put_text(out, "Output",
                   answer->query.shows_details ? instance_reason(instance, reason)
@@ -241,21 +262,24 @@ static bool put_check(void *arg, const struct instance *instance)
 
 void api_consul_checks(struct api_call *call)
 {
-    list_instances(call, put_check, 0);
+    list_instances(call, put_check, 0, NULL);
 }
 
 void api_consul_state(struct api_call *call)
 {
     unsigned statuses = DIRECTORY_STATUS(INSTANCE_STATUSES); /* no instance has it */
+    const char *only_status = strcmp(call->name, "passing") == 0   ? "passing"
+                              : strcmp(call->name, "warning") == 0 ? "warning"
+                                                                   : NULL;
 
     if (strcmp(call->name, "any") == 0)
         statuses = ~0U; /* not 0, since fabio routes by these: see directory_can_answer() */
-    else if (strcmp(call->name, "passing") == 0)
+    else if (only_status != NULL)
         statuses = DIRECTORY_HEALTHY;
     else if (strcmp(call->name, "critical") == 0)
         statuses = ~DIRECTORY_HEALTHY;
     call->name[0] = '\0';
-    list_instances(call, put_check, statuses);
+    list_instances(call, put_check, statuses, only_status);
 }
 
 static bool put_health_entry(void *arg, const struct instance *instance)
@@ -263,6 +287,8 @@ static bool put_health_entry(void *arg, const struct instance *instance)
     struct answer *answer = arg;
     struct buffer *out = answer->out;
 
+    if (is_omitted(answer, instance))
+        return true;
     json_put_open(out, NULL, '{');
     json_put_open(out, "Node", '{');
     put_node_members(answer, instance, "Meta");
@@ -287,7 +313,7 @@ static bool put_health_entry(void *arg, const struct instance *instance)
 
 void api_consul_health(struct api_call *call)
 {
-    list_instances(call, put_health_entry, 0);
+    list_instances(call, put_health_entry, 0, NULL);
 }
 
 /* --- the other paths -------------------------------------------------------------------------- */
@@ -311,7 +337,7 @@ static bool put_machine(void *arg, const struct instance *instance)
 
 void api_consul_nodes(struct api_call *call)
 {
-    list_instances(call, put_machine, 0);
+    list_instances(call, put_machine, 0, NULL);
 }
 
 /* Consul clients ask each datacenter in this list. With the names of clusters, they would find each instance twice. */

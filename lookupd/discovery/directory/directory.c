@@ -332,7 +332,8 @@ static uint64_t digest_instance(const struct instance *instance)
                                   bytes_of_str(instance->client.name),
                                   bytes_of_str(instance->client.ip),
                                   bytes_of_str(instance_status_name(instance->status))};
-    uint64_t digest = instance->stats.endpoints_digest + instance->client.cid;
+    uint64_t digest =
+        instance->stats.endpoints_digest + instance->client.cid * 2 + instance->stats.has_warning;
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         digest = bytes_digest(texts[i], digest);

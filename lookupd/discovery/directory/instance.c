@@ -298,6 +298,7 @@ static void read_check(struct bytes data, struct instance_stats *stats,
     struct bytes members[2];
 
     json_scan_members(data, (const char *const[]){"check", "output", NULL}, members);
+    stats->has_warning |= bytes_equal_str(members[0], "\"warning\"");
     if (!bytes_equal_str(members[0], "\"failing\""))
         return;
     stats->fails_check = true;

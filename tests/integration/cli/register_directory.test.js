@@ -129,7 +129,7 @@ test('each check has its own interval and timeout, and one that hangs delays no 
         { tcp: `:${broker.port}`, interval: '5m' }] },
     { name: 'hasty', check: { args: ['sleep', '600'], interval: '1h', timeout: '10ms' } },
     { name: 'missing', check: { args: ['/missing'], interval: '1h' } }] } }))
-    assert.deepEqual(await checkOf('many'), { check: 'passing' })
+    assert.deepEqual(await checkOf('many'), { check: 'warning' })
     assert.match((await checkOf('hasty')).output, /timed out/)
     assert.match((await checkOf('missing')).output, /status 127/)
     write(dir, { hang: '' })
@@ -137,11 +137,11 @@ test('each check has its own interval and timeout, and one that hangs delays no 
     write(dir, { full: '' })
     await until(async () => (await checkOf('many')).output === 'disk full', 'the other check fails')
     fs.rmSync(path.join(dir, 'full'))
-    await until(async () => (await checkOf('many')).check === 'passing', 'it passes again')
+    await until(async () => (await checkOf('many')).check === 'warning', 'it passes again')
     assert.equal(fs.readFileSync(path.join(dir, 'runs'), 'utf8'), '\n')
 })
 
-test('tls_skip_verify accepts any certificate, and status 429 passes', async (t) => {
+test('tls_skip_verify accepts any certificate, and status 429 is a warning', async (t) => {
     const dir = newFolder()
     const [key, cert] = ['key.pem', 'cert.pem'].map((name) => path.join(dir, name))
     execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-keyout', key, '-out', cert,
@@ -153,7 +153,7 @@ test('tls_skip_verify accepts any certificate, and status 429 passes', async (t)
     const check = { http: `https://127.0.0.1:${web.address().port}/`, interval: '1h', timeout: '45s' }
     register(t, write(dir, { 'a.json': { services: [{ name: 'strict', check }, { name: 'lax', check: { ...check, TLSSkipVerify: true } }] } }))
     assert.match((await checkOf('strict')).output, /certificate/)
-    assert.deepEqual(await checkOf('lax'), { check: 'passing' })
+    assert.deepEqual(await checkOf('lax'), { check: 'warning' })
 })
 
 test('SIGHUP touches only the services that have changed, and none if a file is invalid', async (t) => {

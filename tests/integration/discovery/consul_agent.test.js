@@ -61,6 +61,20 @@ it('Consul and natter give the same DNS answers, also after checks fail and afte
 
     await bothServe({ db: '10.0.0.1:6432', 'primary.db': '10.0.0.1:6432', web: '10.0.0.3:80', 'v1.web': '10.0.0.3:80', cache: '127.0.0.1:6379' });
 
+    // DNS serves an instance with a warning, but it is not passing.
+    async function bothReport(status) {
+        for (const [who, httpPort] of [['Consul', port], ['natter', daemon.httpPort]]) {
+            const get = async (target) => (await fetch(`http://127.0.0.1:${httpPort}/v1/health/${target}`)).json();
+            await until(async () => (await get('checks/cache'))[0]?.Status === status, `${who} reports ${status}`);
+            assert.equal((await get('service/cache?passing')).length, Number(status === 'passing'), who);
+            for (const state of ['passing', 'warning'])
+                assert.equal((await get(`state/${state}`)).some((check) => check.ServiceName === 'cache'), state === status, who);
+        }
+    }
+    await bothReport('warning');
+    write('exit-status', 0);
+    await bothReport('passing');
+
     Object.assign(statuses, { '/primary': 503, '/replica': 200 });
     write('exit-status', 2);
     const replica = { db: '10.0.0.2:6432', 'replica.db': '10.0.0.2:6432' };
