@@ -134,7 +134,7 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
             auth_report(
                 r, entry->place,
                 "work_queues: an entry needs max_wait, the time that a job may stay queued. "
-                "For requests, use the callers' timeout minus the duration of a job, such as 1s. "
+                "For requests, use the callers' timeout minus twice the duration of a job. "
                 "For background jobs, use a separate entry with up to 10m");
         else
             add_rule(r, entry->place, &rule, account);
