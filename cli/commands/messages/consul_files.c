@@ -216,7 +216,7 @@ static bool add_service(struct reader *r, json_t *given)
     json_auto_t *checks = json_array();
     json_auto_t *given_checks = NULL;
     json_t *metadata;
-    char what[REPORT_LINE_MAX];
+    char what[PATH_MAX + sizeof ": service.name"];
     const char *name;
     const char *id;
 
