@@ -215,8 +215,9 @@ Test(work_queue, request_from_another_account_waits_and_is_answered)
     struct client *c;
 
     configure("accounts { A { users: [ {user: ann, password: x} ], exports: [ {service: "
-              "\"jobs.>\"} ]\n" RULE_WITH_WAIT("5m", "") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
-                                  "{service: {account: A, subject: \"jobs.>\"}} ] } }");
+              "\"jobs.>\"} ]\n" RULE_WITH_WAIT(
+                  "5m", "") "}\nB { users: [ {user: bob, password: x} ], imports: [ "
+                            "{service: {account: A, subject: \"jobs.>\"}} ] } }");
     publisher = join_as(1, "bob");
     c = join_as(2, "ann");
     say(publisher, "SUB in 9\r\n" REQUEST("1"));
