@@ -11,10 +11,10 @@ class Feed {
     messages = [];
     readers = [];
 
-    // With <isKept>, neither a reconnect nor a failure excuses a missing message. Only a gap in its place does.
+    // With <hasHistory>, neither a reconnect nor a failure excuses a missing message. Only a gap in its place does.
     // A node may hold a message back for <heldMs>.
-    constructor(row, name, { isKept = false, heldMs = 0 } = {}) {
-        Object.assign(this, { row, name, isKept, delayMsMax: heldMs + row.wayMsMax });
+    constructor(row, name, { hasHistory = false, heldMs = 0 } = {}) {
+        Object.assign(this, { row, name, hasHistory, delayMsMax: heldMs + row.wayMsMax });
         row.count(`${name} received`, 0);
         row.atEnd(() => this.readers.flatMap((reader) => [...this.faultsOf(reader)]));
     }
@@ -58,7 +58,7 @@ class Feed {
         for (const { message, arrivedAt, breaks, gaps } of reader.arrivals) {
             if (seen.has(message)) {
                 // A reader that reconnects quickly can overtake a plain message on its way to the next node.
-                const mayRepeat = this.isKept ? seen.get(message).gaps < gaps : seen.get(message).breaks < breaks;
+                const mayRepeat = this.hasHistory ? seen.get(message).gaps < gaps : seen.get(message).breaks < breaks;
                 yield fault('twice', message, { isExcused: message.isInterrupted || mayRepeat });
             } else if (message.isConfirmed) {
                 // Confirmations skip a node that is late or partitioned, so history messages on such a way can change
@@ -66,7 +66,7 @@ class Feed {
                 const later = newest.get(message.source);
                 if (message.number < later?.number) {
                     const isExcused = this.row.stalledMs(message.at, arrivedAt) >= LATE_NODE_MS / 2 || this.mayOvertake(later, message);
-                    yield fault('out of order', message, this.isKept && { nodes: wayOf(message), isExcused });
+                    yield fault('out of order', message, this.hasHistory && { nodes: wayOf(message), isExcused });
                 } else if (message.source) {
                     newest.set(message.source, message);
                 }
@@ -81,9 +81,10 @@ class Feed {
         }
         for (const message of this.messages) {
             if (!message.isConfirmed || seen.has(message)) continue;
-            // A PONG confirms only that one node has the message, so a kept one can die with that node.
+            // A PONG confirms only that one node has the message, so a stored one can die with that node.
             const hasDied = this.row.column.endsConnections && message.source?.wasAway?.(message.at, message.at + this.delayMsMax);
-            yield fault('missing', message, this.isKept ? { isExcused: this.fellIntoGap(message, reader) || hasDied }
+            yield fault('missing', message, this.hasHistory
+                ? { isExcused: this.fellIntoGap(message, reader) || hasDied }
                 : { nodes: wayOf(message), isExcused: this.fellIntoBreak(message, reader) });
         }
     }

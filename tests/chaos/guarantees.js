@@ -18,7 +18,7 @@ const seconds = (ms) => `${Math.ceil(ms / 100) / 10} s`;
 // What a failure may cost a row.
 function harm(row, { harms, blindDaemon, hiddenNode, listsNodes }) {
     const way = harms.length > 1 ? 'across the link' : 'through that node';
-    if (ROWS[row].isKept) return `only messages ${way} may be late or cause a \`gap\``;
+    if (ROWS[row].hasHistory) return `only messages ${way} may be late or cause a \`gap\``;
     if (row !== 'instances') return `only traffic ${way} may be lost`;
     if (listsNodes) return 'sidecars with a list of nodes stay listed';
     if (hiddenNode) return 'one daemon may omit instances behind its link, but denies no service';
@@ -27,12 +27,12 @@ function harm(row, { harms, blindDaemon, hiddenNode, listsNodes }) {
 
 function bound(row, column) {
     if (row === 'problems') return column.problem ? `\`${column.problem}\` within ${seconds(column.namedMs)}${column.remains ? `, then \`${column.remains}\`` : ''}` : column.leaves ? 'only slow consumers and their losses' : 'empty afterwards';
-    const { delayMs, isKept, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
+    const { delayMs, hasHistory, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
     const reconnectTime = seconds(delayMs + slackMs);
     const reconnects = column.reconnects > 1 ? `up to ${column.reconnects} reconnects of ${reconnectTime} each` : `one reconnect of ${reconnectTime}`;
     if (column.harms) return column.endsConnections ? `reconnects within ${reconnectTime}; ${harm(row, column)}` : harm(row, column);
     const whole = row === 'instances' ? 'all instances stay listed' : 'no loss';
-    if (column.reconnects > 0) return `${reconnects}; ${isKept || row === 'instances' ? whole : 'loss only while reconnecting'}`;
+    if (column.reconnects > 0) return `${reconnects}; ${hasHistory || row === 'instances' ? whole : 'loss only while reconnecting'}`;
     return ['jobs', 'instances'].includes(row) ? whole : `${whole}; delivered within ${seconds(column.wayMs ?? wayMs)}`;
 }
 

@@ -45,12 +45,12 @@ const COLUMNS = {
 };
 
 // Each has a file in rows/, except for `problems`, which is part of every run. They connect in this order.
-// <delayMs> is the longest time that their libraries wait before a reconnect. <isKept>: they read a history.
+// <delayMs> is the longest time that their libraries wait before a reconnect. <hasHistory>: they read a history.
 // The row `fanout` has more time, because one process does the work of all its browsers.
 const ROWS = {
-    fanout: { title: '10,000 `EventSource` subscribers with tokens', isKept: true, delayMs: 2250, slackMs: 17_750, wayMs: 20_000 },
-    browsers: { title: 'browsers with history and presence', isKept: true, delayMs: 500 },
-    malicious: { title: 'other clients, while one end user attacks the node', isKept: true, delayMs: 2250 },
+    fanout: { title: '10,000 `EventSource` subscribers with tokens', hasHistory: true, delayMs: 2250, slackMs: 17_750, wayMs: 20_000 },
+    browsers: { title: 'browsers with history and presence', hasHistory: true, delayMs: 500 },
+    malicious: { title: 'other clients, while one end user attacks the node', hasHistory: true, delayMs: 2250 },
     redis: { title: 'Redis clients', delayMs: 100 },
     mqtt: { title: 'MQTT devices with wills', delayMs: 1000 },
     nats: { title: 'NATS subscribers and services', delayMs: 2100, hasPods: true },

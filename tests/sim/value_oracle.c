@@ -25,8 +25,8 @@ struct published_value {
 
 struct value_publisher {
     struct sim_client *client;
-    uint32_t kept_from;  /* its node has kept this message and the later ones */
-    bool may_be_offline; /* its node lacked memory when it connected */
+    uint32_t stored_from; /* its node has stored this message and the later ones */
+    bool may_be_offline;  /* its node lacked memory when it connected */
 };
 
 struct value_subject {
@@ -125,7 +125,7 @@ struct sim_client *value_oracle_publisher(struct sim_node *node, unsigned accoun
     sim_client_join(p->client, account, false);
     sim_client_sayf(p->client, "PUB online.%u 1\r\n1\r\n", oracle.publisher_count++);
     p->may_be_offline = allocations_fail_at(node);
-    p->kept_from = stores_have_rules(node) ? 0 : oracle.count + 1;
+    p->stored_from = stores_have_rules(node) ? 0 : oracle.count + 1;
     for (unsigned i = 0; i < VALUE_OWN_SUBJECTS; i++)
         add_subject(account);
     return p->client;
@@ -202,7 +202,7 @@ void value_oracle_forget(const struct sim_node *node)
 {
     for (unsigned i = 0; i < oracle.publisher_count; i++) {
         if (oracle.publishers[i].client->socket.node == node)
-            oracle.publishers[i].kept_from = oracle.count + 1;
+            oracle.publishers[i].stored_from = oracle.count + 1;
     }
     /* The node may not have read these messages yet. */
     for (uint32_t n = oracle.rested + 1; n <= oracle.count; n++) {
@@ -227,7 +227,7 @@ void value_oracle_note_rest(void)
 /* Whether the message has got its version from its publisher's node. */
 static bool has_version(uint32_t number)
 {
-    return number >= oracle.publishers[oracle.messages[number].publisher].kept_from;
+    return number >= oracle.publishers[oracle.messages[number].publisher].stored_from;
 }
 
 static void check_calm(const struct value_subscriber *s, uint32_t number)
@@ -364,7 +364,7 @@ static bool must_be_last(const struct value_subject *subject)
 {
     const struct value_publisher *p = &oracle.publishers[oracle.messages[subject->last].publisher];
 
-    return !subject->allows_any && !p->client->is_gone && subject->last >= p->kept_from;
+    return !subject->allows_any && !p->client->is_gone && subject->last >= p->stored_from;
 }
 
 static const char *subscriber_flaw(const struct value_subscriber *s)
@@ -454,7 +454,7 @@ const char *value_oracle_presence_flaw(struct sim *sim)
         char name[24];
 
         if (!c->is_gone &&
-            (oracle.publishers[i].kept_from != 0 || oracle.publishers[i].may_be_offline))
+            (oracle.publishers[i].stored_from != 0 || oracle.publishers[i].may_be_offline))
             continue;
         snprintf(name, sizeof name, "online.%u", i);
         for (const struct sim_node *node = sim->nodes; node < sim->nodes + sim->node_count;

@@ -59,7 +59,7 @@ void value_oracle_begin_calm(void);
 void value_oracle_end_calm(void);
 
 /* The nodes of a cluster that have the option have the same values. If the last publisher is in that cluster, and its
- * node has kept its message, that is the value. Each subscriber has received its node's values last.
+ * node has stored its message, that is the value. Each subscriber has received its node's values last.
  *
  * A message without a stamp drops the value only at the nodes that it reaches, so its subject is left out. */
 const char *value_oracle_flaw(struct sim *sim);

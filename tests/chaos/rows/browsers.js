@@ -79,7 +79,7 @@ async function findLeftOvers(site, residents) {
 }
 
 module.exports = async (row, site) => {
-    const chat = new Feed(row, 'kept messages', { isKept: true });
+    const chat = new Feed(row, 'stored messages', { hasHistory: true });
     const residents = await several(24, (i) => openBrowser(row, site, `resident${i}`, chat.reader(row.connection()),
         row.column.delaysConnections && i < 9 ? FIRST_TOKEN_SECONDS : undefined));
     await until(() => residents.every(({ online }) => online.size === residents.length));

@@ -12,7 +12,7 @@ const BURST = 20;
 const PAUSE_MS = 5000;
 
 module.exports = async (row, site) => {
-    const feed = new Feed(row, 'kept messages', { isKept: true });
+    const feed = new Feed(row, 'stored messages', { hasHistory: true });
     os.setPriority(Math.min(os.getPriority() + 5, 19)); // real browsers take no CPU time from other clients
     Error.stackTraceLimit = 0; // each reconnect makes errors
 

@@ -22,7 +22,7 @@ function attack(site, endUser, text) {
 }
 
 module.exports = async (row, site) => {
-    const feed = new Feed(row, 'kept messages', { isKept: true });
+    const feed = new Feed(row, 'stored messages', { hasHistory: true });
     await several(3, () => openStream(row, site, 'ann', 'user.ann.>', feed.reader(row.connection())));
 
     await several(3, async (i) => {

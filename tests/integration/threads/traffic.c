@@ -564,7 +564,7 @@ static const char *lacks_stored(const struct subscriber *s)
     static char text[128];
 
     if ((s->role->flags & READS) != 0 && s->has_skipped && !s->knows_of_gap)
-        return "the notice of a gap, for a reader that has missed kept messages";
+        return "the notice of a gap, for a reader that has missed stored messages";
     for (unsigned from = 0; (s->role->kinds & BIT(VALUE)) != 0 && from < PUBLISHERS; from++) {
         for (unsigned key = 0; key < VALUE_KEYS; key++) {
             unsigned known = s->heard_sid == s->sid ? s->values[from][key] : 0;
