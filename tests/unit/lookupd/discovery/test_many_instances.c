@@ -184,7 +184,7 @@ Test(crowds, greedy_account_does_not_hide_the_problems_and_metrics_of_others)
     cr_expect_eq(count_of(ask_text("/problems"), "\"service_down\""), 21);
     cr_expect_eq(
         count_of(ask_text("/metrics"),
-                 "healthy_instances{service=\"mute\",account=\"$G\",cluster=\"shop\"} 0\n"),
+                 "_healthy_instances{service=\"mute\",account=\"$G\",cluster=\"shop\"} 0\n"),
         1);
-    cr_expect_eq(count_of(ask_text("/metrics"), "healthy_instances{"), 1002);
+    cr_expect_eq(count_of(ask_text("/metrics"), "_healthy_instances{"), 1002);
 }
