@@ -97,8 +97,8 @@ external:
   publish: []
   # Ports that this Service or an Ingress may expose without authentication, such as `[websocket]`.
   allowAnonymous: []
-  # External host name or address of the Service, which lookup daemons return to clients. For a NodePort, it defaults
-  # to the addresses of the machines.
+  # External host name or address of the Service, for certificates and for the ports that nodes advertise. For a
+  # NodePort, it defaults to the addresses of the machines.
   host: ""
   # Load balancer port for `nats`. The other ports keep their internal numbers.
   port: 4222
