@@ -200,6 +200,7 @@ Test(flush_paused, paused_node_disconnects_no_client)
 
     if (node_is_reference())
         return; /* it closes clients that have not logged in */
+    cr_assert(node_logs(node, "node.ready"));
     cr_assert(wire_open(&half_upgraded, websocket_port, 0));
     wire_send_text(&half_upgraded, HALF_UPGRADE);
     cr_assert(wire_open(&half_logged_in, node_port(node), 0));

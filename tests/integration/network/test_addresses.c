@@ -93,7 +93,9 @@ Test(addresses, hub_with_only_ipv6_advertises_that_address_to_leaf_nodes)
     network_new(1);
     network_readdress(0, "fd00::1");
     network_start_with(0, CLUSTER " }, leafnodes { port: 7422 }");
-    network_enter(0);
+    connect_client(&near, 0);
+    cr_assert(wire_await(&near, "PONG")); /* the node has opened all its ports */
+    wire_close(&near);
     cr_assert(wire_open(&leaf, 7422, 0));
     wire_send_text(&leaf, "CONNECT {\"name\":\"edge\"}\r\n");
     wait_for_url(&leaf, "\"[fd00::1]:7422\"");
