@@ -158,6 +158,9 @@ describe('a drained node', { concurrency: 4 }, () => {
         const [node, small] = [await startNode(cluster), await startNode(cluster, 'max_connections: 2')];
         const clients = await Promise.all([1, 2, 3].map(() => connectNats(t, node.url)));
         await until(async () => (await daemon.nodes()).some(({ load }) => load?.connections === 3), 'the node reports its clients');
+        // The daemon reads a node's limit together with its problems, and shows only those.
+        small.reload('max_connections: 2, no_such_option: 1');
+        await until(async () => (await daemon.json('/problems')).problems.some(({ kind }) => /reload/.test(kind)), 'the daemon knows the limit');
         await drain(daemon, node);
         await until(async () => (await daemon.json('/problems')).problems.some(({ text }) => /keeps its clients/.test(text)), '/problems says so');
         await acceptsClients(node);
