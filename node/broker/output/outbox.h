@@ -107,7 +107,7 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
  * It does not copy from a block that so many outboxes share that their copies would need three quarters of its size.
  * Set <compacted> to NULL now and then to have such slices checked again: the other outboxes may have been written
  * meanwhile. */
-#define OUTBOX_PIN_FACTOR 8
+#define OUTBOX_PIN_FACTOR 2
 #define OUTBOX_COMPACT_MAX 4096
 #define OUTBOX_OWN_BYTES ((size_t)4 << 10)
 bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks);

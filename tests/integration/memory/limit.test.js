@@ -294,6 +294,21 @@ it('closes no slow subscriber when a burst arrives on a route', async (t) => {
     for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed|message.lost/, node.log);
 });
 
+// Each message arrives alone, so it is the only one in the block that the node reads it into.
+for (const size of [5000, 17_000, 40_000, 66_000]) {
+    it(`needs at most about twice the size of a backlog of messages with ${size} bytes`, async (t) => {
+        const node = await startMember(t, 'max_memory: 1gb, write_deadline: "10m"');
+        const reader = (await join(node, { name: 'paused' }, 'SUB feed 1\r\n')).pause();
+        const publisher = await join(node);
+        for (let sent = 0; sent < 30 * MIB; sent += size) assert.ok(await say(publisher, pub('feed', size)));
+        const { pending_bytes: pending } = (await node.page('connz')).connections.find(({ name }) => name === 'paused');
+        const { memory_used: used } = await condition(node);
+        t.diagnostic(`${used} bytes for ${pending}`);
+        assert.ok(pending > 15 * MIB && used < 2.1 * pending + 16 * MIB, `${used} bytes for ${pending}`);
+        reader.destroy();
+    });
+}
+
 // Returns a node whose memory is so full of jobs that it slows down publishers.
 async function nodeWithBackpressure(t, options, prepare) {
     const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m", ${options}
