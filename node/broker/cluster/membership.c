@@ -439,12 +439,13 @@ static struct route *find_by_name(const struct cluster *cluster, const char *nam
     return r;
 }
 
-/* Whether the other side decides which of several routes to keep: of two natter nodes the one
- * with the smaller id. A lookup daemon leaves the decision to the node. */
+/* Whether the other side decides which of several routes to keep: a lookup daemon, or of two natter nodes the one
+ * with the smaller id. If both sides decided, each could close the route that the other one keeps. */
 static bool other_side_decides(const struct cluster *cluster, const struct route *route)
 {
-    return route_is_natter(route) && !route->info.lookupd &&
-           strcmp(cluster->home->broker->server_id, route->info.server_id) > 0;
+    return route->info.lookupd ||
+           (route_is_natter(route) &&
+            strcmp(cluster->home->broker->server_id, route->info.server_id) > 0);
 }
 
 static void record_self_dial(struct cluster *cluster, struct dial_target *dial_target)

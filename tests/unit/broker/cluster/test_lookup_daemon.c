@@ -411,13 +411,17 @@ Test(lookup_daemon, daemon_announced_by_nats_server_is_recognized)
 
 /* --- names and duplicates --------------------------------------------------------------------- */
 
-Test(lookup_daemon, second_connection_to_the_same_daemon_is_closed)
+/* A node dials both addresses of a dual-stack daemon, which may see the connections in the opposite order. */
+Test(lookup_daemon, daemon_decides_which_of_two_connections_is_kept)
 {
-    struct fake_route *l = daemon_answers();
-    struct fake_route *again = introduce_as_daemon(fake_route_connects("l"));
+    struct fake_route *first = daemon_answers();
+    struct fake_route *second = introduce_as_daemon(fake_route_connects("l"));
 
-    cr_expect_eq(fake_route_status(again), STATUS_DUPLICATE_ROUTE);
-    cr_expect_eq(fake_route_status(l), STATUS_OK);
+    cr_assert_eq(fake_route_status(second), STATUS_OK);
+    cr_expect_eq(fake_route_status(first), STATUS_OK);
+    fake_route_say(second, "RS+ $SYS $SYS.SERVER.*.STATSZ\r\n");
+    cr_expect_eq(fake_route_status(first), STATUS_DUPLICATE_ROUTE);
+    cr_expect_eq(fake_route_status(second), STATUS_OK);
 }
 
 Test(lookup_daemon, may_have_the_name_of_a_node)
