@@ -777,15 +777,19 @@ static void ask_instance(struct registry *registry, struct instance *instance)
 {
     const struct subject *subject = find_subject(registry, instance);
     const struct holding *holdings = subject == NULL ? NULL : subject->holdings;
+    bool is_at_node = false;
 
     set_due(instances_of(registry), instance, false);
     instance->is_urgent = false;
     for (const struct holding *h = holdings; h != NULL; h = h->next) {
-        if (h->member->watcher_state == instance->node)
+        if (h->member->watcher_state == instance->node) {
             ask_at(registry, instance, h->member);
+            is_at_node = true;
+        }
         if (h->queue_len > 0)
             break; /* these come last, and anybody can create thousands of them */
     }
+    instance->is_unreported &= is_at_node; /* a node that is not asked cannot be late */
     for (const struct holding *h = holdings; h != NULL; h = h->next) {
         ask_at(registry, instance, h->member);
         if (h->queue_len > 0)

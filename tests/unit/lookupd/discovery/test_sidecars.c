@@ -243,6 +243,36 @@ Test(sidecars, silent_first_node_does_not_keep_a_killed_sidecar_listed)
     cr_expect_str_eq(served(), "", "the daemon misses a node, but has seen the deregistration");
 }
 
+/* The other nodes keep its standby connections for minutes. A service that stays unknown would make Traefik ignore the
+ * changes of all services. */
+Test(sidecars, service_is_empty_when_its_last_sidecar_fails_together_with_its_first_node)
+{
+    struct program *one = sidecar_starts();
+
+    server_registers_with("c", "shop", NATTER);
+    a->is_silent = one->hangs = true;
+    run_for(8);
+    server_leaves(a);
+    run_for(12);
+    cr_expect_str_eq(list_of(ALL), "1:silent");
+    cr_expect_str_eq(served(), "");
+}
+
+Test(sidecars, service_is_empty_when_a_dead_sidecar_has_only_its_standbys_left)
+{
+    struct program *one = sidecar_starts();
+
+    a->is_silent = one->hangs = true;
+    run_for(4);
+    says(a, "RS- $G $SRV.PING.web.1\r\n");
+    for (int second = 0; second < 15; second++) {
+        says(a, "PONG\r\n");
+        run_for(1);
+    }
+    cr_expect_str_eq(list_of(ALL), "1:silent");
+    cr_expect_str_eq(served(), "");
+}
+
 Test(sidecars, sidecar_that_replaces_a_standby_with_its_first_connection_stays_listed)
 {
     sidecar_starts();
