@@ -36,8 +36,6 @@ static const struct reason {
     {CURLE_UNSUPPORTED_PROTOCOL, COMMAND_FAILED, "it does not speak HTTP"},
 };
 
-static const char *const user_agent = "natter/" NATTER_RELEASE;
-
 /* The TLS options have no effect on an http:// URL, so reject the combination. */
 static bool check_tls_options(const struct daemon *d)
 {
@@ -127,6 +125,7 @@ CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64
     CURLcode code;
 
     if (url == NULL || !set_text_option(curl, CURLOPT_URL, url) ||
+        !set_text_option(curl, CURLOPT_USERAGENT, "natter/" NATTER_RELEASE) ||
 #if CURL_AT_LEAST_VERSION(7, 85, 0) /* which deprecates the option below */
         !set_text_option(curl, CURLOPT_PROTOCOLS_STR, "http,https") ||
 #else
@@ -179,8 +178,7 @@ static CURLcode send_request(const struct daemon *d, const struct daemon_request
         return CURLE_OUT_OF_MEMORY;
     curl_easy_reset(d->curl);
     base = set_login(d);
-    if (base == NULL || !set_text_option(d->curl, CURLOPT_USERAGENT, user_agent) ||
-        !set_text_option(d->curl, CURLOPT_SSLCERT, d->common->tls_cert) ||
+    if (base == NULL || !set_text_option(d->curl, CURLOPT_SSLCERT, d->common->tls_cert) ||
         !set_text_option(d->curl, CURLOPT_SSLKEY, d->common->tls_key) ||
         !set_text_option(d->curl, CURLOPT_POSTFIELDS, q->action != NULL ? "" : NULL))
         return CURLE_OUT_OF_MEMORY;

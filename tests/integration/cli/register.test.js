@@ -57,7 +57,8 @@ test('an instance has its address, port, tags and metadata, until SIGTERM', asyn
 
 test('--check-tcp and --check-http follow the program', async () => {
     let status = 200
-    const web = http.createServer((_, response) => response.writeHead(status).end('body')).listen(await freePort(), '127.0.0.1')
+    const web = http.createServer((request, response) =>
+        response.writeHead(request.headers['user-agent'] ? status : 403).end('body')).listen(await freePort(), '127.0.0.1')
     await once(web, 'listening')
     web.unref()
     const { port } = web.address()
