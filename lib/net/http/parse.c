@@ -86,6 +86,11 @@ struct http_parse *http_parse_new(void)
     return parse;
 }
 
+void http_parse_release(struct http_parse *parse)
+{
+    buffer_fini(&parse->text);
+}
+
 void http_parse_free(struct http_parse *parse)
 {
     if (parse == NULL)

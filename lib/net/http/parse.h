@@ -56,6 +56,9 @@ bool http_is_header_name(struct bytes name);
 /* Sets *request again. The last call of http_parse_next() must have returned HTTP_PARSE_WHOLE. */
 void http_parse_repeat(const struct http_parse *parse, struct http_request *request);
 
+/* Frees the texts of a request for which http_parse_next() has returned HTTP_PARSE_WHOLE. */
+void http_parse_release(struct http_parse *parse);
+
 /* The status of a rejected request: 400, 413, 431, 503 or 505. */
 int http_parse_status(const struct http_parse *parse);
 

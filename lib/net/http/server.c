@@ -299,6 +299,11 @@ static void call_serve(struct http_connection *connection, const struct http_req
     serve(arg, request, &exchange);
     server->spent_ns += clock_now_ns() - begun_ns;
     assert(exchange.is_answered != (connection->wait != NULL));
+    /* While a password is checked, the request still counts as unfinished input. */
+    if (connection->wait == NULL || connection->wait->callbacks.is_long)
+        channel_finish_input(connection->channel);
+    if (connection->wait == NULL)
+        http_parse_release(connection->parse);
     if (connection->is_streaming || connection->wait != NULL)
         return;
     if (exchange.manner.keeps_alive)
@@ -312,7 +317,6 @@ static void serve_request(struct http_connection *connection, const struct http_
     const struct http_server *server = connection->server;
     struct address_ip *client = &connection->client;
 
-    channel_finish_input(connection->channel);
     *client = *channel_peer(connection->channel);
     if (server->proxies != NULL && ip_networks_contain(server->proxies, client->ip))
         http_request_client(request, server->proxies, client->ip, sizeof client->ip);

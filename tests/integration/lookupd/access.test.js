@@ -4,6 +4,7 @@
 const { describe, it } = require('node:test');
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
+const net = require('node:net');
 const { connect } = require('nats');
 const { programs, run, until, withCluster } = require('../../support/harness');
 
@@ -32,6 +33,22 @@ it('public_discovery shows services and metrics to everybody, but no clients or 
     for (const path of ['/services', '/v1/catalog/services', '/metrics']) assert.doesNotMatch(`${await fetch(daemon.url + path).then((r) => r.status)}`, /^4/, path);
     for (const path of ['/clients', '/subjects', '/queues', '/problems']) assert.equal(await ask(daemon, path), '401 LOGIN_REQUIRED', path);
 }));
+
+for (const [what, header] of [['are rejected', ''], ['wait for bcrypt', `Authorization: Basic ${btoa('admin:wrong')}\r\n`]]) {
+    it(`keeps little memory for large requests that ${what}`, withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon({ http: USERS });
+        const residentBytes = () => 1024 * fs.readFileSync(`/proc/${daemon.pid}/status`, 'utf8').match(/VmRSS:\s*(\d+)/)[1];
+        const before = residentBytes();
+        for (let i = 0; i < 900; i++) {
+            const socket = net.connect(new URL(daemon.url).port, '127.0.0.1').on('error', () => {}).resume();
+            t.after(() => socket.destroy());
+            await new Promise((done) => socket.write(`POST /nodes/a/drain HTTP/1.1\r\nHost: localhost\r\n${header}`
+                + `Content-Length: 65000\r\n\r\n${'x'.repeat(65_000)}`, done));
+            if (i % 10 === 9) assert.ok((await fetch(`${daemon.url}/livez`)).ok); // lets the daemon keep up
+        }
+        if (!process.env.NATTER_SANITIZED) assert.ok(residentBytes() - before < 30 << 20, `${residentBytes() - before} bytes`);
+    }));
+}
 
 describe('a lookup daemon without users', () => {
     it('only answers reads, and says what to configure', withCluster(async (cluster) => {
