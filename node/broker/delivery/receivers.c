@@ -930,8 +930,10 @@ uint32_t deliver_batch(struct shard *shard)
     if (d->source.peer != NULL && d->source.peer->is_end_user)
         count_deliveries(d);
     d->scratch.assignment_count = 0;
+    shard->is_fanout = p->member_count > 1;
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);
+    shard->is_fanout = false;
     if (p->plain_shards != 0 && (rule->plain & TO_SHARDS) != 0)
         tally.asked = send_to_plain_shards(shard);
     if (p->queue_count > 0 && rule->members != 0)

@@ -31,6 +31,7 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     step_start(shard);
     shard->step.sender = p;
     shard->is_bulk = in.len >= TURN_BULK_BYTES || p->is_in_burst;
+    p->sends_bulk = shard->is_bulk;
     traffic_begin_input(p, now_ns);
     shard->confirms = false;
     taken = p->kind->input(p, in, input_block);

@@ -68,12 +68,20 @@ void flows_list(struct flows *flows, struct flow *flow)
     flow->left_ns = quantum_ns(flow);
 }
 
+/* Returns the queue whose turn it is. It is empty only if both are. */
+static const struct peer_queue *next_queue(const struct flow *flow)
+{
+    return flow->bulk.oldest != NULL && (flow->is_bulk_next || flow->peers.oldest == NULL)
+               ? &flow->bulk
+               : &flow->peers;
+}
+
 /* Whether any flow in the list has a peer to serve. */
 static bool has_peers(const struct flow_list *list)
 {
     const struct flow *flow = list->first;
 
-    while (flow != NULL && flow->peers.oldest == NULL)
+    while (flow != NULL && next_queue(flow)->oldest == NULL)
         flow = flow->next;
     return flow != NULL;
 }
@@ -91,17 +99,20 @@ struct peer *flows_next(struct flows *flows)
         bool is_fresh = flows->fresh.first != NULL;
         struct flow_list *list = is_fresh ? &flows->fresh : &flows->waiting;
         struct flow *flow = list->first;
+        const struct peer_queue *queue;
 
         if (flow == NULL)
             return NULL;
-        if (flow->peers.oldest != NULL && flow->left_ns > 0) {
+        queue = next_queue(flow);
+        if (queue->oldest != NULL && flow->left_ns > 0) {
             flows->served = flow;
-            flows->is_last_peer = flow->peers.oldest == flow->peers.newest;
+            flows->is_bulk_peer = queue == &flow->bulk;
+            flows->is_last_peer = queue->oldest == queue->newest;
             flows->last_fresh = flows->fresh.last;
-            return flow->peers.oldest;
+            return queue->oldest;
         }
         list->first = flow->next;
-        flow->is_listed = is_fresh || flow->peers.oldest != NULL;
+        flow->is_listed = is_fresh || queue->oldest != NULL;
         if (!flow->is_listed)
             continue;
         /* If no other flow waits, forgive the time that this one has overdrawn. */
@@ -132,6 +143,7 @@ void flows_charge(struct flows *flows, uint64_t spent_ns, uint64_t now_ns)
     struct flow *served = flows->served;
 
     served->left_ns -= (int64_t)spent_ns;
+    served->is_bulk_next = !flows->is_bulk_peer;
     if (flows->is_last_peer && served == flows->fresh.first)
         rotate(&flows->fresh, flows->last_fresh);
     if (served->key != FLOW_ROUTES)
@@ -140,15 +152,19 @@ void flows_charge(struct flows *flows, uint64_t spent_ns, uint64_t now_ns)
 
 /* --- checks ------------------------------------------------------------------------------------ */
 
-static void check_flow(const struct flow *flow)
+static void check_queue(const struct flow *flow, const struct peer_queue *peers)
 {
-    const struct peer_queue *peers = &flow->peers;
-
     assert(flow->is_listed || peers->oldest == NULL);
     for (const struct peer *p = peers->oldest; p != NULL; p = p->newer) {
         assert(p->queue == peers && p->flow == flow);
         assert(p->newer == NULL ? peers->newest == p : p->newer->older == p);
     }
+}
+
+static void check_flow(const struct flow *flow)
+{
+    check_queue(flow, &flow->peers);
+    check_queue(flow, &flow->bulk);
 }
 
 void flows_check(const struct flows *flows)

@@ -12,6 +12,9 @@
  *
  * A flow that had nothing to do before goes first. RFC 8290 describes this scheme for the packets in a router.
  *
+ * Within a flow, *bulk* peers wait in a queue of their own, and alternate with the others. So a request does not wait
+ * for a burst to thousands of subscribers. Their publishers are bulk peers too, and thus cannot outrun the writes.
+ *
  * turn_serve() calls flows_next(), serves that peer, and reports the time with flows_charge(). The time is taken from
  * the flow's *quantum*. When that is used up, the flow goes to the end of the list, and gets a new quantum.
  *
@@ -39,7 +42,9 @@ enum { FLOW_UNAUTHENTICATED, FLOW_ROUTES, FLOW_BUSY_END_USERS, FLOW_ACCOUNTS };
 
 struct flow {
     struct peer_queue peers;
+    struct peer_queue bulk; /* see peer_mark_dirty() */
     uint32_t key;
+    bool is_bulk_next;
     bool is_listed;  /* in <fresh> or <waiting> */
     int64_t left_ns; /* of its quantum; negative if serving it took longer */
     struct flow *next;
@@ -54,7 +59,8 @@ struct flows {
     struct flow_list fresh;   /* flows that had nothing to do before */
     struct flow_list waiting; /* the others */
     struct flow *served;      /* the flow of the last flows_next() */
-    bool is_last_peer;        /* the served peer was the only one in its flow */
+    bool is_bulk_peer;        /* the served peer came from its <bulk> */
+    bool is_last_peer;        /* the served peer was the only one in its queue */
     struct flow *last_fresh;  /* the end of <fresh> before that peer was served */
     struct sharing sharing;   /* whether one account is alone on this shard */
     struct flow unauthenticated;

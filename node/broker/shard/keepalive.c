@@ -166,7 +166,7 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
 /* Whether the client's socket has input that waits for its turn. */
 static bool is_unread(const struct peer *p)
 {
-    return p->queue == &p->flow->peers && !p->is_dirty;
+    return peer_is_in_flow(p) && !p->is_dirty;
 }
 
 /* Returns the stage of keepalive_watch() that follows the one that has just ended. */

@@ -21,23 +21,6 @@ static void leave_queue(struct peer *p)
     p->queue = NULL;
 }
 
-void peer_mark_ready(struct peer *p)
-{
-    if (p->queue == &p->flow->peers)
-        return;
-    p->is_dirty |= p->queue != NULL; /* it has unwritten messages */
-    leave_queue(p);
-    QUEUE_ADD(&p->flow->peers, p);
-    p->queue = &p->flow->peers;
-    flows_list(&p->shard->ready, p->flow);
-}
-
-void peer_mark_dirty(struct peer *p)
-{
-    p->is_dirty = true;
-    peer_mark_ready(p);
-}
-
 static void join_queue(struct peer *p, struct peer_queue *queue)
 {
     leave_queue(p);
@@ -45,9 +28,41 @@ static void join_queue(struct peer *p, struct peer_queue *queue)
     p->queue = queue;
 }
 
+/* Returns the queue of its flow that <p> has to join, or NULL if it waits there, or in the faster one, already. */
+static struct peer_queue *find_queue(struct peer *p, bool has_bulk_output)
+{
+    struct flow *flow = p->flow;
+    bool is_bulk = has_bulk_output || (p->sends_bulk && flow->bulk.oldest != NULL);
+    struct peer_queue *queue = is_bulk ? &flow->bulk : &flow->peers;
+
+    return p->queue == queue || p->queue == &flow->peers ? NULL : queue;
+}
+
+static void join_flow(struct peer *p, bool has_bulk_output)
+{
+    struct peer_queue *queue = find_queue(p, has_bulk_output);
+
+    if (queue == NULL)
+        return;
+    p->is_dirty |= p->queue != NULL; /* it has unwritten messages */
+    join_queue(p, queue);
+    flows_list(&p->shard->ready, p->flow);
+}
+
+void peer_mark_ready(struct peer *p)
+{
+    join_flow(p, p->blocked_ns != 0);
+}
+
+void peer_mark_dirty(struct peer *p)
+{
+    p->is_dirty = true;
+    join_flow(p, p->shard->is_fanout || p->outbox.pending >= PEER_BULK_BYTES);
+}
+
 void peer_mark_polled(struct peer *p)
 {
-    if (p->queue == &p->flow->peers)
+    if (find_queue(p, p->blocked_ns != 0) == NULL)
         return;
     p->is_dirty |= p->queue != NULL;
     join_queue(p, &p->shard->polled);
@@ -82,7 +97,7 @@ void peer_mark_unwritten(struct peer *p)
     struct shard *shard = p->shard;
     bool is_small = p->outbox.pending < PEER_LARGE_WRITE_BYTES;
     bool may_wait =
-        shard->is_bulk || (p->queue != &p->flow->peers && ++shard->step.writes > STEP_WRITES_MAX);
+        shard->is_bulk || (!peer_is_in_flow(p) && ++shard->step.writes > STEP_WRITES_MAX);
 
     if (!may_wait || p->outbox.pending >= PEER_BULK_BYTES) {
         peer_mark_dirty(p);

@@ -193,6 +193,7 @@ struct peer {
     struct parser_limits limits;
     uint8_t waits;               /* enum wait_reason */
     bool is_in_burst : 1;        /* the end of a step has interrupted its last input */
+    bool sends_bulk : 1;         /* its last input was bulk: see shard->is_bulk */
     bool has_delaying_limit : 1; /* any message may have to wait: see login_rate_limit.h */
     uint8_t : 0;                 /* writing the bits above does not touch those below */
     bool is_in_handshake : 1;    /* TLS or WebSocket: no NATS operations yet */
@@ -395,10 +396,19 @@ void peer_log_refusal(const struct peer *p, enum status st);
 /* Rejects an operation: closes the peer or just sends -ERR, depending on the status. */
 void peer_refuse(struct peer *p, enum status st);
 
-/* Asks the runtime to write to the peer, close it, or update what it reads, when it is its account's turn. */
+/* Asks the runtime to write to the peer, close it, or update what it reads, when it is its account's turn. It
+ * waits as a bulk peer (flows.h) if its message has other subscribers, or if it has PEER_BULK_BYTES pending. So does a
+ * peer that <sends_bulk>, while bulk peers are waiting. */
 void peer_mark_dirty(struct peer *p);
 
-/* Queues the peer for its account's turn because its socket is ready. */
+/* Whether the peer waits for its account's turn. */
+static inline bool peer_is_in_flow(const struct peer *p)
+{
+    return p->queue == &p->flow->peers || p->queue == &p->flow->bulk;
+}
+
+/* Queues the peer for its account's turn because its socket is ready. Its output makes it a bulk peer only if the socket
+ * was full. */
 void peer_mark_ready(struct peer *p);
 
 /* The same for the results of one poll, which libev reports in reverse order. peer_end_poll() queues these peers in the

@@ -136,6 +136,7 @@ struct shard {
     uint64_t gathered_ns;
     bool must_end_turn; /* the runtime needs the end of the turn, where it frees memory */
     bool is_bulk;       /* the current input comes from a publisher that sends very much */
+    bool is_fanout;     /* the current batch goes to several plain subscribers */
     /* The answers to the current input confirm messages: see peer_await_deliveries(). */
     bool confirms;
     struct outbox discarded;               /* see shard_discard() */

@@ -209,7 +209,7 @@ Test(steps, receivers_are_not_written_after_each_step_of_a_burst)
         fixture_serve();
         peer_continue(&publisher->peer, WAIT_TURN);
         rest = bytes_after(rest, turn_input(&publisher->peer, rest, NULL, fixture.now_ns));
-        writes += p->queue == &p->flow->peers;
+        writes += peer_is_in_flow(p);
     }
     fixture.work_ns_a_reading = 0;
     cr_expect_geq(steps, 5);
@@ -220,7 +220,7 @@ Test(steps, receivers_are_not_written_after_each_step_of_a_burst)
     fixture.now_ns += CLOCK_NS_PER_SEC;
     peer_continue(&publisher->peer, WAIT_TURN);
     turn_input(&publisher->peer, bytes_of_str("PUB a 0\r\n\r\n"), NULL, fixture.now_ns);
-    cr_expect_eq(p->queue, &p->flow->peers, "the burst is over");
+    cr_expect(peer_is_in_flow(p), "the burst is over");
 }
 
 Test(steps, batch_is_shorter_if_it_is_rendered_for_many_receivers)
@@ -261,7 +261,7 @@ static uint64_t stopped_clock(const struct shard *shard)
     return shard->now_ns;
 }
 
-Test(steps, writes_beyond_the_first_128_yield_to_the_output_of_another_client)
+Test(steps, writes_of_a_fanout_yield_to_the_output_of_another_client)
 {
     static const struct turn_callbacks callbacks = {.serve = note_turn,
                                                     .write = note_write,
@@ -277,7 +277,7 @@ Test(steps, writes_beyond_the_first_128_yield_to_the_output_of_another_client)
     do
         turn_serve(fixture.shards[0], &callbacks, false);
     while (turn_goes_on(fixture.shards[0]));
-    cr_expect_eq(write_order[STEP_WRITES_MAX], &other->peer);
+    cr_expect(write_order[0] == &other->peer || write_order[1] == &other->peer);
     cr_expect_eq(write_count, CROWD + 1, "the rest follows without a timer");
 }
 

@@ -67,6 +67,43 @@ Test(flows, let_a_quiet_account_go_before_a_busy_one)
     cr_expect_eq(serve(1), busy[2]);
 }
 
+Test(flows, let_a_request_overtake_large_writes_but_not_their_publisher)
+{
+    struct peer *publisher = peer_in(SHOP);
+    struct peer *requester = peer_in(SHOP);
+    struct peer *listeners[] = {peer_in(SHOP), peer_in(SHOP), peer_in(SHOP), peer_in(SHOP)};
+    static const char text[PEER_BULK_BYTES];
+
+    for (int i = 0; i < 4; i++)
+        peer_send(listeners[i], bytes_of(text, sizeof text));
+    publisher->sends_bulk = true;
+    peer_mark_ready(publisher);
+    peer_mark_ready(requester);
+    peer_mark_ready(listeners[3]); /* it has sent a request, too */
+    publisher->flow->is_bulk_next = false;
+    cr_expect_eq(serve(1), requester);
+    cr_expect_eq(serve(1), listeners[0]);
+    cr_expect_eq(serve(1), listeners[3]);
+    cr_expect_eq(serve(1), listeners[1]);
+    cr_expect_eq(serve(1), listeners[2]);
+    cr_expect_eq(serve(1), publisher);
+    cr_expect_null(flows_next(flows));
+}
+
+Test(flows, let_a_reply_overtake_a_fanout)
+{
+    struct client *publisher = join(0);
+    struct client *requester = join(0);
+    struct client *listeners[] = {join(0), join(0), join(0)};
+
+    say(requester, "SUB reply 1\r\n");
+    for (int i = 0; i < 3; i++)
+        say(listeners[i], "SUB room 1\r\n");
+    heard(publisher);
+    say(publisher, "PUB room 0\r\n\r\nPUB reply 0\r\n\r\n");
+    cr_expect(serve(1) == &requester->peer || serve(1) == &requester->peer);
+}
+
 /* PING follows messages to another node, so PONG should, too. */
 Test(flows, write_messages_to_a_route_before_what_their_publisher_receives)
 {

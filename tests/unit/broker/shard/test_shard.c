@@ -55,7 +55,7 @@ Test(shard, only_little_output_waits)
     shard->is_bulk = true;
     peer_unmark(&a->peer);
     peer_mark_unwritten(&a->peer);
-    cr_expect_eq(a->peer.flow->peers.newest, &a->peer);
+    cr_expect_eq(a->peer.flow->bulk.newest, &a->peer);
     shard->is_bulk = false;
 }
 
