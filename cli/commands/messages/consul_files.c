@@ -199,14 +199,14 @@ static json_t *read_metadata(struct reader *r, json_t *service)
         if (json_object_del(metadata, strrchr(reserved[i], '.') + 1) == 0)
             json_object_set_new(r->ignored, reserved[i], json_true());
     }
-    if (address != NULL && !micro_service_is_host(address))
+    if (address != NULL && !micro_service_is_host(address)) {
         report_error("%s: service.address must be a host name or an IP address", r->path);
-    else if (!micro_service_add_metadata(metadata, address != NULL ? address : r->address,
-                                         (uint32_t)json_read_number(service, "port"), tags))
-        report_error("%s: service.tags and service.meta: %s", r->path,
-                     MICRO_SERVICE_METADATA_RULES);
-    else
+        return NULL;
+    }
+    if (micro_service_add_metadata(metadata, address != NULL ? address : r->address,
+                                   (uint32_t)json_read_number(service, "port"), tags))
         return json_incref(metadata);
+    report_error("%s: service.tags and service.meta: %s", r->path, MICRO_SERVICE_METADATA_RULES);
     return NULL;
 }
 

@@ -80,10 +80,11 @@ static bool add_tags(json_t *metadata, const json_t *tags)
     for (size_t i = 0; i < json_array_size(tags); i++)
         buffer_printf(&joined, "%s%c", json_string_value(json_array_get(tags, i)), separator);
     is_added = !joined.has_failed;
-    if (joined.len > 0)
+    if (joined.len > 0) {
         json_object_set_new(
             metadata, "tags",
             json_stringn(buffer_bytes(&joined).data, joined.len - (separator == ',')));
+    }
     buffer_fini(&joined);
     return is_added;
 }

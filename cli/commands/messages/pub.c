@@ -221,10 +221,11 @@ static enum command_status publish(struct publisher *p, const struct buffer *pay
     status = payload != NULL ? send_copies(p, buffer_bytes(payload)) : send_lines(p);
     if (status == COMMAND_DONE)
         status = confirm(p, true);
-    if (status == COMMAND_DONE && p->doubtful_count > 0)
+    if (status == COMMAND_DONE && p->doubtful_count > 0) {
         status = report_failure(COMMAND_FAILED,
                                 "up to %" PRIu64 " of %" PRIu64 " messages may have been lost",
                                 p->doubtful_count, p->message_count);
+    }
     if (status == COMMAND_DONE && !o->confirms) {
         report_notice("published %" PRIu64 " message%s, %" PRIu64 " byte%s, to %s",
                       p->message_count, REPORT_PLURAL(p->message_count), p->byte_count,

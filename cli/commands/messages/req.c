@@ -244,10 +244,11 @@ static enum command_status request_all(const struct req_options *o, const struct
         }
         connection_unsubscribe(&connection, r.sub);
     }
-    if (status == COMMAND_DONE && interrupted_count > 0)
+    if (status == COMMAND_DONE && interrupted_count > 0) {
         status =
             report_failure(COMMAND_FAILED, "%" PRIu32 " of %" PRIu32 " requests may have been lost",
                            interrupted_count, o->count);
+    }
     inbox_close();
     connection_close(&connection);
     return status;
