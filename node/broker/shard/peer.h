@@ -407,8 +407,8 @@ static inline bool peer_is_in_flow(const struct peer *p)
     return p->queue == &p->flow->peers || p->queue == &p->flow->bulk;
 }
 
-/* Queues the peer for its account's turn because its socket is ready. Its output makes it a bulk peer only if the socket
- * was full. */
+/* Queues the peer for its account's turn because its socket is ready. Its output makes it a bulk peer only if the
+ * socket was full. */
 void peer_mark_ready(struct peer *p);
 
 /* The same for the results of one poll, which libev reports in reverse order. peer_end_poll() queues these peers in the
