@@ -258,7 +258,6 @@ struct store_link_view {
     struct shard *shard;
     void **state; /* NULL at first */
     const char *name;
-    size_t payload_max;   /* of the other side */
     size_t portion_bytes; /* to send at LINK_HAS_ROOM */
     bool has_headers;
     bool is_restricted; /* one of the two nodes has cluster.permissions */

@@ -87,7 +87,6 @@ struct store_link_view store_link_view(struct link *link)
     return (struct store_link_view){.shard = p->shard,
                                     .state = &link->states[store_slot],
                                     .name = p->kind->name_of(p),
-                                    .payload_max = link->sent_payload_max,
                                     .portion_bytes = link_portion_bytes(link),
                                     .has_headers = p->headers,
                                     .is_restricted = route != NULL &&

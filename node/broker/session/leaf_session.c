@@ -707,12 +707,6 @@ static void leaf_session_options_changed(struct peer *p)
         send_info(leaf, false); /* the leaf node drops larger messages itself */
 }
 
-static void leaf_session_refill(struct peer *p, enum refill how)
-{
-    if (how == REFILL_SOME)
-        link_offer_room(link_of(p), false);
-}
-
 static const char *leaf_session_name(const struct peer *p)
 {
     return ((const struct leaf *)p)->name;
@@ -791,9 +785,8 @@ static const struct link_kind leaf_kind = {
     .peer = {LINK_PEER_KIND, .input = link_session_input, .type = PEER_LEAF, .name = "leafnode",
              .login = &leaf_login_rules, .need = leaf_session_need,
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
-             .name_of = leaf_session_name, .refill = leaf_session_refill,
-             .closed = leaf_session_closed, .shed = leaf_shed, .free = leaf_session_free,
-             .check = leaf_check},
+             .name_of = leaf_session_name, .closed = leaf_session_closed, .shed = leaf_shed,
+             .free = leaf_session_free, .check = leaf_check},
     .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,

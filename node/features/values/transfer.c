@@ -138,16 +138,13 @@ static void write_line(const struct exchange *x, struct portion *p, const struct
     BUFFER_FORMAT(&p->out, "\r\n%\r\n", payload);
 }
 
-static void write_tombstone(const struct exchange *x, struct portion *p, const struct subject *s,
-                            uint32_t sequence_id, uint64_t time_ns)
+static void write_tombstone(const struct exchange *x, struct portion *p, const struct tombstone *t)
 {
-    write_line(x, p, s, "gone",
-               (const uint64_t[NUMBERS]){[SEQUENCE] = sequence_id, [TIME] = time_ns},
+    write_line(x, p, t->subject, "gone",
+               (const uint64_t[NUMBERS]){[SEQUENCE] = t->sequence_id, [TIME] = t->time_ns},
                bytes_of("", 0));
 }
 
-/* Writes one entry. A history message that exceeds the partner's max_payload becomes a tombstone, so its readers get a
- * gap. */
 static void write_entry(const struct exchange *x, struct portion *p, const struct entry *e)
 {
     struct bytes payload = p->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
@@ -160,12 +157,8 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
         [HEADER_SIZE] = payload.len - entry_body(e).len,
         [SIZE] = payload.len};
 
-    if (payload.len <= p->link.payload_max) {
-        write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message",
-                   numbers, payload);
-    } else if (e->is_history) {
-        write_tombstone(x, p, e->subject, e->sequence_id, e->time_ns);
-    }
+    write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message", numbers,
+               payload);
 }
 
 /* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
@@ -220,7 +213,7 @@ static bool write_tombstones(struct exchange *x, struct portion *p)
         if (++t->tombstone_count > TOMBSTONES_MAX)
             break;
         if (tombstone->time_ns > version_vector_time(&t->has, tombstone->sequence_id))
-            write_tombstone(x, p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns);
+            write_tombstone(x, p, tombstone);
     }
     return true;
 }
