@@ -257,7 +257,7 @@ uint64_t fence_request(struct shard *home);
 bool fence_has_ended(const struct shard *home, uint64_t number);
 
 /* Whether cluster.permissions let a message to <subject> come in, or go out. A pattern counts as a subject, as in
- * nats-server. Any shard. */
+ * nats-server. Any shard. They take no lock. */
 bool route_permissions_import(const struct shard *shard, const struct account *account,
                               struct bytes subject);
 bool route_permissions_export(const struct shard *shard, const struct account *account,

@@ -255,8 +255,6 @@ void client_notify(struct client *client, struct bytes sid, enum notice notice, 
 /* --- links ------------------------------------------------------------------------------------ */
 
 struct store_link_view {
-    struct shard *shard;
-    void **state; /* NULL at first */
     const char *name;
     size_t portion_bytes; /* to send at LINK_HAS_ROOM */
     bool has_headers;
@@ -273,11 +271,5 @@ void link_close(struct link *link, enum status why);
 /* False if the link has no output. Otherwise one LINK_HAS_ROOM follows. On a link that is always full, the feature gets
  * every other turn. */
 bool link_wait_for_room(struct link *link);
-
-/* Whether permissions let a message to <subject> go out on the link. Safe. */
-bool link_may_send(struct link *link, const struct account *account, struct bytes subject);
-
-/* Whether permissions let a message to <subject> come in from the link. */
-bool link_may_take(struct link *link, const struct account *account, struct bytes subject);
 
 #endif

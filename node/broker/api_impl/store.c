@@ -84,9 +84,7 @@ struct store_link_view store_link_view(struct link *link)
     struct peer *p = &link->peer;
     const struct route *route = route_of(p);
 
-    return (struct store_link_view){.shard = p->shard,
-                                    .state = &link->states[store_slot],
-                                    .name = p->kind->name_of(p),
+    return (struct store_link_view){.name = p->kind->name_of(p),
                                     .portion_bytes = link_portion_bytes(link),
                                     .has_headers = p->headers,
                                     .is_restricted = route != NULL &&
@@ -112,14 +110,4 @@ bool link_wait_for_room(struct link *link)
 {
     link->store.wants_room = link->peer.outbox.pending > 0;
     return link->store.wants_room;
-}
-
-bool link_may_send(struct link *link, const struct account *account, struct bytes subject)
-{
-    return route_permissions_export(link->peer.shard, account, subject);
-}
-
-bool link_may_take(struct link *link, const struct account *account, struct bytes subject)
-{
-    return route_permissions_import(link->peer.shard, account, subject);
 }

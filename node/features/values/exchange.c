@@ -495,7 +495,7 @@ static struct exchange *find_named(const struct partner *partner, struct bytes n
 
 enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words)
 {
-    struct partner *partner = *store_link_view(link).state;
+    struct partner *partner = link_view(link).states[values_slot];
     struct exchange *x = find_named(partner, account);
 
     if (x == NULL) {
@@ -522,7 +522,7 @@ enum status exchange_on_line(struct link *link, struct bytes account, struct byt
 
 enum status exchange_on_entry(struct link *link, struct bytes account, const struct event *entry)
 {
-    struct exchange *x = find_named(*store_link_view(link).state, account);
+    struct exchange *x = find_named(link_view(link).states[values_slot], account);
 
     if (x == NULL)
         return STATUS_OK;
@@ -640,11 +640,12 @@ static void greet_partner(struct values *node, struct partner *partner, bool has
 
 void exchange_on_link(struct link *link, enum link_event event)
 {
-    struct store_link_view view = store_link_view(link);
+    struct link_view view = link_view(link);
     struct values *node = module_state(view.shard, values_slot);
-    struct partner *partner = *view.state;
+    struct partner *partner = view.states[values_slot];
 
-    if (event == LINK_OPENED && (partner = *view.state = malloc(sizeof *partner)) != NULL) {
+    if (event == LINK_OPENED &&
+        (partner = view.states[values_slot] = malloc(sizeof *partner)) != NULL) {
         *partner = (struct partner){.link = link, .home = view.shard};
         LIST_ADD(&node->partners, partner);
         node->stalled_ns = shard_view(view.shard).now_ns + STALL_NS;

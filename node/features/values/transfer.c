@@ -127,7 +127,7 @@ enum { VERSION, AGE, SEQUENCE, TIME, END_USER, WORDS, HEADER_SIZE = WORDS, SIZE,
 static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
                        const char *kind, const uint64_t numbers[NUMBERS], struct bytes payload)
 {
-    if (!link_may_send(x->partner->link, x->store->account, subject_name(s)))
+    if (!route_permissions_export(x->partner->home, x->store->account, subject_name(s)))
         return;
     BUFFER_FORMAT(&p->out, "LVAL % % %", bytes_of_str(x->store->name), subject_name(s),
                   bytes_of_str(kind));
@@ -150,7 +150,7 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
     struct bytes payload = p->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
     uint64_t numbers[NUMBERS] = {
         [VERSION] = e->version_ns,
-        [AGE] = min_of(entry_age_ns(e, shard_view(p->link.shard).now_ns), STAMP_NS_MAX),
+        [AGE] = min_of(entry_age_ns(e, shard_view(x->partner->home).now_ns), STAMP_NS_MAX),
         [SEQUENCE] = e->sequence_id,
         [TIME] = e->time_ns,
         [END_USER] = e->end_user,
@@ -170,7 +170,8 @@ static bool write_holds(struct exchange *x, struct portion *p)
     while (has_room(p) && !presence_has_outrun(x->store, &x->holds)) {
         if (!presence_read(x->store, &x->holds, &change))
             return true;
-        if (!link_may_send(x->partner->link, x->store->account, subject_name(change.subject)))
+        if (!route_permissions_export(x->partner->home, x->store->account,
+                                      subject_name(change.subject)))
             continue;
         exchange_begin_line(x, "HOLD", &p->out);
         BUFFER_FORMAT(&p->out, " % %\r\n", subject_name(change.subject),
@@ -280,7 +281,7 @@ void transfer_send(struct partner *partner)
 static bool may_take(const struct exchange *x, struct bytes subject)
 {
     return subject_is_matchable(subject) && !storable_excludes(subject) &&
-           link_may_take(x->partner->link, x->store->account, subject);
+           route_permissions_import(x->partner->home, x->store->account, subject);
 }
 
 void transfer_on_hold(struct exchange *x, struct bytes words)
