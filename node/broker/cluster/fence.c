@@ -20,12 +20,6 @@ static uint64_t timeout_of(const struct shard *shard, enum fence_scope scope)
 
 /* --- the round trip --------------------------------------------------------------------------- */
 
-void fence_add_link(struct link *link)
-{
-    if (link->back == NULL)
-        LIST_ADD(&link->peer.shard->broker->fences.links, link);
-}
-
 /* Whether a new route is still getting all interest. A PING would overtake the rest. */
 static bool is_sending_all_interest(const struct cluster *cluster)
 {
@@ -36,13 +30,13 @@ static bool is_sending_all_interest(const struct cluster *cluster)
     return false;
 }
 
-/* Sends the PING of a fence, unless the link is late: it has not answered the PING of an earlier one. */
-static void ask_link(struct link *link, enum fence_scope scope)
+/* Sends the PING of a fence, unless the route is late: it has not answered the PING of an earlier one. */
+static void ask_route(struct route *route, enum fence_scope scope)
 {
-    struct route *route = route_of(&link->peer);
+    struct link *link = &route->link;
     struct link_fence *fence = &link->fences[scope];
 
-    fence->is_awaited = link->is_registered && link_has_answered(link, fence->ping);
+    fence->is_awaited = link_has_answered(link, fence->ping);
     if (!fence->is_awaited)
         return;
     if (scope == FENCE_INTEREST) {
@@ -57,6 +51,7 @@ static void ask_link(struct link *link, enum fence_scope scope)
 static void begin_fence(struct shard *home, enum fence_scope scope)
 {
     struct fence_series *series = series_of(home, scope);
+    struct cluster *cluster = home->broker->cluster;
 
     /* Take the bits before the number changes. A waiter that sees the new number needs the next fence, so the bit that
      * its shard then sets must not be cleared here. */
@@ -64,20 +59,28 @@ static void begin_fence(struct shard *home, enum fence_scope scope)
     atomic_fetch_add(&series->begun, 1);
     series->missing = 0;
     series->due_ns = timeout_of(home, scope);
-    if (home->broker->cluster != NULL)
-        interest_sync_changes(home->broker->cluster);
-    for (struct link *link = home->broker->fences.links; link != NULL; link = link->next)
-        ask_link(link, scope);
+    if (cluster != NULL)
+        interest_sync_changes(cluster);
+    for (struct route *r = cluster_first_node(cluster); r != NULL; r = cluster_next_node(r))
+        ask_route(r, scope);
+}
+
+static bool is_answered(const struct cluster *cluster, enum fence_scope scope)
+{
+    for (const struct route *r = cluster_first_node(cluster); r != NULL; r = cluster_next_node(r)) {
+        const struct link_fence *fence = &r->link.fences[scope];
+
+        if (fence->is_awaited && !link_has_answered(&r->link, fence->ping))
+            return false;
+    }
+    return true;
 }
 
 static void end_fence_if_answered(struct shard *home, enum fence_scope scope)
 {
     struct fence_series *series = series_of(home, scope);
-    bool is_answered = true;
 
-    for (const struct link *l = home->broker->fences.links; l != NULL && is_answered; l = l->next)
-        is_answered = !l->fences[scope].is_awaited || link_has_answered(l, l->fences[scope].ping);
-    if (!is_answered && home->now_ns < series->due_ns)
+    if (!is_answered(home->broker->cluster, scope) && home->now_ns < series->due_ns)
         return;
     atomic_store(&series->missed, series->missing);
     atomic_store(&series->ended, atomic_load(&series->begun));

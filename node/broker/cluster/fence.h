@@ -47,9 +47,6 @@ static inline bool fence_is_waiting(const struct fence_waiter *waiter)
 void fence_cancel(struct shard *shard, struct fence_waiter *waiter);
 void fence_move(struct shard *from, struct shard *to, struct fence_waiter *waiter);
 
-/* Home shard: fences ask this registered link to a node until it closes. A second call does nothing. */
-void fence_add_link(struct link *link);
-
 /* Call it at the end of each turn of each shard. A turn must end at fence_next_due(); UINT64_MAX: nothing is due. */
 void fence_turn_end(struct shard *shard);
 uint64_t fence_next_due(const struct shard *shard);

@@ -419,7 +419,7 @@ bool lanes_mark_interest(struct route *route, const struct account *account, uin
 
 void lanes_ask_for_barrier(struct route *route)
 {
-    if (route != NULL && route->lanes != NULL)
+    if (route->lanes != NULL)
         lane_send(route, "FENCE");
 }
 

@@ -103,7 +103,7 @@ struct link {
     struct account *shed_account;  /* where link_shed() continues; NULL: nothing is left */
     uint32_t shed_at;              /* in the table of that account */
 
-    struct link *next;  /* among unauthenticated routes; once registered, in struct fences */
+    struct link *next;  /* among unauthenticated routes */
     struct link **back; /* see list.h; NULL: it is in no list */
 };
 

@@ -5,7 +5,6 @@
 #include "lib/nats/connect.h"
 #include "lib/nats/route_parser.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/cluster/fence.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/key_sharing.h"
@@ -53,12 +52,11 @@ static enum status on_route_connect(struct route *route, const struct route_even
     return st;
 }
 
-/* Lets fences and the store use a route to a node. It runs again after each step of interest_sync_all(). */
+/* Lets the store use a route to a node. It runs again after each step of interest_sync_all(). */
 static void open_store(struct route *route)
 {
     if (!cluster_has_node(route))
         return;
-    fence_add_link(&route->link);
     route->link.store.is_known = route->info.value_versions && store_callbacks != NULL;
     /* The store fetches the other node's values, and needs all messages from then on. The other node only forwards
      * those once it has our interest, so wait until all interest is sent. */

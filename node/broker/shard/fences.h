@@ -28,7 +28,6 @@ struct fence_series {
 
 struct fences {
     _Atomic bool are_used; /* somebody has waited; until then, fences cost a turn nothing */
-    struct link *links;    /* see fence_add_link() */
     struct fence_series series[FENCE_SCOPES];
 };
 
