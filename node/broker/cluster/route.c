@@ -17,17 +17,6 @@ bool route_is_natter(const struct route *route)
     return route->info.natter_proto == NATTER_PROTOCOL;
 }
 
-/* --- the other node's interest ---------------------------------------------------------------- */
-
-bool route_set_interest(struct route *route, struct account *account,
-                        const struct interest_change *change)
-{
-    enum status st = link_set_interest(&route->link, account, change, false);
-
-    /* An invalid pattern matches no message, so it is ignored. */
-    return st == STATUS_OK || st == STATUS_BAD_SUBJECT;
-}
-
 /* --- accounts --------------------------------------------------------------------------------- */
 
 struct account *route_account(struct route *route, struct bytes name)

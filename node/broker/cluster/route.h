@@ -120,11 +120,6 @@ struct account *route_account(struct route *route, struct bytes name);
  * many; that is counted and logged once. False when out of memory. */
 bool route_ensure_account(struct route *route, struct bytes name, struct account **out);
 
-/* Updates the other node's interest in one pattern, queue group and origin; weight 0 removes it. False
- * when out of memory. */
-bool route_set_interest(struct route *route, struct account *account,
-                        const struct interest_change *interest_change);
-
 /* Whether messages of <bytes> fit into <outbox>, the queue of an account from route_queue_outbox(). Accounts that
  * use more than others may lose messages for them; these are counted. */
 bool route_make_room(struct route *route, const struct outbox *outbox, size_t bytes);

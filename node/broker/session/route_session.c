@@ -131,6 +131,7 @@ static enum status on_route_interest(struct link *link, const struct route_event
     struct interest_change interest_change = {.weight = weight};
     struct route_event event = *e;
     struct account *account;
+    enum status st;
 
     if (e->is_silent && route_is_natter(route))
         interest_change.weight = INTEREST_WEIGHT_SILENT;
@@ -150,7 +151,9 @@ static enum status on_route_interest(struct link *link, const struct route_event
         return STATUS_OUT_OF_MEMORY;
     if (account == NULL || link->peer.is_closing) /* accepting it may have failed */
         return STATUS_OK;
-    if (!route_set_interest(route, account, &interest_change))
+    st = link_set_interest(link, account, &interest_change, false);
+    /* An invalid pattern matches no message, so it is ignored. */
+    if (st != STATUS_OK && st != STATUS_BAD_SUBJECT)
         return STATUS_OUT_OF_MEMORY;
     leaf_handover_note_interest(link, account, &interest_change);
     if (account == &route->peer.shard->broker->system)
