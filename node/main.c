@@ -31,13 +31,13 @@ struct node_process {
 /* Tells systemd how long the node takes to stop: <more_ns>, and write_deadline for each step of node_leave(). */
 static void notify_stopping(struct node *node, int64_t more_ns)
 {
-    service_notify_stopping((uint64_t)(more_ns + 3 * node_options(node)->write_deadline_ns));
+    service_notify_stopping((uint64_t)(more_ns + 3 * node->options->write_deadline_ns));
 }
 
 static void end_on_signal(struct node_process *process, int number)
 {
     const struct lame_duck *duck = &process->lame_duck;
-    const struct options *options = node_options(&process->node);
+    const struct options *options = process->node.options;
 
     if (number == SIGTERM && duck->is_on && !duck->is_drain) {
         log_event(LOG_INFO, "node.lame_duck", "ignored=SIGTERM");
@@ -58,7 +58,7 @@ static void end_on_signal(struct node_process *process, int number)
 
 static void begin_lame_duck(struct node_process *process)
 {
-    notify_stopping(&process->node, node_options(&process->node)->lame_duck_duration_ns);
+    notify_stopping(&process->node, process->node.options->lame_duck_duration_ns);
     lame_duck_begin(&process->lame_duck, &process->node);
 }
 
@@ -69,7 +69,7 @@ static void on_signal(void *arg, int number)
     if (number == SIGHUP)
         reload_node(&process->node);
     else if (number == SIGUSR1)
-        reopen_log(&node_options(&process->node)->process);
+        reopen_log(&process->node.options->process);
     else if (number == SIGUSR2)
         begin_lame_duck(process);
     else
@@ -101,7 +101,7 @@ static int run_node(struct node_process *process, struct settings *settings)
     signal_watch_begin(&process->signals, node->workers[0].loop, on_signal, process);
     file_watch_begin(&node->config_watch, node->workers[0].loop, FILE_WATCH_SECONDS,
                      on_config_changed, node);
-    if (node_options(node)->process.reload_on_change)
+    if (node->options->process.reload_on_change)
         settings_watch(settings, &node->config_watch);
     if (node_start(node)) {
         signal_watch_add_stop(&process->signals);
@@ -111,7 +111,7 @@ static int run_node(struct node_process *process, struct settings *settings)
         log_show_errors(false);
         service_notify_ready("");
         node_run(node);
-        process_files_remove(&node_options(node)->process.files);
+        process_files_remove(&node->options->process.files);
     }
     lame_duck_stop(&process->lame_duck);
     file_watch_end(&node->config_watch);

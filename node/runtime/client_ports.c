@@ -17,7 +17,7 @@
 
 static struct port_options port_options_of(const struct client_port *port)
 {
-    return client_protocol_options(port->kind, node_options(port->node));
+    return client_protocol_options(port->kind, port->node->options);
 }
 
 /* --- accepting --------------------------------------------------------------------------------- */
@@ -96,7 +96,7 @@ static void open_on_worker(void *arg, const struct listener_accepted *accepted)
 
 static bool listen_on_port(struct client_port *port)
 {
-    const struct options *all = node_options(port->node);
+    const struct options *all = port->node->options;
     struct port_options options = port_options_of(port);
 
     if (options.port == 0)

@@ -170,7 +170,7 @@ static void announce(struct lame_duck *duck, struct node *node)
 
 void lame_duck_begin(struct lame_duck *duck, struct node *node)
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
 
     if (duck->is_on || node->is_leaving)
         return;
@@ -303,7 +303,7 @@ static void on_deadline(struct ev_loop *loop, ev_timer *timer, int events)
 void lame_duck_drain(struct lame_duck *duck, struct node *node)
 {
     struct ev_loop *loop = node->workers[0].loop;
-    double seconds = (double)node_options(node)->drain_timeout_ns / 1e9;
+    double seconds = (double)node->options->drain_timeout_ns / 1e9;
     double accept_seconds = seconds * ACCEPT_PART;
 
     if (duck->is_on || node->is_leaving)
@@ -312,7 +312,7 @@ void lame_duck_drain(struct lame_duck *duck, struct node *node)
               node_connection_count(node), (unsigned long long)(seconds * 1000));
     duck->is_drain = true;
     node->broker.release_by_ns = clock_now_ns() + (uint64_t)(seconds * RELEASE_PART * 1e9);
-    node->leaves_by_ns = clock_now_ns() + (uint64_t)node_options(node)->drain_timeout_ns;
+    node->leaves_by_ns = clock_now_ns() + (uint64_t)node->options->drain_timeout_ns;
     duck->drain_seconds = seconds;
     duck->closing_seconds = seconds * CLOSE_PART;
     ev_init(&duck->timer, stop_accepting);

@@ -20,7 +20,7 @@ static bool has_started(struct node *node)
 
 static bool has_room(struct node *node)
 {
-    int64_t max = node_options(node)->max_connections;
+    int64_t max = node->options->max_connections;
 
     return max < 0 || broker_count_logins(&node->broker) < (uint64_t)max;
 }
@@ -135,7 +135,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
 {
     struct node *node = arg;
     const struct broker *broker = &node->broker;
-    bool is_encrypted = node_options(node)->https_port != 0;
+    bool is_encrypted = node->options->https_port != 0;
     unsigned port = monitor_port(&node->monitor);
     uint64_t limit = atomic_load(&node->pressure.budget_bytes);
 
@@ -167,11 +167,11 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .leafnodes = leafnodes_count(broker->leafnodes),
         .broker = broker,
         .home = &node->workers[0].shard,
-        .options = node_options(node),
+        .options = node->options,
         .now_ns = clock_now_ns(),
         .shards = node->worker_count,
         .port = broker->ports[PORT_NATS],
-        .http_host = monitoring_host(node_options(node)),
+        .http_host = monitoring_host(node->options),
         .http_port = is_encrypted ? 0 : port,
         .https_port = is_encrypted ? port : 0,
         .configured_wall_ns = node->configured_wall_ns,
@@ -223,7 +223,7 @@ static void visit(void *arg, unsigned shard, struct monitor_visit *visit)
 
 bool monitoring_open(struct node *node)
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
     int64_t port = options->https_port != 0 ? options->https_port : options->http_port;
 
     node->monitor = (struct monitor){
@@ -236,7 +236,7 @@ bool monitoring_open(struct node *node)
 /* As in nats-server, monitoring requests need no client certificate, even if NATS clients do. */
 bool monitoring_load_tls(struct node *node)
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
     struct tls_settings settings = options->tls;
     struct tls_context *context = NULL;
 

@@ -17,11 +17,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-const struct options *node_options(struct node *node)
-{
-    return node->options;
-}
-
 /* --- TLS ------------------------------------------------------------------------------------- */
 
 _Static_assert(PORT_KINDS + 2 <= TLS_REPORT_PORTS_MAX, "clients, routes and leaf nodes must fit");
@@ -29,7 +24,7 @@ _Static_assert(PORT_KINDS + 2 <= TLS_REPORT_PORTS_MAX, "clients, routes and leaf
 /* If one certificate fails to load, the others are still renewed. */
 bool node_load_tls(struct node *node)
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
     bool is_loaded = true;
 
     file_watch_clear(&node->tls_watch);
@@ -107,7 +102,7 @@ static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int ev
 /* Restarts the timer of the search if account_idle_time has changed. 0 turns the search off. */
 static void follow_idle_time(struct node *node)
 {
-    double seconds = (double)node_options(node)->account_idle_ns / 1e9;
+    double seconds = (double)node->options->account_idle_ns / 1e9;
 
     if (seconds == node->idle_timer.repeat)
         return;
@@ -120,7 +115,7 @@ static void follow_idle_time(struct node *node)
 
 void node_make_accounts(struct node *node)
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
     struct accounts *accounts = &node->broker.accounts;
 
     follow_idle_time(node);
@@ -262,7 +257,7 @@ static void stop_workers(struct node *node)
  * number of shards, all of them are used. */
 static bool start_workers(struct node *node)
 {
-    bool is_chosen = node_options(node)->shards > 0;
+    bool is_chosen = node->options->shards > 0;
 
     node->workers[0].thread = pthread_self();
     node->workers[0].tid = gettid();
@@ -278,7 +273,7 @@ static bool start_workers(struct node *node)
 
 bool node_start(struct node *node)
 {
-    pressure_choose(&node->pressure, node_options(node)->max_memory_bytes, node->workers[0].loop);
+    pressure_choose(&node->pressure, node->options->max_memory_bytes, node->workers[0].loop);
     pressure_start(&node->pressure);
     for (unsigned i = 0; i < node->worker_count; i++)
         pressure_attach(&node->workers[i].pressure, &node->pressure);
@@ -287,10 +282,10 @@ bool node_start(struct node *node)
                      on_certificates_changed, node);
     interfaces_watch_begin(&node->addresses, node->workers[0].loop, INTERFACES_CHECK_SECONDS,
                            on_addresses_changed, node);
-    if (!process_files_check(&node_options(node)->process.files) || !monitoring_open(node) ||
+    if (!process_files_check(&node->options->process.files) || !monitoring_open(node) ||
         !node_load_tls(node))
         return false;
-    key_sources_load(&node->key_sources, node->workers[0].loop, node_options(node)->auth);
+    key_sources_load(&node->key_sources, node->workers[0].loop, node->options->auth);
     system_account_open(&node->workers[SHARD_HOME].shard,
                         &(struct system_callbacks){.node = node,
                                                    .monitor = &node->monitor.callbacks,

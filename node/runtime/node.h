@@ -39,7 +39,7 @@ struct settings;
 
 struct node {
     struct broker broker;
-    const struct options *options; /* replaced on reload */
+    const struct options *options; /* a reload replaces and frees them */
     struct settings *settings;     /* owns <options>; NULL: this node cannot reload */
     struct file_watch config_watch;
     struct shared_locks locks;
@@ -103,9 +103,6 @@ bool node_load_tls(struct node *node);
 
 /* Creates the configured accounts and sets the limits of all accounts. Failures are logged. */
 void node_make_accounts(struct node *node);
-
-/* The current options. A reload replaces and frees them. Only for the main thread. */
-const struct options *node_options(struct node *node);
 
 /* Adds up the counters of all shards, as of their last turns, and measures the process. Only for the main thread. */
 void node_measure(struct node *node, struct usage *out);

@@ -13,7 +13,7 @@ _Static_assert(PORT_COUNT <= PROCESS_PORTS_MAX, "all ports must fit into the por
 
 static void list_ports(struct node *node, struct process_port ports[PORT_COUNT])
 {
-    const struct options *options = node_options(node);
+    const struct options *options = node->options;
     unsigned route_port = cluster_io_is_on(&node->cluster_io) ? node->cluster_io.cluster.port : 0;
 
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
@@ -39,7 +39,7 @@ bool ports_file_write(struct node *node)
     struct process_port ports[PORT_COUNT] = {0};
 
     list_ports(node, ports);
-    return process_files_write(&node_options(node)->process.files, ports, PORT_COUNT);
+    return process_files_write(&node->options->process.files, ports, PORT_COUNT);
 }
 
 static const char *url_of(const struct process_port *port, char out[ADDRESS_URL_SIZE])

@@ -94,7 +94,7 @@ static void apply_options_to_shard(void *context, struct shard *shard)
  * above the limit are closed on each worker in proportion to its connections. */
 static void apply_options(struct node *node)
 {
-    uint64_t max = (uint64_t)node_options(node)->max_connections; /* -1 is above any count */
+    uint64_t max = (uint64_t)node->options->max_connections; /* -1 is above any count */
     uint64_t count = atomic_load(&node->broker.connections);
     uint64_t excess = count > max ? count - max : 0;
     uint64_t seen = 0;
@@ -103,7 +103,7 @@ static void apply_options(struct node *node)
     /* connection_count includes routes and leaf connections, which are not closed here. Worker 0 has most of them,
      * so it comes last, and its count does not distort the shares of the others. */
     for (unsigned i = node->worker_count; i-- > 0;) {
-        struct options_command command = {.options = node_options(node)};
+        struct options_command command = {.options = node->options};
         uint64_t cumulative_excess;
 
         seen += atomic_load(&node->workers[i].connection_count);
