@@ -219,12 +219,7 @@ char *ring_reserve(struct ring *ring, size_t len)
     return (char *)(header_at(ring, at - ring->origin_copy) + 1);
 }
 
-void ring_commit(struct ring *ring, size_t len)
-{
-    ring_commit_weighted(ring, len, 1);
-}
-
-void ring_commit_weighted(struct ring *ring, size_t len, uint32_t weight)
+void ring_commit(struct ring *ring, size_t len, uint32_t weight)
 {
     uint64_t size = record_size(len);
 

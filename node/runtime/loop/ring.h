@@ -76,11 +76,9 @@ size_t ring_record_max(const struct ring *ring); /* in bytes; both threads may c
  * NULL if the ring is full, or <len> exceeds ring_record_max(). A second call replaces an uncommitted reservation. */
 char *ring_reserve(struct ring *ring, size_t len);
 
-/* Completes the reserved record. <len> may be less than was reserved. The reader does not see the record yet. */
-void ring_commit(struct ring *ring, size_t len);
-
-/* The same for a record that counts as <weight> records towards <records_max>, because it refers to other memory. */
-void ring_commit_weighted(struct ring *ring, size_t len, uint32_t weight);
+/* Completes the reserved record. <len> may be less than was reserved. The reader does not see the record yet. It counts
+ * as <weight> records towards <records_max>: 1, or more if it refers to other memory. */
+void ring_commit(struct ring *ring, size_t len, uint32_t weight);
 
 /* Makes all committed records visible, in order. True if the caller must wake the reader. */
 bool ring_publish(struct ring *ring);

@@ -82,8 +82,8 @@ static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes
 {
     struct shard_rings_end *end = arg;
 
-    ring_commit_weighted(ring_between(end->shard_rings, end->shard->index, to), len,
-                         (uint32_t)(1 + block_bytes / BLOCK_BYTES_PER_RECORD));
+    ring_commit(ring_between(end->shard_rings, end->shard->index, to), len,
+                (uint32_t)(1 + block_bytes / BLOCK_BYTES_PER_RECORD));
     end->has_sent |= UINT64_C(1) << to;
 }
 

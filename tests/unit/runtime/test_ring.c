@@ -39,7 +39,7 @@ static bool put_record(const char *text)
     if (room == NULL)
         return false;
     memcpy(room, text, len);
-    ring_commit(ring, len);
+    ring_commit(ring, len, 1);
     return true;
 }
 
@@ -50,7 +50,7 @@ static bool put_zeros(size_t len)
     if (room == NULL)
         return false;
     memset(room, 0, len);
-    ring_commit(ring, len);
+    ring_commit(ring, len, 1);
     ring_check(ring);
     return true;
 }
@@ -115,7 +115,7 @@ Test(ring, record_can_be_shorter_than_reserved)
     char *room = ring_reserve(ring, 100);
 
     memcpy(room, "short", 5);
-    ring_commit(ring, 5);
+    ring_commit(ring, 5, 1);
     put_record("next");
     ring_publish(ring);
     ring_check(ring);
@@ -143,7 +143,7 @@ Test(ring, records_are_contiguous_and_aligned)
         cr_assert_not_null(room);
         cr_assert_eq((uintptr_t)room % RING_ALIGN, 0);
         memset(room, (int)(i % 256), len);
-        ring_commit(ring, len);
+        ring_commit(ring, len, 1);
         ring_publish(ring);
         ring_check(ring);
         record = ring_peek(ring);
@@ -308,7 +308,7 @@ Test(ring, rings_of_one_reader_share_a_bell)
     cr_expect(ring_publish(ring));
     room = ring_reserve(other, 0);
     cr_assert_not_null(room);
-    ring_commit(other, 0);
+    ring_commit(other, 0, 1);
     cr_expect_not(ring_publish(other), "the first ring has already woken the reader");
     ring_close(other);
 }
@@ -355,7 +355,7 @@ Test(ring, weighted_record_counts_as_several)
     struct ring *few = ring_open(CAPACITY, 4, &bell, 1);
 
     cr_assert_not_null(ring_reserve(few, 8));
-    ring_commit_weighted(few, 8, 5);
+    ring_commit(few, 8, 5);
     ring_publish(few);
     cr_expect_null(ring_reserve(few, 8));
     cr_expect_eq(ring_peek(few).len, 8);
@@ -371,7 +371,7 @@ Test(ring, writer_waits_also_for_too_many_short_records)
 
     for (int i = 0; i < 4; i++) {
         cr_assert_not_null(ring_reserve(few, 1));
-        ring_commit(few, 1);
+        ring_commit(few, 1, 1);
     }
     cr_expect_null(ring_reserve(few, 1));
     ring_publish(few);
@@ -471,7 +471,7 @@ static void *write_many(void *arg)
             sched_yield();
         }
         fill(room, len, number);
-        ring_commit(ring, len);
+        ring_commit(ring, len, 1);
         if (number % 16 == 0)
             ring_publish(ring);
         if (number % 256 == 0)
@@ -600,7 +600,7 @@ static void *write_after_each_read(void *arg)
         wait_a_random_moment(&random);
         if (ring_reserve(ring, 100) == NULL)
             return NULL;
-        ring_commit(ring, 100);
+        ring_commit(ring, 100, 1);
         if (ring_publish(ring))
             wake(&reader);
     }
@@ -636,7 +636,7 @@ static void *write_large_records(void *arg)
             if (ring_wait_for_room(ring, len) && !sleep_until_woken(&writer))
                 return "the writer was not woken";
         }
-        ring_commit(ring, len);
+        ring_commit(ring, len, 1);
         if (ring_publish(ring))
             wake(&reader);
     }
