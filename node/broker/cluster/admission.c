@@ -46,11 +46,6 @@ struct tally {
 
 /* --- counting answers ------------------------------------------------------------------------- */
 
-static bool is_lookupd(const struct dial_target *target)
-{
-    return target->seed != NULL && target->seed->is_lookupd;
-}
-
 /* Whether an earlier target has already counted this refusal. A node may have several addresses. */
 static bool is_counted(const struct dial_targets *targets, const struct dial_target *target)
 {
@@ -112,16 +107,16 @@ static void count_target(struct tally *tally, const struct cluster *cluster,
             tally->is_pending = true;
             break;
         }
-        if (is_lookupd(target))
+        if (dial_target_is_lookupd(target))
             tally->is_refused_by_lookupd = true;
-        if (is_lookupd(target) || is_counted(targets, target))
+        if (dial_target_is_lookupd(target) || is_counted(targets, target))
             break;
         tally->refused++;
         tally->refused_by_ready += target->readiness == DIAL_TARGET_READY;
         tally->refused_by_unknown += target->readiness == DIAL_TARGET_READINESS_UNKNOWN;
         break;
     case DIAL_TARGET_SILENT:
-        tally->is_silent |= !is_lookupd(target) && should_answer(target, now_ns);
+        tally->is_silent |= !dial_target_is_lookupd(target) && should_answer(target, now_ns);
         break;
     case DIAL_TARGET_ACCEPTS:
     case DIAL_TARGET_ABSENT:

@@ -27,6 +27,12 @@ struct seed {
     uint32_t named_count;
 };
 
+/* Whether the configuration says that a lookup daemon is at this address. */
+static inline bool dial_target_is_lookupd(const struct dial_target *target)
+{
+    return target->seed != NULL && target->seed->is_lookupd;
+}
+
 /* Whether <target> is one of its addresses. */
 bool seed_has_target(const struct seed *seed, const struct dial_target *target);
 

@@ -671,10 +671,8 @@ uint32_t dial_targets_count_unreachable(const struct dial_targets *targets)
     for (const struct seed *seed = targets->seeds; seed != NULL; seed = seed->next)
         count += has_no_node(seed);
     for (const struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        bool is_lookupd = target->seed != NULL && target->seed->is_lookupd;
-
-        count +=
-            !is_lookupd && dial_target_is_unreachable(target) && is_first_address(targets, target);
+        count += !dial_target_is_lookupd(target) && dial_target_is_unreachable(target) &&
+                 is_first_address(targets, target);
     }
     return count;
 }

@@ -30,7 +30,7 @@ struct dial_target_names dial_targets_names_of(const struct dial_targets *target
     const char *lookupd = first_name(targets, true);
     struct dial_target_names names = {.name = host};
 
-    if (target->seed == NULL || !target->seed->is_lookupd || is_address(host))
+    if (!dial_target_is_lookupd(target) || is_address(host))
         names.other_name = lookupd;
     if (is_address(host)) {
         const char *node = first_name(targets, false);

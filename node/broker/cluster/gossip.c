@@ -37,10 +37,8 @@ bool gossip_write_info(struct route *to, const struct server_info *info)
 /* Whether <route> leads to a lookup daemon. Its INFO says so, but the configuration already tells while we connect. */
 static bool leads_to_lookupd(const struct route *route)
 {
-    const struct dial_target *dial_target = route->dial_target;
-
     return route->is_lookupd ||
-           (dial_target != NULL && dial_target->seed != NULL && dial_target->seed->is_lookupd);
+           (route->dial_target != NULL && dial_target_is_lookupd(route->dial_target));
 }
 
 /* Returns the subjects in <list>. The caller frees <items>. When out of memory the list is empty. Other nodes may then
