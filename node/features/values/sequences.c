@@ -53,7 +53,8 @@ void sequences_adopt_horizon(struct store *store, uint64_t horizon_ns)
     }
 }
 
-struct sequence *sequences_get(struct store *store, uint32_t id)
+/* Returns NULL when out of memory. */
+static struct sequence *find_or_add_sequence(struct store *store, uint32_t id)
 {
     struct sequences *sequences = &store->sequences;
     struct sequence *sequence = sequences_find(sequences, id);
@@ -81,7 +82,7 @@ struct sequence *sequences_get(struct store *store, uint32_t id)
 
 bool sequences_reserve(struct store *store, uint32_t id, uint64_t time_ns)
 {
-    return time_ns <= store->sequences.horizon_ns || sequences_get(store, id) != NULL;
+    return time_ns <= store->sequences.horizon_ns || find_or_add_sequence(store, id) != NULL;
 }
 
 void sequences_free(struct store *store)
@@ -116,7 +117,7 @@ void sequences_stamp(struct store *store, enum sequence_kind kind, uint32_t coun
                      struct stamp *stamp)
 {
     struct sequences *sequences = &store->sequences;
-    const struct sequence *sequence = sequences_get(store, sequences->node_id | kind);
+    const struct sequence *sequence = find_or_add_sequence(store, sequences->node_id | kind);
 
     stamp->sequence_id = sequences->node_id | kind;
     stamp->previous_ns = sequence == NULL ? 0 : sequence->settled_ns;
@@ -130,28 +131,24 @@ void sequences_stamp(struct store *store, enum sequence_kind kind, uint32_t coun
 struct sequence *sequences_note_time(struct store *store, uint32_t id, uint64_t time_ns)
 {
     struct sequences *sequences = &store->sequences;
-    struct sequence *sequence = time_ns <= sequences->horizon_ns ? NULL : sequences_get(store, id);
+    struct sequence *sequence =
+        time_ns <= sequences->horizon_ns ? NULL : find_or_add_sequence(store, id);
 
     sequences->clock_ns = max_of(sequences->clock_ns, time_ns);
     sequences->newest_ns = max_of(sequences->newest_ns, time_ns);
-    if (sequence != NULL) {
-        sequence->first_ns = min_of(sequence->first_ns, time_ns);
-        sequences_note_known(store, sequence, time_ns);
+    if (sequence == NULL)
+        return NULL;
+    sequence->first_ns = min_of(sequence->first_ns, time_ns);
+    if (time_ns > sequence->known_ns) {
+        if (sequence->known_ns == sequence->settled_ns)
+            sequence->stuck_ns = store->now_ns;
+        sequence->known_ns = time_ns;
+        store_maintain_in(store, TICK_NS);
     }
     return sequence;
 }
 
 /* --- holes ------------------------------------------------------------------------------------ */
-
-void sequences_note_known(struct store *store, struct sequence *sequence, uint64_t time_ns)
-{
-    if (time_ns <= sequence->known_ns)
-        return;
-    if (sequence->known_ns == sequence->settled_ns)
-        sequence->stuck_ns = store->now_ns;
-    sequence->known_ns = time_ns;
-    store_maintain_in(store, TICK_NS);
-}
 
 void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint64_t change)
 {

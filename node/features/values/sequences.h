@@ -107,11 +107,8 @@ static inline struct progress progress_of(const struct sequence *sequence)
 /* Returns NULL if there is no such sequence. */
 struct sequence *sequences_find(const struct sequences *sequences, uint32_t id);
 
-/* Finds or adds a sequence. Returns NULL when out of memory. Adding one invalidates all pointers to sequences, and
- * so may each function below that takes an id, a stamp or a horizon. */
-struct sequence *sequences_get(struct store *store, uint32_t id);
-
-/* Adds the sequence if it is missing, and this time is later than the horizon. False when out of memory. */
+/* Adds the sequence if it is missing, and this time is later than the horizon. False when out of memory. Adding one
+ * invalidates all pointers to sequences, and so may each function below that takes an id, a stamp or a horizon. */
 bool sequences_reserve(struct store *store, uint32_t id, uint64_t time_ns);
 
 /* Sets the clock, which never goes back, and the node's part of ids. <elapsed_ns> have passed since the last call. */
@@ -128,9 +125,6 @@ struct sequence *sequences_note_time(struct store *store, uint32_t id, uint64_t 
 
 /* Notes that <count> messages with this stamp have arrived. */
 void sequences_note_messages(struct store *store, const struct stamp *stamp, uint32_t count);
-
-/* Another node has the sequence up to this time. */
-void sequences_note_known(struct store *store, struct sequence *sequence, uint64_t time_ns);
 
 /* Notes that messages up to this time are gone without a tombstone. <change> is the change number of their removal. */
 void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint64_t change);
