@@ -207,8 +207,8 @@ static void send_deregistration(struct task *task, struct shard *home)
     free(task);
 }
 
-/* Does nothing, and returns false, unless <sub> registers an instance. <seconds> is one digit. */
-static bool deregister(struct client *c, const struct subscription *sub, int seconds)
+/* Does nothing unless <sub> registers an instance. <seconds> is one digit. */
+static void deregister(struct client *c, const struct subscription *sub, int seconds)
 {
     struct bytes subject = subscription_pattern(sub);
     size_t size = subject.len + sizeof "0 ";
@@ -217,7 +217,7 @@ static bool deregister(struct client *c, const struct subscription *sub, int sec
     if (!c->account->has_cluster || subject.len > INSTANCE_MAX ||
         !subject_matches(bytes_of_str(MICRO_PING_PREFIX "*.*"), subject) ||
         (deregistration = malloc(sizeof *deregistration + size)) == NULL)
-        return false;
+        return;
     deregistration->task =
         (struct task){.done = send_deregistration, .discard = free_deregistration};
     snprintf(deregistration->account, sizeof deregistration->account, "%s", c->account->name);
@@ -228,7 +228,6 @@ static bool deregister(struct client *c, const struct subscription *sub, int sec
         send_deregistration(&deregistration->task, c->peer.shard);
     else
         task_send(c->peer.shard, &deregistration->task, SHARD_HOME);
-    return true;
 }
 
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub)
