@@ -41,17 +41,21 @@ static const char *find_unreadiness(struct node *node)
     return broker_find_unready_module(&node->workers[SHARD_HOME].shard);
 }
 
+/* <event_ns> is 0 if the event has never happened. */
+static bool is_recent(uint64_t event_ns, uint64_t age_ns_max)
+{
+    return event_ns != 0 && clock_now_ns() < event_ns + age_ns_max;
+}
+
 /* Authentication is unavailable if the node cannot check a login, for example because too many checks were queued. The
  * node reports that as a problem for this long, so that lookup daemons, which ask once per minute, cannot miss it. */
 #define AUTH_UNAVAILABLE_NS (90 * CLOCK_NS_PER_SEC)
 
 static const char *find_login_problem(struct node *node)
 {
-    uint64_t auth_unavailable_ns = atomic_load(&node->broker.auth_unavailable_ns);
-
     if (key_sources_count_failing(&node->key_sources) > 0)
         return key_sources_find_problem(&node->key_sources, true);
-    if (auth_unavailable_ns != 0 && clock_now_ns() < auth_unavailable_ns + AUTH_UNAVAILABLE_NS)
+    if (is_recent(node->broker.auth_unavailable_ns, AUTH_UNAVAILABLE_NS))
         return "The node could not check some logins. Search its log for \"auth.unavailable\".";
     return NULL;
 }
@@ -60,14 +64,9 @@ static const char *find_login_problem(struct node *node)
  * may not repeat although the problem persists. */
 #define REFUSAL_NS (600 * CLOCK_NS_PER_SEC)
 
-static bool is_recent_refusal(uint64_t refused_ns)
-{
-    return refused_ns != 0 && clock_now_ns() < refused_ns + REFUSAL_NS;
-}
-
 static const char *find_reply_problem(const struct broker *broker)
 {
-    if (!is_recent_refusal(broker->denied_response_ns))
+    if (!is_recent(broker->denied_response_ns, REFUSAL_NS))
         return NULL;
     return "A response was denied. To respond after a reconnect, a pod needs publish: "
            "[_REPLY.CALLER.>] "
@@ -76,7 +75,7 @@ static const char *find_reply_problem(const struct broker *broker)
 
 static const char *find_inbox_problem(const struct broker *broker)
 {
-    if (!is_recent_refusal(broker->wrong_inbox_ns))
+    if (!is_recent(broker->wrong_inbox_ns, REFUSAL_NS))
         return NULL;
     return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE, "
            "and for an end user _INBOX._user.NAME. "
@@ -89,10 +88,8 @@ static const char *find_inbox_problem(const struct broker *broker)
 
 static bool is_full(const struct broker *broker)
 {
-    uint64_t refused_ns = atomic_load(&broker->refused_for_memory_ns);
-
     return atomic_load(&broker->base_memory_percent) >= FULL_FOR_END_USERS_PERCENT ||
-           (refused_ns != 0 && clock_now_ns() < refused_ns + FULL_NS);
+           is_recent(broker->refused_for_memory_ns, FULL_NS);
 }
 
 static const char *find_files_problem(const struct node *node)
@@ -107,7 +104,7 @@ static const char *find_files_problem(const struct node *node)
 
 static const char *find_limit_problem(const struct broker *broker)
 {
-    if (!is_recent_refusal(broker->subscription_limit_ns))
+    if (!is_recent(broker->subscription_limit_ns, REFUSAL_NS))
         return NULL;
     return "A backend has reached limits.max_subscriptions (Helm: "
            "serviceAccounts.maxSubscriptions). "
