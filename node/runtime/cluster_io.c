@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/net/dialler.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
@@ -379,7 +380,7 @@ static void set_name_without_cluster(struct cluster_io *cluster_io)
     const char *name = cluster_io->home->shard.options->cluster_name;
     struct cluster *cluster = &cluster_io->cluster;
 
-    if (name == NULL || name[0] == '\0')
+    if (!text_is_set(name))
         return;
     snprintf(cluster->name, sizeof cluster->name, "%s", name);
     cluster_io->home->shard.broker->cluster_name = cluster->name;
@@ -416,7 +417,7 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home)
 /* A node may publish and receive everything, so an open cluster port bypasses the clients' authentication. */
 static void warn_of_open_port(const struct options *options, uint16_t port)
 {
-    bool nodes_need_auth = options->cluster_user != NULL && options->cluster_user[0] != '\0';
+    bool nodes_need_auth = text_is_set(options->cluster_user);
     bool clients_need_auth = options->auth != NULL && auth_asks(options->auth);
 
     if (clients_need_auth && !nodes_need_auth && !tls_is_configured(&options->cluster_tls)) {

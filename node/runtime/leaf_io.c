@@ -4,6 +4,7 @@
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/net/dialler.h"
 #include "lib/net/http/tunnel.h"
 #include "lib/net/interfaces.h"
@@ -257,7 +258,7 @@ static void on_hub_reached(void *arg, const struct dialler_result *result)
         const char *path = configured_url(dial)->path;
         size_t len = address_to_url(dial->host, dial->url.port, url);
 
-        snprintf(url + len, sizeof url - len, "%s", path == NULL ? "" : path);
+        snprintf(url + len, sizeof url - len, "%s", text_or_empty(path));
         terms.websocket_url = url;
         terms.upgrade_ns = dial->remote->first_info_timeout_ns;
     }
@@ -576,7 +577,7 @@ static void choose_own_url(struct leaf_io *leaf_io, const struct options *option
     struct interfaces all;
     struct net_error error;
 
-    if (options->leafnode_advertise != NULL && options->leafnode_advertise[0] != '\0') {
+    if (text_is_set(options->leafnode_advertise)) {
         if (!address_parse(bytes_of_str(options->leafnode_advertise), leaf_io->leafnodes.port,
                            &address, &error))
             return;

@@ -168,8 +168,7 @@ static void count_route(struct tally *tally, const struct route *route)
     tally->lacks_interest |= route->link.pongs == 0;
     if (route->info.ready_nodes > tally->ready_nodes)
         tally->ready_nodes = route->info.ready_nodes;
-    if (route->registered_ns + ADMISSION_MEET_NS > tally->meet_until_ns)
-        tally->meet_until_ns = route->registered_ns + ADMISSION_MEET_NS;
+    tally->meet_until_ns = max_of(tally->meet_until_ns, route->registered_ns + ADMISSION_MEET_NS);
 }
 
 static struct tally count_answers(const struct cluster *cluster, uint64_t now_ns)

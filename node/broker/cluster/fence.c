@@ -1,6 +1,7 @@
 #include "node/broker/cluster/fence.h"
 
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "node/broker/api/feature.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -211,10 +212,10 @@ uint64_t fence_next_due(const struct shard *shard)
 
         if (waiters->needs_fence)
             return shard->now_ns;
-        if (waiters->oldest != NULL && waiters->oldest->due_ns < due_ns)
-            due_ns = waiters->oldest->due_ns;
-        if (shard->index == SHARD_HOME && series->waiting_shards != 0 && series->due_ns < due_ns)
-            due_ns = series->due_ns;
+        if (waiters->oldest != NULL)
+            due_ns = min_of(due_ns, waiters->oldest->due_ns);
+        if (shard->index == SHARD_HOME && series->waiting_shards != 0)
+            due_ns = min_of(due_ns, series->due_ns);
     }
     return due_ns;
 }

@@ -1,4 +1,5 @@
 #include "node/broker/cluster/gossip.h"
+#include "lib/base/text.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/cluster/key_sharing.h"
 
@@ -109,7 +110,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .host = options->cluster_host,
         .port = cluster->port,
         .headers = !options->no_header_support,
-        .auth_required = options->cluster_user != NULL && options->cluster_user[0] != '\0',
+        .auth_required = text_is_set(options->cluster_user),
         .tls_required = options_require_route_tls(options),
         .tls_verify = has_tls,
         .tls_available = has_tls && options->cluster_allow_non_tls,
@@ -139,7 +140,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
     route->info_number = cluster->info_number;
     MODULES_CALL(describe, options, &info);
     set_own_urls(cluster, route, &info);
-    if (options->cluster_advertise != NULL && options->cluster_advertise[0] != '\0' &&
+    if (text_is_set(options->cluster_advertise) &&
         route_url_read(bytes_of_str(options->cluster_advertise), cluster->port, &url)) {
         route_url_write(url.host, url.port, url_text);
         info.host = url.host;
@@ -186,7 +187,7 @@ bool gossip_dial_url(const struct route *route, struct route_url *out)
 {
     const struct server_info *info = &route->info;
 
-    if (info->ip != NULL && info->ip[0] != '\0')
+    if (text_is_set(info->ip))
         return route_url_read(bytes_of_str(info->ip), 0, out);
     if (info->port <= 0 || info->port > UINT16_MAX)
         return false;

@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/base/secret.h"
+#include "lib/base/text.h"
 #include "node/broker/cluster/cluster_name.h"
 #include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
@@ -42,8 +43,7 @@ static uint64_t route_due(const struct route *r)
 /* Returns the time between two ticks. */
 static uint64_t tick_pause_ns(const struct cluster *cluster)
 {
-    uint32_t targets = cluster->dial_targets.count;
-    uint32_t count = cluster->route_count > targets ? cluster->route_count : targets;
+    uint64_t count = max_of(cluster->route_count, cluster->dial_targets.count);
 
     return count <= CLUSTER_SMALL_MAX ? 0 : count * CLUSTER_TICK_NS_PER_NODE;
 }
@@ -403,7 +403,7 @@ void membership_begin_handshake(struct cluster *cluster, struct route *route)
 static bool is_authorized(const struct options *options, const struct route *route,
                           const struct connect_options *connect)
 {
-    bool is_open = options->cluster_user == NULL || options->cluster_user[0] == '\0';
+    bool is_open = !text_is_set(options->cluster_user);
     bool user_is_right = is_open || secret_is_equal(options->cluster_user, connect->user);
     bool is_plain = options->cluster_allow_non_tls && route->peer.tls_version == NULL;
 
@@ -558,8 +558,7 @@ static void register_route(struct cluster *cluster, struct route *route)
     atomic_store(&route->peer.shard->broker->lacks_jetstream,
                  false); /* the new server may have it */
     route->is_lookupd = route->peer.is_lookupd = info->lookupd;
-    route->is_near =
-        zone != NULL && zone[0] != '\0' && info->zone != NULL && strcmp(zone, info->zone) == 0;
+    route->is_near = text_is_set(zone) && info->zone != NULL && strcmp(zone, info->zone) == 0;
     route->peer.headers = info->headers && !options_of(cluster)->no_header_support;
     (*registered_count(cluster, route))++;
     atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
@@ -580,13 +579,13 @@ enum status membership_register(struct cluster *cluster, struct route *route)
     const struct server_info *info = &route->info;
     enum status st = STATUS_OK;
 
-    if (info->server_id == NULL || info->server_id[0] == '\0')
+    if (!text_is_set(info->server_id))
         return STATUS_BAD_ARGUMENTS;
     if (info->client_id != 0) /* INFO for clients contains a client id, INFO for routes does not */
         return STATUS_CLIENT_PORT;
-    if (info->route_account != NULL && info->route_account[0] != '\0')
+    if (text_is_set(info->route_account))
         return reject_account_route(route);
-    if (info->cluster != NULL && info->cluster[0] != '\0')
+    if (text_is_set(info->cluster))
         st = cluster_name_agree(cluster, route, info->cluster, info->cluster_dynamic);
     if (st == STATUS_OK)
         st = check_node(cluster, route);
@@ -686,8 +685,8 @@ void membership_route_closed(struct cluster *cluster, struct route *route)
 /* Whether <info> says that the other node accepts interest that it ignored before. */
 static bool exports_changed(const struct route *route, const struct server_info *info)
 {
-    const char *before = route->info.export == NULL ? "" : route->info.export;
-    const char *now = info->export == NULL ? "" : info->export;
+    const char *before = text_or_empty(route->info.export);
+    const char *now = text_or_empty(info->export);
 
     return strcmp(before, now) != 0 && strcmp(now, SERVER_INFO_EXPORT_NOTHING) != 0;
 }
@@ -697,7 +696,7 @@ static void follow_renamed_node(struct cluster *cluster, struct route *route)
 {
     const struct server_info *info = &route->info;
 
-    if (route->is_lookupd || info->cluster == NULL || info->cluster[0] == '\0')
+    if (route->is_lookupd || !text_is_set(info->cluster))
         return;
     if (cluster_name_agree(cluster, route, info->cluster, info->cluster_dynamic) == STATUS_OK)
         gossip_send_changed_info(cluster);

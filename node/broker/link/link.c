@@ -188,9 +188,7 @@ void link_tell_store(struct link *link, enum link_event event)
 
 size_t link_portion_bytes(const struct link *link)
 {
-    size_t quarter = peer_max_pending(&link->peer) / 4 + 1;
-
-    return quarter < LINK_READY_BYTES / 2 ? quarter : LINK_READY_BYTES / 2;
+    return min_of(peer_max_pending(&link->peer) / 4 + 1, LINK_READY_BYTES / 2);
 }
 
 void link_offer_room(struct link *link, bool others_wait)

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
@@ -191,11 +192,6 @@ static bool close_duplicates(const struct leaf *leaf)
     return true;
 }
 
-static const char *text_or_empty(const char *text)
-{
-    return text == NULL ? "" : text;
-}
-
 /* Leaf nodes recognize these words, and wait longer before they try again. */
 static enum status refuse_old_version(struct leaf *leaf)
 {
@@ -356,7 +352,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
         leaf->peer.tls_version == NULL && !start_tls(leaf))
         return STATUS_TLS_HANDSHAKE;
     copy_cluster_name(broker, cluster);
-    if (fields.user != NULL && (fields.pass == NULL || fields.pass[0] == '\0'))
+    if (fields.user != NULL && !text_is_set(fields.pass))
         fields.token = fields.user; /* a URL with one word may contain either */
     if (leaf->key->public_key[0] != '\0') {
         user_key_sign(leaf->key, info->nonce, signature);

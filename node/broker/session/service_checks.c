@@ -106,7 +106,7 @@ static struct peer *find_instance(const struct account *account, const struct ev
  * address means nothing on another machine. */
 static void write_client(const struct client *c, struct buffer *out)
 {
-    const char *name = c->connect.name == NULL ? "" : c->connect.name;
+    const char *name = text_or_empty(c->connect.name);
     size_t len = strnlen(name, SERVER_INFO_CLIENT_NAME_MAX);
     const struct user *user = c->login.user;
     const char *id = user == NULL ? NULL : text_is_set(user->nkey) ? user->nkey : user->name;

@@ -3,6 +3,7 @@
  *
  * An entry is in up to three trees, with one node for each (enum order). The nodes are an array at the start of the
  * entry, so `node - order` is the address of the entry. */
+#include "lib/base/text.h"
 #include "node/features/values/store.h"
 
 #include <stdlib.h>
@@ -89,11 +90,7 @@ struct entry *entry_next_to_expire(const struct store *store)
 
 static int subject_compare(const void *name, const struct tree_node *node)
 {
-    const struct bytes *key = name;
-    const struct subject *s = (const struct subject *)node;
-    int order = memcmp(key->data, s->name, min_of(key->len, s->len));
-
-    return order != 0 ? order : (int)key->len - (int)s->len;
+    return text_compare(*(const struct bytes *)name, subject_name((const struct subject *)node));
 }
 
 static bool has_name(const void *item, const void *name)

@@ -221,14 +221,11 @@ void jobs_end_traces(struct work_queue *q)
 struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
 {
     uint64_t after_ns = q->waiting.newest == NULL ? 0 : q->waiting.newest->arrived_ns + 1;
-    uint64_t now_ns = queue_now_ns(q);
     struct job *job;
 
     /* The clock stands still within a turn. Give each job a later time than the one before, so that a job that returns
      * to the queue finds its old place. */
-    if (after_ns <= q->last_arrived_ns)
-        after_ns = q->last_arrived_ns + 1;
-    q->last_arrived_ns = after_ns > now_ns ? after_ns : now_ns;
+    q->last_arrived_ns = max_of(max_of(after_ns, q->last_arrived_ns + 1), queue_now_ns(q));
     job = job_new(q, e, q->last_arrived_ns);
     if (job != NULL) {
         job->flags = flags;
