@@ -1,6 +1,7 @@
 #include "node/broker/account/leaf_interest.h"
 
 #include "lib/base/list.h"
+#include "lib/base/text.h"
 #include "node/broker/account/account.h"
 
 #include <assert.h>
@@ -122,9 +123,7 @@ static struct leaf_interest_entry *add_entry(struct leaf_interest *in, struct by
                                       .pattern_len = (uint16_t)pattern.len,
                                       .queue_len = (uint16_t)queue.len,
                                       .has_weights = queue.len > 0};
-    memcpy(e->text, pattern.data, pattern.len);
-    if (queue.len > 0)
-        memcpy(e->text + pattern.len, queue.data, queue.len);
+    text_append(text_append(e->text, pattern), queue);
     if (!table_add(&in->entries, interest_change_hash(pattern, queue), e)) {
         free(e);
         return NULL;

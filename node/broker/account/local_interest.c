@@ -2,6 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "lib/base/list.h"
+#include "lib/base/text.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
@@ -160,13 +161,6 @@ static void note_change(struct local_interest *interest, struct local_interest_e
     atomic_store_explicit(&interest->has_changed, true, memory_order_release);
 }
 
-static char *put_text(char *at, struct bytes text)
-{
-    if (text.len > 0)
-        memcpy(at, text.data, text.len);
-    return at + text.len;
-}
-
 static struct local_interest_entry *entry_new(const struct interest_change *what)
 {
     size_t size = offsetof(struct local_interest_entry, text) + what->pattern.len +
@@ -181,7 +175,7 @@ static struct local_interest_entry *entry_new(const struct interest_change *what
                                        .pattern_len = (uint16_t)what->pattern.len,
                                        .queue_len = (uint16_t)what->queue.len,
                                        .origin_len = (uint16_t)what->origin.len};
-    put_text(put_text(put_text(e->text, what->pattern), what->queue), what->origin);
+    text_append(text_append(text_append(e->text, what->pattern), what->queue), what->origin);
     return e;
 }
 

@@ -1,5 +1,7 @@
 #include "node/broker/account/subscription.h"
 
+#include "lib/base/text.h"
+
 #include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -19,11 +21,7 @@ struct subscription *subscription_new(struct peer *peer, const struct subscripti
     *sub = (struct subscription){.peer = peer};
     sub->entry.owned[SUBSCRIPTION_SID_LEN] = (uint16_t)sid.len;
     sub->entry.owned[SUBSCRIPTION_QUEUE_LEN] = (uint16_t)queue.len;
-    memcpy(sub->text, pattern.data, pattern.len);
-    if (sid.len > 0)
-        memcpy(sub->text + pattern.len, sid.data, sid.len);
-    if (queue.len > 0)
-        memcpy(sub->text + pattern.len + sid.len, queue.data, queue.len);
+    text_append(text_append(text_append(sub->text, pattern), sid), queue);
     sub->entry.pattern_len = (uint32_t)pattern.len;
     return sub;
 }

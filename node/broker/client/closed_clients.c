@@ -1,5 +1,6 @@
 #include "node/broker/client/closed_clients.h"
 
+#include "lib/base/text.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
@@ -13,11 +14,6 @@
 static_assert(AUTH_USER_NAME_MAX <= CLIENT_USER_MAX, "monitoring can search for every user");
 
 /* --- facts about a client ---------------------------------------------------------------------- */
-
-static const char *or_empty(const char *text)
-{
-    return text == NULL ? "" : text;
-}
 
 void client_get_facts(const struct client *client, struct client_facts *out)
 {
@@ -42,18 +38,18 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .port = p->port,
         .is_silent = client->is_silent,
         .port_kind = client->port_kind,
-        .tls_version = or_empty(p->tls_version),
-        .tls_suite = or_empty(p->tls_suite),
+        .tls_version = text_or_empty(p->tls_version),
+        .tls_suite = text_or_empty(p->tls_suite),
         .ip = p->ip,
-        .name = or_empty(client->connect.name),
-        .lang = or_empty(client->connect.lang),
-        .version = or_empty(client->connect.version),
+        .name = text_or_empty(client->connect.name),
+        .lang = text_or_empty(client->connect.lang),
+        .version = text_or_empty(client->connect.version),
         .user = login_user_name(&client->login),
         .account = client->login.is_admitted ? client->account->name : "",
         .name_tag = name_tag == client->account->name ? "" : name_tag,
-        .issuer_key = or_empty(labels.issuer_key),
+        .issuer_key = text_or_empty(labels.issuer_key),
         .tags = labels.tags,
-        .unsupported = p->kind->format == NULL ? "" : or_empty(client->connect.unsupported),
+        .unsupported = p->kind->format == NULL ? "" : text_or_empty(client->connect.unsupported),
         .slow_rule = waiting_rule_text(client),
     };
 }

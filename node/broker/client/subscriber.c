@@ -1,6 +1,7 @@
 #include "node/broker/client/subscriber.h"
 
 #include "lib/base/array.h"
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 #include "node/broker/client/client.h"
 #include "node/broker/shard/lost.h"
@@ -56,8 +57,7 @@ static struct message write_tail(const struct outgoing *message, const struct he
     out = batch_write_sizes(message->reply, m.header_len > 0, m.header_len, m.size, out);
     if (headers.len > 0)
         memmove(out, headers.data, headers.len);
-    if (message->payload.len > 0)
-        memcpy(out + headers.len, message->payload.data, message->payload.len);
+    text_append(out + headers.len, message->payload);
     m.tail_len = (uint32_t)((char *)mempcpy(out + m.size, "\r\n", 2) - m.tail);
     return m;
 }

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/request_info.h"
@@ -79,13 +80,6 @@ struct bytes service_import_take_left_accounts(struct bytes *queues)
     return bytes_of(begin, (size_t)(queues->data - begin));
 }
 
-static char *append_text(char *at, struct bytes text)
-{
-    if (text.len > 0)
-        memcpy(at, text.data, text.len);
-    return at + text.len;
-}
-
 /* Writes the accounts that the message has left, and the one that it leaves now, to <out>. Drops the latter if
  * there is no room. */
 static struct bytes add_left_account(const struct source *from, char out[LEFT_ACCOUNTS_MAX])
@@ -96,8 +90,8 @@ static struct bytes add_left_account(const struct source *from, char out[LEFT_AC
     if (from->left_accounts.len + sizeof LEFT_ACCOUNT_PREFIX + name.len > LEFT_ACCOUNTS_MAX)
         return from->left_accounts;
     if (from->left_accounts.len > 0)
-        at = append_text(append_text(at, from->left_accounts), bytes_of_str(" "));
-    at = append_text(append_text(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
+        at = text_append(text_append(at, from->left_accounts), bytes_of_str(" "));
+    at = text_append(text_append(at, bytes_of_str(LEFT_ACCOUNT_PREFIX)), name);
     return bytes_of(out, (size_t)(at - out));
 }
 
@@ -205,13 +199,13 @@ static bool write_request(struct shard *shard, const struct source *from, const 
     if (text != NULL) {
         *out = (struct event){.kind = EVENT_PUBLISH, .has_headers = true};
         out->subject = bytes_of(at, target->subject.len);
-        at = append_text(at, target->subject);
+        at = text_append(at, target->subject);
         out->reply = bytes_of(at, target->reply.len);
-        at = append_text(at, target->reply);
+        at = text_append(at, target->reply);
         out->payload.data = at;
         at = headers_rewrite(headers, &change, at);
         out->header_len = (uint32_t)(at - out->payload.data);
-        at = append_text(at, bytes_after(e->payload, e->header_len));
+        at = text_append(at, bytes_after(e->payload, e->header_len));
         out->payload.len = (size_t)(at - out->payload.data);
         *block = shard->writer.block;
         block_ref(*block);

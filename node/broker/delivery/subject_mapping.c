@@ -1,5 +1,6 @@
 #include "node/broker/delivery/subject_mapping.h"
 
+#include "lib/base/text.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/shard/broker.h"
@@ -86,8 +87,7 @@ static void add_to_cache(struct subject_mapping *subject_mapping, const struct m
     memcpy(m->subject, subject.data, subject.len);
     m->mapped = *mapped;
     m->mapped.subject = bytes_of(m->out, mapped->subject.len);
-    if (mapped->subject.len > 0)
-        memcpy(m->out, mapped->subject.data, mapped->subject.len);
+    text_append(m->out, mapped->subject);
 }
 
 static struct mapped apply_mappings(struct shard *shard,

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/account/stream_import.h"
@@ -107,8 +108,7 @@ static char *rewrite(struct event *e, struct bytes dest, struct bytes hop)
     if (text == NULL)
         return NULL;
     e->header_len = (uint32_t)trace_headers_write(headers_of(e), dest, hop, text);
-    if (body.len > 0)
-        memcpy(text + e->header_len, body.data, body.len);
+    text_append(text + e->header_len, body);
     e->payload = bytes_of(text, e->header_len + body.len);
     e->tail = bytes_of("", 0);
     return text;

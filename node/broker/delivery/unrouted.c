@@ -1,5 +1,6 @@
 #include "node/broker/delivery/unrouted.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/broker/delivery/delivery.h"
@@ -41,8 +42,7 @@ static bool write_payload(struct shard *shard, const struct event *e,
     buffer_fini(&escaped);
     if (!has_memory)
         return false;
-    if (body.len > 0)
-        memcpy(text + copy->header_len, body.data, body.len);
+    text_append(text + copy->header_len, body);
     copy->payload = bytes_of(text, copy->header_len + body.len);
     return true;
 }

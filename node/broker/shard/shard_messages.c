@@ -1,5 +1,6 @@
 #include "node/broker/shard/shard_messages.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/message_trace.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/shard/lost.h"
@@ -255,13 +256,6 @@ static size_t names_len(const struct shard_batch *batch)
            source->left_accounts.len + source->stored_subject.len;
 }
 
-static char *put_name(char *at, struct bytes name)
-{
-    if (name.len > 0)
-        memcpy(at, name.data, name.len);
-    return at + name.len;
-}
-
 /* Writes the head, links and names for <count> messages from <first> on. Returns where the messages begin. */
 static char *put_names(char *at, struct shard *shard, const struct shard_batch *batch,
                        uint32_t first, uint32_t count)
@@ -292,14 +286,14 @@ static char *put_names(char *at, struct shard *shard, const struct shard_batch *
     if (source->peer != NULL)
         head.client_ref.batch = pace_note_sent(&shard->pace, count);
     memcpy(at, &head, sizeof head);
-    at = put_name(at + sizeof head,
-                  bytes_of((const char *)batch->links, batch->link_count * sizeof *batch->links));
+    at = text_append(at + sizeof head, bytes_of((const char *)batch->links,
+                                                batch->link_count * sizeof *batch->links));
     end = at + padded(names_len(batch));
-    at = put_name(at, batch->subject);
-    at = put_name(at, source->queues);
-    at = put_name(at, source->origin);
-    at = put_name(at, source->left_accounts);
-    put_name(at, source->stored_subject);
+    at = text_append(at, batch->subject);
+    at = text_append(at, source->queues);
+    at = text_append(at, source->origin);
+    at = text_append(at, source->left_accounts);
+    text_append(at, source->stored_subject);
     return end;
 }
 
@@ -373,8 +367,8 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     if (note->trace != NULL)
         message_trace_ref(note->trace);
     at = mempcpy(mempcpy(room, &head, sizeof head), note, sizeof *note);
-    at = put_name(put_name(at, note->sid), note->group);
-    put_name(put_name(at, e->subject), e->reply);
+    at = text_append(text_append(at, note->sid), note->group);
+    text_append(text_append(at, e->subject), e->reply);
     at = room + len - message_room(&m);
     put_message(shard, (void *)at, at + sizeof(struct record_message), &m);
     commit_record(shard, to, len, block_bytes, waits);
@@ -442,7 +436,7 @@ static bool send_short_record(struct shard *shard, unsigned to, struct record_he
         return false;
     head.subject_len = (uint32_t)subject.len;
     memcpy(room, &head, sizeof head);
-    put_name(room + sizeof head, subject);
+    text_append(room + sizeof head, subject);
     commit_record(shard, to, len, 0, waits);
     return true;
 }
