@@ -311,11 +311,6 @@ static void withdraw(struct account *account, const struct subscription *sub,
         local_interest_remove(&account->local_interest, &what);
 }
 
-static uint32_t hash_of(const struct subscription *sub)
-{
-    return (uint32_t)(((uintptr_t)sub * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
-}
-
 static bool is_same(const void *item, const void *key)
 {
     return item == key;
@@ -323,7 +318,7 @@ static bool is_same(const void *item, const void *key)
 
 bool account_is_announced(const struct account *account, const struct subscription *sub)
 {
-    return table_find(&account->unannounced, hash_of(sub), is_same, sub) == NULL;
+    return table_find(&account->unannounced, subscription_hash(sub), is_same, sub) == NULL;
 }
 
 bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced)
@@ -331,10 +326,10 @@ bool account_set_announced(struct account *account, struct subscription *sub, bo
     if (is_announced == account_is_announced(account, sub))
         return true;
     if (is_announced ? !announce(account, sub, &own_client)
-                     : !table_add(&account->unannounced, hash_of(sub), sub))
+                     : !table_add(&account->unannounced, subscription_hash(sub), sub))
         return false;
     if (is_announced)
-        table_remove(&account->unannounced, hash_of(sub), sub);
+        table_remove(&account->unannounced, subscription_hash(sub), sub);
     else
         withdraw(account, sub, &own_client);
     list_if_changed(account);
@@ -378,7 +373,8 @@ static void remove_interest(struct account *account, struct subscription *sub,
     count_subscription(account, source, -1);
     interest_remove(&account->interest, &sub->entry);
     note_retaining(account, sub);
-    if (subscription_is_plain(sub) || !table_remove(&account->unannounced, hash_of(sub), sub))
+    if (subscription_is_plain(sub) ||
+        !table_remove(&account->unannounced, subscription_hash(sub), sub))
         withdraw(account, sub, source);
 }
 

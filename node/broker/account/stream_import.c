@@ -10,11 +10,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-static uint32_t hash_of(const struct subscription *original)
-{
-    return (uint32_t)(((uintptr_t)original * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
-}
-
 static bool is_import_of(const void *item, const void *key)
 {
     return ((const struct stream_import *)item)->original == key;
@@ -109,14 +104,14 @@ static struct stream_import *add_imported(const struct chain_step *step, struct 
     sub->stream_import = imported;
     if (importer->source != NULL)
         sub->weight = step->original->weight;
-    if (!table_add(importer->imported, hash_of(step->original), imported))
+    if (!table_add(importer->imported, subscription_hash(step->original), imported))
         goto failed;
     source = source_of(importer, sub);
     if (account_add_from(account, sub, &source) == STATUS_OK) {
         count_bytes(importer, imported, 1);
         return imported;
     }
-    table_remove(importer->imported, hash_of(step->original), imported);
+    table_remove(importer->imported, subscription_hash(step->original), imported);
 failed:
     subscription_free(sub);
     free(imported);
@@ -257,9 +252,9 @@ void stream_import_remove(const struct importer *importer, const struct subscrip
     if (table_count(importer->imported) == 0)
         return;
     stream_import_find(importer->imported, original, lock_and_withdraw, (void *)importer);
-    while ((imported = table_find(importer->imported, hash_of(original), is_import_of, original)) !=
-           NULL) {
-        table_remove(importer->imported, hash_of(original), imported);
+    while ((imported = table_find(importer->imported, subscription_hash(original), is_import_of,
+                                  original)) != NULL) {
+        table_remove(importer->imported, subscription_hash(original), imported);
         free_imported(imported);
     }
 }
@@ -317,7 +312,8 @@ stream_import_find(const struct table *table, const struct subscription *origina
 {
     struct search search = {.original = original, .accepts = accepts, .arg = arg};
     uint32_t collisions = table_collisions;
-    const struct stream_import *found = table_find(table, hash_of(original), is_accepted, &search);
+    const struct stream_import *found =
+        table_find(table, subscription_hash(original), is_accepted, &search);
 
     /* All imports of one subscription have the same hash on purpose, so they must not count as collisions. */
     table_collisions = collisions;

@@ -39,6 +39,12 @@ static inline struct subscription *subscription_of(struct interest_entry *entry)
     return (struct subscription *)entry;
 }
 
+/* For tables that find a subscription by its address. */
+static inline uint32_t subscription_hash(const struct subscription *sub)
+{
+    return (uint32_t)(((uintptr_t)sub * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+}
+
 static inline struct bytes subscription_pattern(const struct subscription *sub)
 {
     return bytes_of(sub->text, sub->entry.pattern_len);

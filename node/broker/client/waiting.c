@@ -91,11 +91,6 @@ static void count_own_bytes(struct waiting *w, size_t before, size_t after)
 
 /* --- subscriptions and their queues ----------------------------------------------------------- */
 
-static uint32_t hash_of(const struct subscription *sub)
-{
-    return peer_cid_hash((uintptr_t)sub);
-}
-
 static bool is_state_of(const void *item, const void *key)
 {
     return ((const struct sub_state *)item)->sub == key;
@@ -103,8 +98,9 @@ static bool is_state_of(const void *item, const void *key)
 
 static struct sub_state *find_state(const struct client *c, const struct subscription *sub)
 {
-    return c->waiting == NULL ? NULL
-                              : table_find(&c->waiting->subs, hash_of(sub), is_state_of, sub);
+    return c->waiting == NULL
+               ? NULL
+               : table_find(&c->waiting->subs, subscription_hash(sub), is_state_of, sub);
 }
 
 bool waiting_begin(struct client *c)
@@ -128,7 +124,7 @@ static struct sub_state *get_state(struct client *c, struct subscription *sub)
     if (state != NULL || !waiting_begin(c))
         return state;
     state = calloc(1, sizeof *state);
-    if (state == NULL || !table_add(&c->waiting->subs, hash_of(sub), state)) {
+    if (state == NULL || !table_add(&c->waiting->subs, subscription_hash(sub), state)) {
         free(state);
         return NULL;
     }
@@ -140,7 +136,7 @@ static void free_state_if_idle(struct client *c, struct sub_state *state)
 {
     if (state->queues != NULL || state->pauses > 0 || state->number != 0)
         return;
-    table_remove(&c->waiting->subs, hash_of(state->sub), state);
+    table_remove(&c->waiting->subs, subscription_hash(state->sub), state);
     free(state);
 }
 
@@ -827,7 +823,7 @@ void waiting_forget(struct client *c, struct subscription *sub, enum loss reason
     if (state == NULL)
         return;
     discard_queues(c, state, reason);
-    table_remove(&c->waiting->subs, hash_of(sub), state);
+    table_remove(&c->waiting->subs, subscription_hash(sub), state);
     free(state);
 }
 
