@@ -38,6 +38,38 @@ static void count_bytes(const struct importer *importer, const struct stream_imp
     atomic_fetch_add_explicit(&importer->account->subscription_bytes, bytes, memory_order_relaxed);
 }
 
+struct visit {
+    const struct importer *importer;
+    const struct subscription *original;
+    void (*act)(const struct importer *importer, const struct stream_import *imported);
+};
+
+/* Accepts no item, so that table_find() goes through all with the same hash. */
+static bool visit_if_import_of(const void *item, const void *key)
+{
+    const struct visit *visit = key;
+    const struct stream_import *imported = item;
+
+    if (imported->original == visit->original) {
+        account_write(imported->account);
+        visit->act(visit->importer, imported);
+        account_write_end(imported->account);
+    }
+    return false;
+}
+
+/* Calls <act> for each imported subscription of <original>, while the exporter is locked for writing. */
+static void visit_imports(const struct importer *importer, const struct subscription *original,
+                          void (*act)(const struct importer *, const struct stream_import *))
+{
+    struct visit visit = {.importer = importer, .original = original, .act = act};
+    uint32_t collisions = table_collisions;
+
+    table_find(importer->imported, subscription_hash(original), visit_if_import_of, &visit);
+    /* All imports of one subscription have the same hash on purpose, so they must not count as collisions. */
+    table_collisions = collisions;
+}
+
 /* --- locks ----------------------------------------------------------------------------------- */
 
 /* Call it after accounts_lock_several(). */
@@ -192,22 +224,18 @@ enum status stream_import_add(const struct importer *importer, struct subscripti
     return st;
 }
 
-static bool follow_weight(const struct stream_import *imported, void *arg)
+static void follow_weight(const struct importer *importer, const struct stream_import *imported)
 {
-    const struct importer *importer = arg;
     struct interest_source source = source_of(importer, imported->sub);
 
-    account_write(imported->account);
     account_change_weight(imported->account, imported->sub, &source, imported->original->weight);
-    account_write_end(imported->account);
-    return false;
 }
 
 void stream_import_follow_weight(const struct importer *importer,
                                  const struct subscription *original)
 {
     if (!subscription_is_plain(original))
-        stream_import_find(importer->imported, original, follow_weight, (void *)importer);
+        visit_imports(importer, original, follow_weight);
 }
 
 /* --- removing -------------------------------------------------------------------------------- */
@@ -220,14 +248,6 @@ static void withdraw_imported(const struct importer *importer, const struct stre
 
     count_bytes(importer, imported, -1);
     account_remove_from(imported->account, imported->sub, &source);
-}
-
-static bool lock_and_withdraw(const struct stream_import *imported, void *importer)
-{
-    account_write(imported->account);
-    withdraw_imported(importer, imported);
-    account_write_end(imported->account);
-    return false;
 }
 
 static void free_imported(struct stream_import *imported)
@@ -251,7 +271,7 @@ void stream_import_remove(const struct importer *importer, const struct subscrip
 
     if (table_count(importer->imported) == 0)
         return;
-    stream_import_find(importer->imported, original, lock_and_withdraw, (void *)importer);
+    visit_imports(importer, original, withdraw_imported);
     while ((imported = table_find(importer->imported, subscription_hash(original), is_import_of,
                                   original)) != NULL) {
         table_remove(importer->imported, subscription_hash(original), imported);
@@ -263,8 +283,11 @@ void stream_import_remove_all(const struct importer *importer)
 {
     const struct stream_import *imported;
 
-    for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;)
-        lock_and_withdraw(imported, (void *)importer);
+    for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;) {
+        account_write(imported->account);
+        withdraw_imported(importer, imported);
+        account_write_end(imported->account);
+    }
     free_all_imported(importer->imported);
 }
 
@@ -291,54 +314,17 @@ enum status stream_import_rebuild(const struct importer *importer, const struct 
     return st;
 }
 
-/* --- finding --------------------------------------------------------------------------------- */
-
-struct search {
-    const struct subscription *original;
-    bool (*accepts)(const struct stream_import *imported, void *arg);
-    void *arg;
-};
-
-static bool is_accepted(const void *item, const void *key)
-{
-    const struct search *search = key;
-
-    return is_import_of(item, search->original) && search->accepts(item, search->arg);
-}
-
-const struct stream_import *
-stream_import_find(const struct table *table, const struct subscription *original,
-                   bool (*accepts)(const struct stream_import *imported, void *arg), void *arg)
-{
-    struct search search = {.original = original, .accepts = accepts, .arg = arg};
-    uint32_t collisions = table_collisions;
-    const struct stream_import *found =
-        table_find(table, subscription_hash(original), is_accepted, &search);
-
-    /* All imports of one subscription have the same hash on purpose, so they must not count as collisions. */
-    table_collisions = collisions;
-    return found;
-}
-
 /* --- invalidating plans ---------------------------------------------------------------------- */
 
-static void invalidate_plans(const struct stream_import *imported)
+static void invalidate_plans(const struct importer *importer, const struct stream_import *imported)
 {
+    (void)importer;
     interest_touch(&imported->account->interest, &imported->sub->entry);
-}
-
-static bool invalidate_and_go_on(const struct stream_import *imported, void *arg)
-{
-    (void)arg;
-    account_write(imported->account);
-    invalidate_plans(imported);
-    account_write_end(imported->account);
-    return false;
 }
 
 void stream_import_touch(const struct importer *importer, const struct subscription *original)
 {
-    stream_import_find(importer->imported, original, invalidate_and_go_on, NULL);
+    visit_imports(importer, original, invalidate_plans);
 }
 
 void stream_import_touch_all(const struct importer *importer)
@@ -346,7 +332,7 @@ void stream_import_touch_all(const struct importer *importer)
     const struct stream_import *imported;
 
     for (uint32_t at = 0; (imported = table_next(importer->imported, &at)) != NULL;)
-        invalidate_plans(imported);
+        invalidate_plans(importer, imported);
 }
 
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,

@@ -79,11 +79,6 @@ void stream_import_touch(const struct importer *importer, const struct subscript
 /* The same for all subscriptions. The caller has locked the accounts: see stream_import_lock(). */
 void stream_import_touch_all(const struct importer *importer);
 
-/* Returns the first imported subscription of <original> for which <accepts> returns true, or NULL. */
-const struct stream_import *
-stream_import_find(const struct table *table, const struct subscription *original,
-                   bool (*accepts)(const struct stream_import *imported, void *arg), void *arg);
-
 /* Maps <subject> of the exporting account to the importer's account. The result may be in <out>. It
  * is empty if the subject has no name there. If <imported> is NULL, it is <subject>. */
 struct bytes stream_import_subject(const struct stream_import *imported, struct bytes subject,
