@@ -314,17 +314,15 @@ bool client_refuses_import(const struct stream_import *imported, struct bytes su
 
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
+    struct importer importer = importer_of(c);
+
     if (c->waiting != NULL) {
         stored_forget(c, sub);
         waiting_forget(c, sub, LOSS_NONE);
     }
     silent_member_end(c);
     client_charge(c, -(int64_t)subscription_bytes(sub));
-    if (table_count(&c->stream_imports) > 0) {
-        struct importer importer = importer_of(c);
-
-        stream_import_remove(&importer, sub);
-    }
+    stream_import_remove(&importer, sub);
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
     account_unsubscribe(c->account, sub);
@@ -370,6 +368,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     const struct message_format *format = c->peer.kind->format;
     struct interest_source source = {
         .members = 1, .is_coverable = format == NULL || !format->needs_exact_interest};
+    struct importer importer = importer_of(c);
     struct subscription *sub;
     enum status st;
 
@@ -395,11 +394,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
-    if (atomic_load(&c->account->imports) != NULL) {
-        struct importer importer = importer_of(c);
-
-        st = stream_import_add(&importer, sub);
-    }
+    st = stream_import_add(&importer, sub);
     if (st == STATUS_OK && !request->skips_stored && !stored_subscribe(sub, false))
         st = STATUS_OUT_OF_MEMORY;
     if (st != STATUS_OK)
