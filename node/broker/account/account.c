@@ -101,14 +101,13 @@ void account_leave(struct account *account)
  * The home shard empties that list, and sends the RS+ and RS- lines. */
 static void list_if_changed(struct account *account)
 {
-    struct account_changes *changes = account->changes;
+    struct accounts *all = account->all;
 
-    if (changes == NULL || account->is_listed ||
-        !local_interest_has_changed(&account->local_interest))
+    if (all == NULL || account->is_listed || !local_interest_has_changed(&account->local_interest))
         return;
     account->is_listed = true;
-    account->next_changed = atomic_load_explicit(&changes->first, memory_order_relaxed);
-    while (!atomic_compare_exchange_weak(&changes->first, &account->next_changed, account))
+    account->next_changed = atomic_load_explicit(&all->changed, memory_order_relaxed);
+    while (!atomic_compare_exchange_weak(&all->changed, &account->next_changed, account))
         continue;
     atomic_store_explicit(&account->interest_count, ++account->listings, memory_order_release);
 }

@@ -44,11 +44,6 @@ struct accounts;
 struct key_rules;
 struct last_value_option;
 
-/* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
-struct account_changes {
-    _Atomic(struct account *) first;
-};
-
 /* Where interest comes from. It decides who learns of it. */
 struct interest_source {
     /* interest_origin() of the leaf node's cluster or the hub that the interest comes from, directly or through
@@ -141,7 +136,7 @@ struct account {
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
     bool has_cluster; /* the node may have routes, so maintain <local_interest> */
-    /* <listings> counts how often the account has entered <changes>; a new account with the same index continues the
+    /* <listings> counts how often the account has entered all->changed; a new account with the same index continues the
      * count. <interest_count> is the copy that other shards read, and 0 until the first change. A lane uses it so
      * that a message does not overtake an earlier RS+: see cluster/lane.h. */
     _Atomic uint64_t interest_count;
@@ -194,12 +189,11 @@ struct account {
     _Atomic uint8_t sets;         /* one bit for each enum account_set */
     _Atomic uint32_t local_index; /* see <local_count> in accounts.h; it stays with the struct */
     struct accounts *all;         /* NULL: it belongs to no node */
-    struct account *next_in_bucket;  /* or the next vacant one */
-    struct account_changes *changes; /* NULL: changes are not listed */
+    struct account *next_in_bucket; /* or the next vacant one */
     struct account *next_changed;
     struct account *next_locked; /* these two are for accounts_lock_several() */
     bool is_locked;
-    bool is_listed;             /* is in <changes>, or was just taken from there; under <lock> */
+    bool is_listed;             /* is in all->changed, or was just taken from it; under <lock> */
     bool is_owned;              /* accounts_fini() frees it */
     _Atomic bool is_configured; /* it is in the configuration: see accounts_configure() */
 };

@@ -161,7 +161,6 @@ static void publish_account(struct accounts *accounts, struct account *account)
 
     account->has_cluster = accounts->has_cluster;
     account->leaf_interest.is_kept = accounts->has_leafnodes;
-    account->changes = &accounts->changes;
     account->next_in_bucket = atomic_load(bucket);
     join_set(account, ACCOUNTS_ALL);
     atomic_store(bucket, account);
@@ -451,7 +450,7 @@ void accounts_unlock_several(struct accounts *accounts)
 
 struct account *accounts_take_changed(struct accounts *accounts)
 {
-    return atomic_exchange(&accounts->changes.first, NULL);
+    return atomic_exchange(&accounts->changed, NULL);
 }
 
 struct account *account_unlist(struct account *account)
@@ -469,7 +468,7 @@ void accounts_check(const struct accounts *accounts)
         assert(accounts_at(accounts, a->index) == a);
         count++;
         assert(accounts_find(accounts, account_name(a)) == a);
-        assert(!a->is_locked && a->changes == &accounts->changes);
+        assert(!a->is_locked && a->all == accounts);
         assert(a->is_listed || !a->has_cluster || !local_interest_has_changed(&a->local_interest));
         interest_check(&a->interest);
         local_interest_check(&a->local_interest);
@@ -477,7 +476,7 @@ void accounts_check(const struct accounts *accounts)
         assert(account_is_in(a, ACCOUNTS_LOCAL) || a->connections + a->leafnodes == 0);
         listed += a->is_listed;
     }
-    for (struct account *a = atomic_load(&accounts->changes.first); a != NULL; a = a->next_changed)
+    for (struct account *a = atomic_load(&accounts->changed); a != NULL; a = a->next_changed)
         listed--;
     assert(listed == 0);
     assert(count == atomic_load(&accounts->sizes[ACCOUNTS_ALL]));

@@ -67,7 +67,8 @@ struct accounts {
     struct account *first;
     struct account *vacant;         /* linked by <next_in_bucket> */
     _Atomic uint64_t subscriptions; /* in all accounts, without the interest of other nodes */
-    struct account_changes changes;
+    /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
+    _Atomic(struct account *) changed;
     struct store_settings store_settings;
     void *store_state; /* of the module with the store */
     /* Monitoring requests in progress that keep pointers to accounts. No account is freed meanwhile. Only for the
@@ -169,7 +170,7 @@ extern struct peer accounts_store_peer;
 /* Whether interest may have changed since other nodes were last told. Any thread. */
 static inline bool accounts_have_changed(const struct accounts *accounts)
 {
-    return atomic_load_explicit(&accounts->changes.first, memory_order_acquire) != NULL;
+    return atomic_load_explicit(&accounts->changed, memory_order_acquire) != NULL;
 }
 
 /* Empties the list of changed accounts, and returns its first one, or NULL. Lock each for writing, and call
