@@ -215,7 +215,7 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
     return true;
 }
 
-/* Call it before a message from another server or shard. It marks the account as active on this shard (sharing.h). */
+/* Call it before a message from another server or shard. It marks the account as active on this shard (flows.h). */
 static inline void note_active(struct shard *shard, const struct account *account)
 {
     if (account != &shard->broker->system)

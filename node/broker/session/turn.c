@@ -92,7 +92,7 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
                         bool others_wait)
 {
     uint64_t now_ns = callbacks->now_ns(shard);
-    bool is_alone = sharing_is_alone(&shard->ready.sharing, now_ns) && !others_wait;
+    bool is_alone = flows_is_alone(&shard->ready, now_ns) && !others_wait;
     uint64_t end_ns = now_ns + (is_alone ? SERVE_ALONE_NS : SERVE_SHARED_NS);
     uint64_t published_ns = now_ns;
     struct peer *p;

@@ -18,12 +18,18 @@
  * turn_serve() calls flows_next(), serves that peer, and reports the time with flows_charge(). The time is taken from
  * the flow's *quantum*. When that is used up, the flow goes to the end of the list, and gets a new quantum.
  *
+ * Fairness between accounts costs throughput: reads and turns are short. A shard spares an account this cost while no
+ * other account could suffer. An account is *alone* unless the activity has passed from one flow to another within the
+ * last FLOW_SHARING_NS. For example, SHOP publishes all day, and WEB sends one message at 12:00:00. SHOP is alone until
+ * 12:00:00, and again from 12:00:01.
+ *
  * Ownership  Flows stay until the shard ends. Peers add themselves: see peer_mark_dirty().
  * Threads    The shard's. */
 #ifndef NATTER_NODE_BROKER_SHARD_FLOWS_H
 #define NATTER_NODE_BROKER_SHARD_FLOWS_H
 
-#include "node/broker/shard/sharing.h"
+#include <stdbool.h>
+#include <stdint.h>
 
 struct peer;
 
@@ -39,6 +45,8 @@ enum { FLOW_UNAUTHENTICATED, FLOW_ROUTES, FLOW_BUSY_END_USERS, FLOW_ACCOUNTS };
 /* How long a flow is served before the next one. Routes have more, as they carry the messages of all accounts. */
 #define FLOW_QUANTUM_NS INT64_C(250000)
 #define FLOW_ROUTES_QUANTUM_NS (4 * FLOW_QUANTUM_NS)
+
+#define FLOW_SHARING_NS UINT64_C(1000000000)
 
 struct flow {
     struct peer_queue peers;
@@ -62,7 +70,8 @@ struct flows {
     bool is_bulk_peer;        /* the served peer came from its <bulk> */
     bool is_last_peer;        /* the served peer was the only one in its queue */
     struct flow *last_fresh;  /* the end of <fresh> before that peer was served */
-    struct sharing sharing;   /* whether one account is alone on this shard */
+    uint32_t last_active;     /* 1 + the key of the flow that was active last; 0: none so far */
+    uint64_t shared_until_ns; /* no account is alone before this time */
     struct flow unauthenticated;
     struct flow **groups; /* each has the flows of some consecutive keys; NULL until needed */
     uint32_t group_cap;
@@ -81,7 +90,15 @@ void flows_list(struct flows *flows, struct flow *flow);
  * for this shard, too. */
 static inline void flows_note(struct flows *flows, uint32_t key, uint64_t now_ns)
 {
-    sharing_note(&flows->sharing, key + 1, now_ns);
+    if (flows->last_active != key + 1 && flows->last_active != 0)
+        flows->shared_until_ns = now_ns + FLOW_SHARING_NS;
+    flows->last_active = key + 1;
+}
+
+/* Whether the active account is alone, as defined above. */
+static inline bool flows_is_alone(const struct flows *flows, uint64_t now_ns)
+{
+    return now_ns >= flows->shared_until_ns;
 }
 
 /* Whether no peer is waiting for its turn. */

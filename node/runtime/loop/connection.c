@@ -316,8 +316,7 @@ static void on_readable(struct connection *conn)
 {
     struct worker *worker = conn->worker;
     const struct flows *ready = &worker->shard.ready;
-    bool is_alone =
-        flows_are_idle(ready) && sharing_is_alone(&ready->sharing, worker->shard.now_ns);
+    bool is_alone = flows_are_idle(ready) && flows_is_alone(ready, worker->shard.now_ns);
     unsigned reads_left = is_alone ? READS_ALONE : 1;
     bool reads_on;
 

@@ -181,7 +181,7 @@ static uint64_t read_ns_max(const struct connection *conn, uint64_t messages, ui
 {
     const struct shard *shard = &conn->worker->shard;
 
-    if (sharing_is_alone(&shard->ready.sharing, shard->now_ns))
+    if (flows_is_alone(&shard->ready, shard->now_ns))
         return READ_ALONE_NS;
     return deliveries >= messages * FANOUT_MIN ? READ_FANOUT_NS : READ_SHARED_NS;
 }

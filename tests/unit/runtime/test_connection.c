@@ -337,7 +337,7 @@ static void send_burst_and_read(struct worker *worker, void *arg)
     int there = 0;
 
     if (!flows_are_idle(&worker->shard.ready) ||
-        !sharing_is_alone(&worker->shard.ready.sharing, clock_now_ns()))
+        !flows_is_alone(&worker->shard.ready, clock_now_ns()))
         return;
     has_read_burst = true;
     cr_assert_eq(setsockopt(conn->stream.fd, SOL_SOCKET, SO_RCVBUF, &room, sizeof room), 0);
@@ -388,7 +388,7 @@ static void publish_and_read_slowly(struct worker *worker, void *publisher)
     int there = 0;
 
     worker->shard.now_ns = clock_now_ns() - 5 * CLOCK_NS_PER_MS;
-    worker->shard.ready.sharing.until_ns = worker->shard.now_ns + SHARING_NS;
+    worker->shard.ready.shared_until_ns = worker->shard.now_ns + FLOW_SHARING_NS;
     for (size_t i = 0; i < PUBLISHES; i++)
         memcpy(text + i * (sizeof PUBLISH - 1), PUBLISH, sizeof PUBLISH - 1);
     say_bytes(publisher, text, sizeof text);

@@ -223,21 +223,21 @@ Test(flows, are_shared_while_a_second_account_is_active)
 
     peer_mark_dirty(busy);
     serve(1);
-    cr_expect(sharing_is_alone(&flows->sharing, clock_ns));
+    cr_expect(flows_is_alone(flows, clock_ns));
     for (int i = 0; i < 10; i++) {
-        clock_ns += SHARING_NS / 2;
+        clock_ns += FLOW_SHARING_NS / 2;
         peer_mark_dirty(busy);
         peer_mark_dirty(quiet);
         serve(1);
         serve(1);
-        cr_expect_not(sharing_is_alone(&flows->sharing, clock_ns));
+        cr_expect_not(flows_is_alone(flows, clock_ns));
     }
     for (int i = 0; i < 2; i++) {
-        clock_ns += 2 * SHARING_NS;
+        clock_ns += 2 * FLOW_SHARING_NS;
         peer_mark_dirty(busy);
         serve(1);
     }
-    cr_expect(sharing_is_alone(&flows->sharing, clock_ns));
+    cr_expect(flows_is_alone(flows, clock_ns));
 }
 
 /* Its messages come from another shard, and have to wait for this one. */
@@ -248,9 +248,9 @@ Test(flows, are_shared_while_messages_arrive_for_a_second_account)
     peer_mark_dirty(busy);
     serve(1);
     flows_note(flows, SHOP, clock_ns);
-    cr_expect(sharing_is_alone(&flows->sharing, clock_ns));
+    cr_expect(flows_is_alone(flows, clock_ns));
     flows_note(flows, WEB, clock_ns);
-    cr_expect_not(sharing_is_alone(&flows->sharing, clock_ns));
+    cr_expect_not(flows_is_alone(flows, clock_ns));
 }
 
 Test(flows, moving_to_another_account_keeps_a_waiting_client)
