@@ -243,7 +243,7 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
     return (struct event){.kind = EVENT_PUBLISH,
                           .subject = subject,
                           .reply = bytes_of(m->tail, m->reply_len),
-                          .payload = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size),
+                          .payload = message_payload(m),
                           .header_len = m->header_len,
                           .has_headers = m->header_len > 0,
                           .tail = bytes_of(m->tail, m->tail_len)};

@@ -157,16 +157,12 @@ bool queue_key_add_candidates(struct plan *p, struct shard *shard, struct accoun
 
 /* --- choosing --------------------------------------------------------------------------------- */
 
-static struct bytes find_header(const struct message *m, struct bytes begin)
-{
-    return headers_value(bytes_of(m->tail + m->tail_len - 2 - m->size, m->header_len), begin);
-}
-
 bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct message *m,
                   uint64_t *key)
 {
     const struct key_rule *rule = q->key_rule;
-    struct bytes text = rule->header.len > 0 ? find_header(m, rule->header) : rule->group;
+    struct bytes text =
+        rule->header.len > 0 ? headers_value(message_headers(m), rule->header) : rule->group;
     struct bytes rest = plan_subject(p);
 
     for (uint32_t i = 0; i < rule->token; i++) {

@@ -52,16 +52,6 @@ uint8_t storable_take_mark(struct bytes *queues)
 
 /* --- headers ---------------------------------------------------------------------------------- */
 
-static struct bytes payload_of(const struct message *m)
-{
-    return bytes_of(m->tail + m->tail_len - 2 - m->size, m->size);
-}
-
-static struct bytes headers_of(const struct message *m)
-{
-    return bytes_of(payload_of(m).data, m->header_len);
-}
-
 static const struct headers_field deletion_mark[] = {
     {LAST_VALUE_DELETED_HEADER, {LAST_VALUE_DELETED, sizeof LAST_VALUE_DELETED - 1}}, {NULL, {0}}};
 
@@ -77,24 +67,25 @@ static bool is_deletion(const struct delivery *d, const struct message *m)
 static size_t cleaning_room(const struct delivery *d, const struct message *m)
 {
     if (is_deletion(d, m))
-        return headers_prepend_room(headers_of(m), deletion_mark) + m->reply_len +
+        return headers_prepend_room(message_headers(m), deletion_mark) + m->reply_len +
                (size_t)3 * BYTES_U64_MAX;
-    return m->header_len > 0 && headers_mention(headers_of(m), "Nats-Last-Value-") ? m->tail_len
-                                                                                   : 0;
+    return m->header_len > 0 && headers_mention(message_headers(m), "Nats-Last-Value-")
+               ? m->tail_len
+               : 0;
 }
 
 /* Writes the new tail of <m> to <out>, which has cleaning_room(), and points <m> to it. False when out of memory. */
 static bool clean_message(struct shard *shard, struct message *m, char *out)
 {
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_DELETED_HEADER, NULL};
-    struct bytes body = bytes_after(payload_of(m), m->header_len);
-    char *text = writer_reserve(&shard->writer, headers_clean_room(headers_of(m)) +
+    struct bytes body = bytes_after(message_payload(m), m->header_len);
+    char *text = writer_reserve(&shard->writer, headers_clean_room(message_headers(m)) +
                                                     cleaning_room(shard->delivery, m));
     struct event e = {.reply = bytes_of(m->tail, m->reply_len), .has_headers = true};
 
     if (text == NULL)
         return false;
-    e.header_len = (uint32_t)headers_clean(headers_of(m), dropped, text);
+    e.header_len = (uint32_t)headers_clean(message_headers(m), dropped, text);
     if (is_deletion(shard->delivery, m)) {
         struct bytes cleaned = bytes_of(text, e.header_len);
 

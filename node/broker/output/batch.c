@@ -74,7 +74,7 @@ static inline size_t write_frame_head(const struct form *form, const struct mess
     struct renderer *r = form->renderer;
 
     r->message.reply = visible_reply(form, m);
-    r->message.headers = bytes_of(m->tail + m->tail_len - 2 - m->size, m->header_len);
+    r->message.headers = message_headers(m);
     return r->format->write_head(&r->message, form->prefix, m->size - m->header_len, out);
 }
 
@@ -480,7 +480,7 @@ static void write_whole(const struct form *form, const struct message *m)
 {
     struct renderer *r = form->renderer;
     struct outgoing parts = r->message;
-    struct bytes all = bytes_of(m->tail + m->tail_len - 2 - m->size, m->size);
+    struct bytes all = message_payload(m);
 
     parts.subject = message_subject(m, parts.subject);
     parts.reply = visible_reply(form, m);

@@ -52,6 +52,17 @@ static inline struct bytes message_subject(const struct message *m, struct bytes
     return m->subject_len == 0 ? of_batch : bytes_of(m->tail - m->subject_len - 1, m->subject_len);
 }
 
+/* Returns the headers and the body of <m>. */
+static inline struct bytes message_payload(const struct message *m)
+{
+    return bytes_of(m->tail + m->tail_len - 2 - m->size, m->size);
+}
+
+static inline struct bytes message_headers(const struct message *m)
+{
+    return bytes_of(message_payload(m).data, m->header_len);
+}
+
 struct piece {
     struct block *block;
     const char *data;
