@@ -101,7 +101,7 @@ static struct server_urls urls_for_client(const struct broker *broker, const str
     return urls;
 }
 
-size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap)
+void client_send_info(struct client *client, bool names_account)
 {
     struct broker *broker = client->peer.shard->broker;
     const struct options *options = client->peer.shard->options;
@@ -129,6 +129,7 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
         .publish_acks = client->connect.publish_acks,
         .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),
     };
+    char line[SERVER_INFO_LINE_MAX];
     size_t len;
 
     if (of_port.advertise != NULL &&
@@ -149,19 +150,11 @@ size_t client_write_info(struct client *client, bool names_account, char *out, s
     if (broker->cluster_name != NULL)
         info.connect_urls = urls_for_client(broker, client, items);
     client->has_urls |= info.connect_urls.count > 0;
-    len = server_info_write(&info, out, cap);
+    len = server_info_write(&info, line, sizeof line);
     broker_read_end(broker);
-    return len;
-}
-
-void client_send_info(struct client *c, bool names_account)
-{
-    char line[SERVER_INFO_LINE_MAX];
-    size_t len = client_write_info(c, names_account, line, sizeof line);
-
     if (len == 0)
-        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
-    peer_send(&c->peer, bytes_of(line, len));
+        peer_close(&client->peer, STATUS_OUT_OF_MEMORY);
+    peer_send(&client->peer, bytes_of(line, len));
 }
 
 void client_send_due_info(struct client *c)
@@ -181,7 +174,8 @@ bool client_ask_to_move(struct client *c)
     return true;
 }
 
-bool client_finish_work(struct client *c, bool (*close)(struct client *c))
+/* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
+static bool client_finish_work(struct client *c, bool (*close)(struct client *c))
 {
     c->is_finishing = true;
     MODULES_WITH (entry, finish_client) {

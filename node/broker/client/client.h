@@ -134,10 +134,8 @@ void client_deny(struct client *c, const struct denial *denial);
 /* Sends +OK if the client is in verbose mode. */
 void client_send_ok(struct client *c);
 
-/* Writes "INFO {...} CRLF", with the client's account or without. Returns its length, or 0 if it does not fit or memory
- * runs out. */
-size_t client_write_info(struct client *client, bool names_account, char *out, size_t cap);
-
+/* Sends "INFO {...} CRLF", with the client's account or without. Closes the client if the line is too long, or if
+ * memory runs out. */
 void client_send_info(struct client *c, bool names_account);
 
 /* Call this after each PONG. The first one after CONNECT is followed by an INFO that also names the client's account.
@@ -155,9 +153,6 @@ static inline bool client_closes_later(struct client *c)
 {
     return c->awaits_intakes && !c->awaits_ack && client_ask_to_move(c);
 }
-
-/* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
-bool client_finish_work(struct client *c, bool (*close)(struct client *c));
 
 /* Closes a client of a drained node. A worker of a work queue first finishes its jobs. A subscriber whose protocol has
  * notify() is closed by that protocol, which may let it connect elsewhere first. */

@@ -31,13 +31,6 @@ Test(broker, info_announces_lame_duck_mode)
     cr_expect_eq(count_of(heard(join_saying(0, NULL)), "\"ldm\":true"), 1);
 }
 
-Test(broker, info_that_does_not_fit_is_not_written)
-{
-    char line[16];
-
-    cr_expect_eq(client_write_info(join(0), false, line, sizeof line), 0);
-}
-
 Test(broker, max_connections_is_enforced)
 {
     fixture.options.max_connections = 2;
