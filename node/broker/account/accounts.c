@@ -184,14 +184,6 @@ static void leave_vacant(struct accounts *accounts, struct account *account)
     POISON(&account->interest, VACANT_BYTES);
 }
 
-/* Returns NULL when out of memory. */
-static struct account_page *new_page(void)
-{
-    struct further_page *further = calloc(1, sizeof *further);
-
-    return (struct account_page *)further;
-}
-
 /* Adds one more struct to the vacant ones, with a new page if needed. False at the limit, or when out of memory. */
 static bool add_vacant(struct accounts *accounts)
 {
@@ -204,7 +196,7 @@ static bool add_vacant(struct accounts *accounts)
     if (*page == NULL && accounts->more_buckets == NULL)
         accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
     if (*page == NULL && accounts->more_buckets != NULL)
-        *page = new_page();
+        *page = calloc(1, sizeof(struct further_page));
     if (*page == NULL)
         return false;
     account = accounts->count < ACCOUNTS_PER_PAGE

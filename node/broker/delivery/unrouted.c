@@ -16,7 +16,6 @@ struct unrouted_copy {
     const char *reason;
     size_t payload_max;         /* a larger copy has only its own headers */
     const char *const *dropped; /* headers of the original */
-    uint8_t flags;
 };
 
 /* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
@@ -47,16 +46,13 @@ static bool write_payload(struct shard *shard, const struct event *e,
     return true;
 }
 
-static void publish_copy(struct shard *shard, const struct source *source, const struct event *e,
+static void publish_copy(struct shard *shard, const struct source *from, const struct event *e,
                          const struct unrouted_copy *how)
 {
-    struct source from = *source;
     struct event copy = {.kind = EVENT_PUBLISH, .subject = how->subject, .has_headers = true};
     size_t max = how->payload_max;
     struct block *block;
 
-    from.left_accounts.len = 0;
-    from.flags = how->flags;
     delivery_flush(shard);
     if (!write_payload(shard, e, how, true, &copy) ||
         (copy.payload.len > max && !write_payload(shard, e, how, false, &copy)) ||
@@ -65,7 +61,7 @@ static void publish_copy(struct shard *shard, const struct source *source, const
     block = shard->writer.block;
     block_ref(block);
     writer_commit(&shard->writer, copy.payload.len);
-    delivery_publish_at_once(shard, &from, &copy, block);
+    delivery_publish_at_once(shard, from, &copy, block);
     block_unref(block);
 }
 
@@ -85,16 +81,18 @@ bool unrouted_publish(struct client *c, const struct event *e)
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
     if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard)) {
-        publish_copy(
-            shard, &(struct source){.peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT},
-            e,
-            &(struct unrouted_copy){.subject = mapped.subject,
-                                    .reason = service_import_matches(c->account, e->subject)
-                                                  ? "no_service"
-                                                  : "no_subscriber",
-                                    .payload_max = c->peer.limits.payload_max,
-                                    .dropped = (const char *const[]){OWN_HEADERS, NULL},
-                                    .flags = storable_answer_flags(mapped.subject)});
+        struct source from = {.peer = &c->peer,
+                              .account = c->account,
+                              .kind = SOURCE_CLIENT,
+                              .flags = storable_answer_flags(mapped.subject)};
+
+        publish_copy(shard, &from, e,
+                     &(struct unrouted_copy){
+                         .subject = mapped.subject,
+                         .reason = service_import_matches(c->account, e->subject) ? "no_service"
+                                                                                  : "no_subscriber",
+                         .payload_max = c->peer.limits.payload_max,
+                         .dropped = (const char *const[]){OWN_HEADERS, NULL}});
     }
     return !step_is_over(shard, STEP_VISITS_PER_OPERATION);
 }
@@ -109,7 +107,7 @@ void unrouted_publish_dead_letter(struct shard *shard, const struct lost *lost,
                                           ROLLUP_HEADER, NULL};
     struct unrouted_copy how = {subject, loss_name(lost->reason),
                                 account_payload_max(lost->account, shard->options->max_payload),
-                                dropped, 0};
+                                dropped};
 
     if (memmem(message->payload.data, message->header_len, mark, sizeof mark - 1) == NULL)
         publish_copy(shard, &(struct source){.account = lost->account, .kind = SOURCE_RESPONSE},

@@ -231,10 +231,10 @@ static bool slice_merge(struct slice *into, const struct slice *s)
     return true;
 }
 
-/* Copies the slice into a new block with room for at least <room> bytes. */
-static void slice_copy_to_own_block(struct slice *s, struct block_pool *blocks, size_t room)
+/* Copies the slice into a new block with room for at least OUTBOX_OWN_BYTES. */
+static void slice_copy_to_own_block(struct slice *s, struct block_pool *blocks)
 {
-    struct block *own = block_take_sized(blocks, s->len > room ? s->len : room);
+    struct block *own = block_take_sized(blocks, max_of(s->len, OUTBOX_OWN_BYTES));
 
     if (own == NULL)
         return;
@@ -252,8 +252,7 @@ bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_po
 
     if (last != NULL && slice_wastes_memory(o->first) &&
         o->first->block->capacity > OUTBOX_OWN_BYTES)
-        slice_copy_to_own_block(o->first, blocks,
-                                OUTBOX_OWN_BYTES); /* it may have shrunk since the last call */
+        slice_copy_to_own_block(o->first, blocks); /* it may have shrunk since the last call */
     for (; s != NULL && count < OUTBOX_COMPACT_MAX; count++) {
         struct slice *next = s->next;
 
@@ -264,7 +263,7 @@ bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_po
             continue;
         }
         if (slice_wastes_memory(s))
-            slice_copy_to_own_block(s, blocks, OUTBOX_OWN_BYTES);
+            slice_copy_to_own_block(s, blocks);
         last = s;
         s = next;
     }

@@ -1,6 +1,6 @@
 #include "node/broker/output/outbox_reader.h"
 
-static bool skip_bytes(struct outbox_reader *reader, size_t count)
+static void skip_bytes(struct outbox_reader *reader, size_t count)
 {
     while (reader->slice != NULL && count >= reader->slice->len - reader->at) {
         count -= reader->slice->len - reader->at;
@@ -8,7 +8,6 @@ static bool skip_bytes(struct outbox_reader *reader, size_t count)
         reader->at = 0;
     }
     reader->at += count;
-    return reader->slice != NULL;
 }
 
 size_t outbox_reader_last_number(size_t before, struct bytes text)

@@ -387,7 +387,7 @@ void shard_messages_read_note(struct bytes contents, struct note *out)
     out->message.tail = bytes_of("", 0);
 }
 
-bool shard_messages_retry(struct shard *shard)
+void shard_messages_retry(struct shard *shard)
 {
     struct shard_messages *shard_messages = &shard->shard_messages;
 
@@ -408,7 +408,6 @@ bool shard_messages_retry(struct shard *shard)
             shard_messages->accounts_done += backlog_pop(backlog);
         }
     }
-    return shard_messages->waiting == 0;
 }
 
 bool shard_messages_must_wait(const struct shard_messages *shard_messages,

@@ -126,8 +126,8 @@ void shard_messages_read_note(struct bytes contents, struct note *out);
  * the caller owns it. A message without a tail was lost because memory ran out. */
 struct block *shard_messages_take_message(struct shard_messages_record *record, struct message *m);
 
-/* Tries to send the waiting records. Returns true if none is left. */
-bool shard_messages_retry(struct shard *shard);
+/* Tries to send the waiting records. */
+void shard_messages_retry(struct shard *shard);
 
 /* Whether not to read from clients of <account> until its records are sent. NULL: from routes. */
 bool shard_messages_must_wait(const struct shard_messages *shard_messages,

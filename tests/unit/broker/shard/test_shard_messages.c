@@ -343,7 +343,8 @@ Test(shard_messages_of_three, records_wait_in_order_for_a_full_ring)
     say(from, numbered_messages("PUB a", 0, 3));
     cr_expect(shard_messages_is_congested(shard_messages));
     cr_expect(from->peer.is_paused);
-    cr_expect_not(shard_messages_retry(fixture.shards[0]));
+    shard_messages_retry(fixture.shards[0]);
+    cr_expect(shard_messages_is_congested(shard_messages));
     say(from, numbered_messages("PUB b", 3, 3));
     say_large(from, "c", 'x', 50000);
     cr_expect_str_eq(heard(b), "");
@@ -353,7 +354,7 @@ Test(shard_messages_of_three, records_wait_in_order_for_a_full_ring)
     fixture.is_still = true;
     say(from, numbered_messages("PUB d", 7, 1));
     cr_expect_eq(fixture.rings[0][1].count, 0, "it must not overtake waiting records");
-    cr_expect(shard_messages_retry(fixture.shards[0]));
+    shard_messages_retry(fixture.shards[0]);
     cr_expect_not(shard_messages_is_congested(shard_messages));
     say(from, numbered_messages("PUB e", 8, 1));
     fixture_carry();
