@@ -73,8 +73,7 @@ void registry_set_options(struct registry *registry, const struct registry_optio
     apply_options(registry, options);
     for (struct member *m = registry->members; m != NULL; m = m->next) {
         member_find_zone(m);
-        if (registry->watcher != NULL)
-            registry->watcher->changed(registry, m);
+        registry->watcher->changed(registry, m);
     }
 }
 
@@ -178,8 +177,7 @@ void registry_tick(struct registry *registry)
         account_names_renew(registry);
     }
     requests_tick(registry);
-    if (registry->watcher != NULL)
-        registry->watcher->tick(registry);
+    registry->watcher->tick(registry);
 
     while ((timer = timers_take_due(&registry->timers, registry->now_ns)) != NULL) {
         if (timer == &registry->tombstones_end) {
@@ -196,8 +194,7 @@ uint64_t registry_next_due(const struct registry *registry)
     uint64_t due_ns = registry->leaving > 0 ? registry->now_ns : timers_next_due(&registry->timers);
 
     due_ns = min_of(due_ns, requests_next_due(registry));
-    if (registry->watcher != NULL)
-        due_ns = min_of(due_ns, registry->watcher->next_due(registry));
+    due_ns = min_of(due_ns, registry->watcher->next_due(registry));
     return has_history(registry) ? min_of(due_ns, registry->history.due_ns) : due_ns;
 }
 
@@ -258,8 +255,7 @@ bool registry_join(struct registry *registry, struct member *member)
     member->watch.is_draining = member->is_lame_duck;
     lost_nodes_joined(registry, member);
     events_joined(registry, member);
-    if (registry->watcher != NULL)
-        registry->watcher->joined(registry);
+    registry->watcher->joined(registry);
     registry_gossip_announce(registry, member);
     return true;
 }
@@ -282,8 +278,7 @@ static void report_lost_interest(void *arg, const struct holding *holding,
     struct registry *registry = arg;
     struct subject_name subject = subject_name(holding->subject);
 
-    if (registry->watcher != NULL)
-        registry->watcher->interest(registry, holding->member, &subject);
+    registry->watcher->interest(registry, holding->member, &subject);
     if (!holding->member->needs_reset)
         events_interest(registry, &subject, holding_queue(holding), change);
 }
@@ -319,8 +314,7 @@ void registry_part(struct registry *registry, struct member *member, const char 
     unlink_member(registry, member);
     if (!member->info.unready)
         registration_report_ready(registry);
-    if (registry->watcher != NULL)
-        registry->watcher->left(registry, member);
+    registry->watcher->left(registry, member);
     member_free(member);
 }
 
@@ -329,8 +323,7 @@ void registry_state_changed(struct registry *registry, struct member *member)
     member->state_since_wall_ns = registry->wall_ns;
     events_changed(registry, member);
     incident_watch_state(member);
-    if (registry->watcher != NULL)
-        registry->watcher->changed(registry, member);
+    registry->watcher->changed(registry, member);
 }
 
 /* --- commands of the operator ----------------------------------------------------------------- */

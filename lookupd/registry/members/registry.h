@@ -132,7 +132,7 @@ struct registry {
     struct history history;
     struct incidents incidents;
     struct requests requests;         /* to nodes and microservices */
-    struct registry_watcher *watcher; /* or NULL */
+    struct registry_watcher *watcher; /* must be set right after registry_init() */
     struct timers timers;             /* one for each session, and tombstones_end */
     uint64_t split_due_ns;            /* see split_mark() */
     struct registry_counts counts;

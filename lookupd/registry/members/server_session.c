@@ -226,7 +226,7 @@ static enum status on_info(struct server_session *session, const struct route_ev
     st = session->member == NULL ? registration_register(session, &info)
                                  : registration_update(session, &info);
     server_info_fini(&info);
-    if (session->member != NULL && session->registry->watcher != NULL)
+    if (session->member != NULL)
         session->registry->watcher->changed(session->registry, session->member);
     return st;
 }
@@ -271,7 +271,7 @@ static enum status update_interest(struct server_session *session, const struct 
     want.subject.cluster = bytes_of_str(member_cluster(session->member));
     registry->counts.interest++;
     change = subjects_take(&registry->subjects, &want);
-    if (is_ignored(change) && want.queue.len == 0 && registry->watcher != NULL &&
+    if (is_ignored(change) && want.queue.len == 0 &&
         registry->watcher->needs(registry, &want.subject)) {
         want.max += (uint32_t)min_of(NEEDED_SUBJECTS_MAX, UINT32_MAX - want.max);
         want.max_bytes += want.max_bytes / 4;
@@ -286,8 +286,7 @@ static enum status update_interest(struct server_session *session, const struct 
         account_names_note(session->member, e->account);
     if (!is_ignored(change))
         events_interest(registry, &want.subject, want.queue, change);
-    if (registry->watcher != NULL)
-        registry->watcher->interest(registry, session->member, &want.subject);
+    registry->watcher->interest(registry, session->member, &want.subject);
     return STATUS_OK;
 }
 
@@ -343,8 +342,7 @@ static enum status on_message(struct server_session *session, const struct route
 
     if (session->member == NULL)
         return STATUS_PROTOCOL_ORDER;
-    if (bytes_equal_str(subject, MICRO_DEREGISTRATION_SUBJECT) &&
-        session->registry->watcher != NULL)
+    if (bytes_equal_str(subject, MICRO_DEREGISTRATION_SUBJECT))
         session->registry->watcher->deregistration(session->registry, session->member, e->account,
                                                    e->message.payload);
     if (requests_receive(session, e->account, &e->message) ||
