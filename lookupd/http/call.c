@@ -76,14 +76,13 @@ static void on_node_answer(void *arg, uint32_t index, struct bytes json)
 
 void later_ask(struct api_later *later, uint32_t index, struct member *member)
 {
-    struct node_question question = {.what = later->kind->what};
     char *payload;
 
     if (later->question.has_failed ||
         asprintf(&payload, "{%.*s}", BYTES_ARG(buffer_bytes(&later->question))) < 0)
         return;
-    question.payload = later->question.len > 0 ? payload : "";
-    if (requests_send_to_node(later->registry, member, &question, on_node_answer, later, index))
+    if (requests_send_to_node(later->registry, member, later->kind->what,
+                              later->question.len > 0 ? payload : "", on_node_answer, later, index))
         later->waiting++;
     free(payload);
 }

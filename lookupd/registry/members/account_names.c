@@ -63,6 +63,7 @@ static void on_account_detail(void *arg, uint32_t attempt, struct bytes json)
         strcmp(name, entry->key) != 0) /* a node without the token repeats the key */
         snprintf(entry->name, sizeof entry->name, "%s", is_usable_name(name) ? name : "");
     json_decref(answer);
+    names->waiting--;
     QUEUE_ADD(queue, entry);
     ask_due(entry->registry);
 }
@@ -74,15 +75,15 @@ static void ask_due(struct registry *registry)
     while (names->due.oldest != NULL && names->waiting < ACCOUNT_NAMES_ASKED_MAX) {
         struct account_name *entry = names->due.oldest;
         char payload[NKEY_TEXT_LEN + 32];
-        const struct node_question question = {
-            .what = "ACCOUNTZ", .payload = payload, .waiting = &names->waiting};
 
         QUEUE_REMOVE(&names->due, entry);
         entry->asked_ns = registry->now_ns;
         snprintf(payload, sizeof payload, "{\"account\":\"%s\"}", entry->key);
-        if (entry->member == NULL ||
-            !requests_send_to_node(registry, entry->member, &question, on_account_detail, entry,
-                                   ++entry->attempts))
+        if (entry->member != NULL &&
+            requests_send_to_node(registry, entry->member, "ACCOUNTZ", payload, on_account_detail,
+                                  entry, ++entry->attempts))
+            names->waiting++;
+        else
             QUEUE_ADD(&names->asked, entry);
     }
 }

@@ -115,7 +115,6 @@ static void ask_for_closed_clients(struct registry *registry, struct member *mem
     uint64_t ago_ns =
         watch->answered_ns == 0 ? INCIDENTS_KEPT_NS : registry->now_ns - watch->answered_ns;
     char payload[128];
-    const struct node_question question = {.what = "CONNZ", .payload = payload};
 
     if (load->slow_consumers == watch->slow_consumers &&
         (closed == watch->closed_clients ||
@@ -127,7 +126,7 @@ static void ask_for_closed_clients(struct registry *registry, struct member *mem
              "{\"state\":1,\"sort\":\"stop\",\"auth\":true,\"limit\":%d,\"cut_off\":%llu}",
              INCIDENT_WATCH_CLIENTS_MAX,
              (unsigned long long)(ago_ns / CLOCK_NS_PER_SEC) + OVERLAP_SECONDS);
-    requests_send_to_node(registry, member, &question, on_closed_clients, member, 0);
+    requests_send_to_node(registry, member, "CONNZ", payload, on_closed_clients, member, 0);
 }
 
 void incident_watch_load(struct member *member)

@@ -119,13 +119,12 @@ static void on_leaf_nodes(void *arg, uint32_t tag, struct bytes json)
 void leaf_watch_load(struct member *member)
 {
     struct registry *registry = member->session->registry;
-    const struct node_question question = {.what = "LEAFZ", .payload = ""};
     const struct tombstone *latest = registry->tombstones.first;
 
     while (latest != NULL &&
            (!tombstone_is_leaf(latest) || strcmp(latest->cluster, member_cluster(member)) != 0))
         latest = latest->next;
     if (latest != NULL && latest->since_wall_ns > member->watch.leaf_lost_wall_ns &&
-        requests_send_to_node(registry, member, &question, on_leaf_nodes, member, 0))
+        requests_send_to_node(registry, member, "LEAFZ", "", on_leaf_nodes, member, 0))
         member->watch.leaf_lost_wall_ns = latest->since_wall_ns;
 }

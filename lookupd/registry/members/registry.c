@@ -134,7 +134,6 @@ static void warn_without_load(struct member *member)
 
 static void ask_for_conditions(struct registry *registry)
 {
-    static const struct node_question question = {.what = "VARZ", .payload = ""};
     unsigned asked = 0;
 
     for (struct member *m = registry->members; m != NULL && asked < CONDITION_ASKED_MAX;
@@ -143,7 +142,7 @@ static void ask_for_conditions(struct registry *registry)
             continue;
         m->condition_due_ns = registry->now_ns + CONDITION_INTERVAL_NS(registry->member_count);
         warn_without_load(m);
-        requests_send_to_node(registry, m, &question, on_condition, m, 0);
+        requests_send_to_node(registry, m, "VARZ", "", on_condition, m, 0);
         asked++;
     }
 }

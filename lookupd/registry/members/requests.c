@@ -106,8 +106,6 @@ static void end_request(struct registry *registry, struct request *request, stru
         introduce(request,
                   &(struct request_client){.ip = bytes_of("", 0), .name = bytes_of("", 0)});
     remove_request(&registry->requests, request);
-    if (request->waiting != NULL)
-        --*request->waiting;
     if (request->answered != NULL)
         request->answered(request->arg, request->tag, json);
     free(request);
@@ -153,7 +151,6 @@ bool requests_send(struct registry *registry, struct member *member,
                                 .introduced = text->introduced,
                                 .arg = arg,
                                 .tag = tag,
-                                .waiting = text->waiting,
                                 .account_len = (uint32_t)account_len};
     if (account_len > 0)
         memcpy(request->account, text->account.data, account_len);
@@ -163,23 +160,20 @@ bool requests_send(struct registry *registry, struct member *member,
         return false;
     }
     QUEUE_ADD(requests, request);
-    if (text->waiting != NULL)
-        ++*text->waiting;
     send_request(registry, request, text);
     return true;
 }
 
-bool requests_send_to_node(struct registry *registry, struct member *member,
-                           const struct node_question *question, request_answered_fn *answered,
-                           void *arg, uint32_t tag)
+bool requests_send_to_node(struct registry *registry, struct member *member, const char *what,
+                           const char *payload, request_answered_fn *answered, void *arg,
+                           uint32_t tag)
 {
     char subject[256];
-    int len = snprintf(subject, sizeof subject, "$SYS.REQ.SERVER.%s.%s", member->info.server_id,
-                       question->what);
+    int len =
+        snprintf(subject, sizeof subject, "$SYS.REQ.SERVER.%s.%s", member->info.server_id, what);
     const struct request_text text = {.account = bytes_of_str(member_system_account(member)),
                                       .subject = bytes_of(subject, (size_t)len),
-                                      .payload = question->payload,
-                                      .waiting = question->waiting};
+                                      .payload = payload};
 
     return requests_send(registry, member, &text, answered, arg, tag);
 }

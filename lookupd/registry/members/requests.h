@@ -60,7 +60,6 @@ struct request {
     uint32_t tag;
     bool is_introduced;
     bool is_at_leaf;
-    uint32_t *waiting; /* as in struct request_text */
     uint32_t account_len;
     char account[]; /* empty: the system account, or the request was cancelled */
 };
@@ -75,8 +74,6 @@ struct request_text {
     struct bytes account;
     struct bytes subject;
     const char *payload;
-    /* Counts requests that have not ended, for those who wait for several. May be NULL. */
-    uint32_t *waiting;
     request_introduced_fn *introduced; /* for $SRV.STATS and $SRV.INFO; may be NULL */
 };
 
@@ -86,15 +83,10 @@ bool requests_send(struct registry *registry, struct member *member,
                    const struct request_text *text, request_answered_fn *answered, void *arg,
                    uint32_t tag);
 
-/* The same for $SYS.REQ.SERVER.<id>.<what> in the system account. */
-struct node_question {
-    const char *what; /* "CONNZ" */
-    const char *payload;
-    uint32_t *waiting;
-};
-bool requests_send_to_node(struct registry *registry, struct member *member,
-                           const struct node_question *question, request_answered_fn *answered,
-                           void *arg, uint32_t tag);
+/* The same for $SYS.REQ.SERVER.<id>.<what> in the system account. <what> is a name such as "CONNZ". */
+bool requests_send_to_node(struct registry *registry, struct member *member, const char *what,
+                           const char *payload, request_answered_fn *answered, void *arg,
+                           uint32_t tag);
 
 /* From now on, no answer is passed to <arg>. Takes time in proportion to the number of requests. */
 void requests_cancel(struct registry *registry, const void *arg);
