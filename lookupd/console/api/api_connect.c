@@ -13,7 +13,7 @@ static void put_urls(struct buffer *out, struct member *const *nodes, size_t cou
     for (size_t i = 0; i < count; i++) {
         const char *urls[CLIENT_URLS_LOOKED_AT];
         size_t url_count =
-            client_url_gather(&nodes[i]->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+            client_url_gather(&nodes[i]->info.connect_urls, urls, CLIENT_URLS_LOOKED_AT);
 
         for (size_t k = 0; k < url_count; k++) {
             json_put_name(out, NULL);

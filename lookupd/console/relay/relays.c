@@ -179,7 +179,7 @@ static bool is_remote(const struct member *m, const char *url)
 static void add_addresses(struct relay_connection *c, const struct member *node, bool are_remote)
 {
     const char *urls[CLIENT_URLS_LOOKED_AT];
-    size_t count = client_url_gather(&node->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+    size_t count = client_url_gather(&node->info.connect_urls, urls, CLIENT_URLS_LOOKED_AT);
     struct net_error error;
 
     for (size_t i = 0; i < count && c->address_count < ADDRESSES_MAX; i++) {

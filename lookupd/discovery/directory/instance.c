@@ -390,7 +390,7 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
 static bool advertises(const struct member *member, const char *ip)
 {
     const char *urls[CLIENT_URLS_LOOKED_AT];
-    size_t count = client_url_gather(&member->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+    size_t count = client_url_gather(&member->info.connect_urls, urls, CLIENT_URLS_LOOKED_AT);
     uint16_t port;
 
     for (size_t i = 0; i < count; i++) {
@@ -412,7 +412,7 @@ void instance_client_locate(struct instance_client *client, const struct member 
     if (client->is_node_local || (strchr(ip, ':') != NULL && advertises(member, ip)))
         url = client_url_find_ipv4(&member->info.connect_urls);
     if (client->is_node_local && url == NULL)
-        client_url_gather(&member->info.connect_urls, &url, 0, 1);
+        client_url_gather(&member->info.connect_urls, &url, 1);
     if (url != NULL)
         host = client_url_split(url, &port);
     snprintf(client->node_ip, sizeof client->node_ip, "%.*s", BYTES_ARG(host));

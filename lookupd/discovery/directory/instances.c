@@ -562,7 +562,7 @@ static void take_client(struct registry *registry, const struct question *questi
 }
 
 /* The answer follows, or the request ends at once. */
-static void on_client(void *arg, uint32_t tag, const struct request_client *client)
+static void on_client(void *arg, const struct request_client *client)
 {
     struct question *question = arg;
     struct instance *instance = question->instance;
@@ -570,7 +570,6 @@ static void on_client(void *arg, uint32_t tag, const struct request_client *clie
     struct registry *registry = instance->node->registry;
     const struct member *member = question->request->member;
 
-    (void)tag;
     if (member == NULL)
         return;
     question->user = client->user;

@@ -145,7 +145,7 @@ static int find_instances(struct lookup *lookup, const struct dns_name *name)
 static void add_node(struct lookup *lookup, const struct member *member)
 {
     const char *urls[CLIENT_URLS_LOOKED_AT];
-    size_t count = client_url_gather(&member->info.connect_urls, urls, 0, CLIENT_URLS_LOOKED_AT);
+    size_t count = client_url_gather(&member->info.connect_urls, urls, CLIENT_URLS_LOOKED_AT);
     const char *ip = member->session->ip;
     const char *ipv4_url = client_url_find_ipv4(&member->info.connect_urls);
     bool suits_query =

@@ -107,7 +107,7 @@ static bool is_reachable(const struct member *member)
 {
     const char *one;
 
-    return client_url_gather(&member->info.connect_urls, &one, 0, 1) == 1;
+    return client_url_gather(&member->info.connect_urls, &one, 1) == 1;
 }
 
 /* <like> is a node of the wanted cluster, or NULL if <wish> names the cluster. */

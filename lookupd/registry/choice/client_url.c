@@ -38,8 +38,10 @@ bool client_url_is_usable(const char *url)
            bytes_to_u64(bytes_of_str(colon + 1), PORT_MAX, &port) && port > 0;
 }
 
-size_t client_url_gather(const struct server_urls *urls, const char **out, size_t count, size_t max)
+size_t client_url_gather(const struct server_urls *urls, const char **out, size_t max)
 {
+    size_t count = 0;
+
     for (size_t i = 0; i < urls->count && i < CLIENT_URLS_LOOKED_AT && count < max; i++) {
         if (client_url_is_usable(urls->items[i]))
             out[count++] = urls->items[i];
@@ -77,7 +79,7 @@ bool client_url_is_bridge(const char *url)
 const char *client_url_find_ipv4(const struct server_urls *urls)
 {
     const char *usable[CLIENT_URLS_LOOKED_AT];
-    size_t count = client_url_gather(urls, usable, 0, CLIENT_URLS_LOOKED_AT);
+    size_t count = client_url_gather(urls, usable, CLIENT_URLS_LOOKED_AT);
     uint8_t ip[16];
 
     for (size_t i = 0; i < count; i++) {

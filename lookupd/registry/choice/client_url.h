@@ -16,10 +16,9 @@
  * it. */
 bool client_url_is_usable(const char *url);
 
-/* Appends the usable URLs of <urls> to <out>, which already holds <count> URLs and has room for
- * <max>. Returns the new count. The texts belong to the node's INFO and live as long as it does. */
-size_t client_url_gather(const struct server_urls *urls, const char **out, size_t count,
-                         size_t max);
+/* Writes up to <max> usable URLs of <urls> to <out>, and returns their number. The texts belong to the node's INFO and
+ * live as long as it does. */
+size_t client_url_gather(const struct server_urls *urls, const char **out, size_t max);
 
 /* Returns the host of a usable URL, without brackets, and sets *port. The result points into <url>. */
 struct bytes client_url_split(const char *url, uint16_t *port);

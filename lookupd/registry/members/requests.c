@@ -96,7 +96,7 @@ static void introduce(struct request *request, const struct request_client *clie
 {
     request->is_introduced = true;
     if (request->introduced != NULL)
-        request->introduced(request->arg, request->tag, client);
+        request->introduced(request->arg, client);
 }
 
 /* Passes the answer on, and frees the request. */

@@ -46,7 +46,7 @@ struct request_client {
 
 /* Called once before request_answered_fn, unless the server sends nothing at all. It may cancel requests, but not free
  * a session. */
-typedef void request_introduced_fn(void *arg, uint32_t tag, const struct request_client *client);
+typedef void request_introduced_fn(void *arg, const struct request_client *client);
 
 struct request {
     struct request *older;

@@ -56,14 +56,14 @@ Test(client_url, gather_skips_unusable_urls_and_stops_at_the_limit)
 {
     const char *const items[] = {"a:1", "nonsense", "b:2", "c:3"};
     const struct server_urls urls = {items, 4};
-    const char *out[3] = {"first:1"};
+    const char *out[3];
 
-    cr_expect_eq(client_url_gather(&urls, out, 1, 2), 2);
-    cr_expect_str_eq(out[1], "a:1");
-    cr_expect_eq(client_url_gather(&urls, out, 0, 3), 3);
+    cr_expect_eq(client_url_gather(&urls, out, 1), 1);
+    cr_expect_str_eq(out[0], "a:1");
+    cr_expect_eq(client_url_gather(&urls, out, 3), 3);
     cr_expect_str_eq(out[1], "b:2");
     cr_expect_str_eq(out[2], "c:3");
-    cr_expect_eq(client_url_gather(&(struct server_urls){NULL, 0}, out, 0, 3), 0);
+    cr_expect_eq(client_url_gather(&(struct server_urls){NULL, 0}, out, 3), 0);
 }
 
 Test(client_url, gather_reads_a_limited_number_of_urls)
@@ -75,5 +75,5 @@ Test(client_url, gather_reads_a_limited_number_of_urls)
     for (size_t i = 0; i < CLIENT_URLS_LOOKED_AT; i++)
         items[i] = "nonsense";
     items[CLIENT_URLS_LOOKED_AT] = "a:1";
-    cr_expect_eq(client_url_gather(&urls, out, 0, 1), 0);
+    cr_expect_eq(client_url_gather(&urls, out, 1), 0);
 }

@@ -28,10 +28,9 @@ static void on_answer(void *arg, uint32_t tag, struct bytes json)
     note(json.data == NULL ? "none" : text_of("%.*s", BYTES_ARG(json)));
 }
 
-static void on_client(void *arg, uint32_t tag, const struct request_client *client)
+static void on_client(void *arg, const struct request_client *client)
 {
     (void)arg;
-    (void)tag;
     note(client->cid == 0 ? "no client"
                           : text_of("%u,%.*s,%.*s", (unsigned)client->cid, BYTES_ARG(client->ip),
                                     BYTES_ARG(client->name)));
