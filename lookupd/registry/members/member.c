@@ -139,7 +139,8 @@ uint64_t member_expected_connections(const struct member *member)
     return member->load.connections + member->connecting_clients + member->sent_clients;
 }
 
-void member_set_load(struct member *member, const struct load *load)
+void member_set_load(struct member *member, const struct load *load,
+                     const struct load_routes *routes)
 {
     uint64_t expected = member_expected_connections(member);
     uint64_t missing = expected > load->connections ? expected - load->connections : 0;
@@ -148,10 +149,6 @@ void member_set_load(struct member *member, const struct load *load)
         missing < member->sent_clients ? (uint32_t)missing : member->sent_clients;
     member->sent_clients = 0;
     member->load = *load;
-}
-
-void member_set_routes(struct member *member, const struct load_routes *routes)
-{
     free(member->routes.names);
     member->routes = *routes;
 }

@@ -82,13 +82,11 @@ void member_update(struct member *member, struct server_info *info);
 /* Determines the zone again after the configured zones changed. */
 void member_find_zone(struct member *member);
 
-/* Stores a new load report. Clients sent to the node since the last report, but not yet included
- * in this one, are still connecting, so they stay counted until the next report. Otherwise a
- * burst of clients would all be sent to the node that reported first. */
-void member_set_load(struct member *member, const struct load *load);
-
-/* Replaces the list of its routes, and takes over <routes>. */
-void member_set_routes(struct member *member, const struct load_routes *routes);
+/* Stores a new load report, and takes over its <routes>. Clients sent to the node since the last report, but not yet
+ * included in this one, are still connecting, so they stay counted until the next report. Otherwise a burst of clients
+ * would all be sent to the node that reported first. */
+void member_set_load(struct member *member, const struct load *load,
+                     const struct load_routes *routes);
 
 /* Whether the node has been registered for half a minute without a load report. Its system account
  * is probably not the one that the daemon uses. */

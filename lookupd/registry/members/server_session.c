@@ -317,8 +317,7 @@ static void store_load_report(struct server_session *session, const struct event
     if (!load_read(json, member->info.server_id, session->registry->wall_ns, &load, &routes))
         return;
     load.at_ns = session->registry->now_ns;
-    member_set_load(member, &load);
-    member_set_routes(member, &routes);
+    member_set_load(member, &load, &routes);
     split_note(session->registry, member);
     session->registry->counts.loads++;
     incident_watch_load(member);
