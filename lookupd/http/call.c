@@ -280,11 +280,7 @@ void page_end(const struct page *page, struct buffer *out)
 
 bool call_lacks_subjects(const struct api_call *call)
 {
-    const struct member *m = call->registry->members;
-
-    while (m != NULL && m->ignored.since_wall_ns == 0)
-        m = m->next;
-    return m != NULL;
+    return ignored_interest_count_members(call->registry) > 0;
 }
 
 void page_end_subjects(const struct page *page, const struct api_call *call)

@@ -48,15 +48,6 @@ static void put_http_answers(struct buffer *out, const struct api_facts *facts)
     }
 }
 
-static uint32_t count_incomplete_nodes(const struct registry *registry)
-{
-    uint32_t count = 0;
-
-    for (const struct member *m = registry->members; m != NULL; m = m->next)
-        count += m->ignored.since_wall_ns != 0;
-    return count;
-}
-
 static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                                const struct api_facts *facts)
 {
@@ -81,7 +72,7 @@ static void put_daemon_metrics(struct buffer *out, struct registry *registry,
                        registry->options->max_subject_bytes);
     metrics_put_single(out, DAEMON "nodes_incomplete", "gauge",
                        "Nodes with subjects that were ignored because of a limit.",
-                       count_incomplete_nodes(registry));
+                       ignored_interest_count_members(registry));
     metrics_put_single(out, DAEMON "tombstones", "gauge", "Nodes that left recently.",
                        registry->tombstones.count);
     metrics_put_single(out, DAEMON "events_total", "counter", "Changes in the event log.",

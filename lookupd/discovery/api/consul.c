@@ -58,7 +58,6 @@ static bool read_passing(struct api_call *call, struct answer *answer)
 /* "dc" is the option datacenter, or the name of a cluster. Consul answers others with 500. */
 static bool read_datacenter(struct api_call *call, struct answer *answer)
 {
-    const struct member *m = call->registry->members;
     char name[sizeof call->cluster];
 
     if (!call_text(call, "dc", name, sizeof name))
@@ -67,9 +66,8 @@ static bool read_datacenter(struct api_call *call, struct answer *answer)
         return true;
     answer->datacenter = memcpy(call->cluster, name, sizeof name);
     answer->query.selects.cluster = bytes_of_str(call->cluster);
-    while (m != NULL && strcmp(member_cluster(m), name) != 0)
-        m = m->next;
-    if (m != NULL || directory_has_service(answer->query.directory, &answer->query.selects))
+    if (registry_has_cluster(call->registry, answer->query.selects.cluster) ||
+        directory_has_service(answer->query.directory, &answer->query.selects))
         return true;
     call_explain(call, 500, "UNKNOWN_DATACENTER",
                  "No path to datacenter: name a cluster, or set the daemon's option datacenter.");

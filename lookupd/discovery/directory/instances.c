@@ -466,15 +466,6 @@ static void instances_deregister(struct registry *registry, const struct member 
         remove_instance(registry, instance, true);
 }
 
-static bool has_nodes(const struct registry *registry, struct bytes cluster)
-{
-    for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (bytes_equal_str(cluster, member_cluster(m)))
-            return true;
-    }
-    return false;
-}
-
 struct former_search {
     const struct registry *registry;
     struct bytes id;
@@ -488,7 +479,7 @@ static bool look_for_former(void *arg, const struct service *service)
     struct instance *instance = directory_find(directory_of(search->registry), &name, search->id);
 
     if (instance != NULL && !instance->is_subscribed &&
-        !has_nodes(search->registry, service->cluster))
+        !registry_has_cluster(search->registry, service->cluster))
         search->found = instance;
     return search->found == NULL;
 }

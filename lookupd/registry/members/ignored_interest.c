@@ -18,6 +18,15 @@ bool ignored_interest_lacks_memory(const struct registry *registry, uint64_t *si
     return *since_wall_ns != UINT64_MAX;
 }
 
+uint32_t ignored_interest_count_members(const struct registry *registry)
+{
+    uint32_t count = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next)
+        count += m->ignored.since_wall_ns != 0;
+    return count;
+}
+
 /* Logs missing memory once for the daemon, and too many subjects once for each server. */
 static void log_beginning(const struct member *member, bool lacks_memory)
 {

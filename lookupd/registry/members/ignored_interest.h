@@ -35,6 +35,9 @@ void ignored_interest_note(struct member *member, bool lacks_memory);
 /* Asks for everything again as soon as a tenth of the limit is free. Call it every SERVER_SESSION_GOSSIP_NS. */
 void ignored_interest_tick(struct member *member);
 
+/* The number of servers of which some subjects are missing. */
+uint32_t ignored_interest_count_members(const struct registry *registry);
+
 /* Whether the memory for subjects is used up, and some are missing for that. *since_wall_ns is when that began. */
 bool ignored_interest_lacks_memory(const struct registry *registry, uint64_t *since_wall_ns);
 

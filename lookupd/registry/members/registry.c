@@ -227,6 +227,15 @@ struct member *registry_find(const struct registry *registry, struct bytes id_or
     return found;
 }
 
+bool registry_has_cluster(const struct registry *registry, struct bytes cluster)
+{
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        if (bytes_equal_str(cluster, member_cluster(m)))
+            return true;
+    }
+    return false;
+}
+
 bool registry_join(struct registry *registry, struct member *member)
 {
     struct server_session *session = member->session;

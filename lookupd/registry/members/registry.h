@@ -167,6 +167,9 @@ struct member *registry_find_id(const struct registry *registry, struct bytes id
 /* Finds a member by its ID, or by its name if that is unique. NULL if there is none. */
 struct member *registry_find(const struct registry *registry, struct bytes id_or_name);
 
+/* Whether a node of this cluster is registered. */
+bool registry_has_cluster(const struct registry *registry, struct bytes cluster);
+
 /* Commands of the operator. member.h describes their effect. */
 void registry_drain(struct registry *registry, struct member *member);
 void registry_undrain(struct registry *registry, struct member *member);
