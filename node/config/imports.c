@@ -209,7 +209,6 @@ static void free_list(struct import_list *list)
 static bool is_same_stream(const struct import *a, const struct import *b)
 {
     return strcmp(a->account, b->account) == 0 && a->allows_trace == b->allows_trace &&
-           a->is_from_system == b->is_from_system &&
            subject_transform_is_equal(a->inward, b->inward);
 }
 

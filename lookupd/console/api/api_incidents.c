@@ -115,9 +115,7 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
                                                : "it disconnected without notice";
     if (incident->kind == INCIDENT_LOST && incident_is_of_leaf(incident))
         snprintf(out, WORDS_SIZE, "was lost as a leaf node: %s", reason);
-    else if (incident->kind == INCIDENT_DRAINED && by[0] == '\0') /* by a signal, when it stops */
-        snprintf(out, WORDS_SIZE, "%s", words[incident->kind]);
-    else if (incident->kind == INCIDENT_DRAINED)
+    else if (incident->kind == INCIDENT_DRAINED && by[0] != '\0')
         snprintf(out, WORDS_SIZE, "%s, requested by %s", words[incident->kind], by);
     else if (by[0] != '\0')
         snprintf(out, WORDS_SIZE, "%s by %s", words[incident->kind], by);

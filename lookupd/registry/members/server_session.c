@@ -284,8 +284,7 @@ static enum status update_interest(struct server_session *session, const struct 
         ignored_interest_note(session->member, change == SUBJECTS_FULL);
     if (!is_ignored(change) && weight > 0)
         account_names_note(session->member, e->account);
-    if (!is_ignored(change))
-        events_interest(registry, &want.subject, want.queue, change);
+    events_interest(registry, &want.subject, want.queue, change);
     registry->watcher->interest(registry, session->member, &want.subject);
     return STATUS_OK;
 }
