@@ -1,6 +1,7 @@
 #include "node/config/auth.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/auth_read.h"
 #include "node/config/authority.h"
@@ -214,7 +215,7 @@ static struct auth *finish_reading(struct auth_reading *r)
 
 static const char *null_if_empty(const char *text)
 {
-    return text == NULL || text[0] == '\0' ? NULL : text;
+    return text_is_set(text) ? text : NULL;
 }
 
 /* Indexes the user by distinguished name, if its name is one. */
@@ -274,7 +275,7 @@ static void choose_kind(struct auth_reading *r)
         auth_report(r, r->place, "Can not have a token and a users array");
     if (has_user && r->user == NULL)
         auth_report(r, r->place, "authorization: there is a password but no user; add a user");
-    else if (has_user && null_if_empty(r->password) == NULL)
+    else if (has_user && !text_is_set(r->password))
         auth_warn_of_open_user(r, r->place);
     check_not_empty(r, "user", r->user);
     check_not_empty(r, "token", auth->token);
@@ -283,8 +284,8 @@ static void choose_kind(struct auth_reading *r)
                  : auth->user_count > 0 || auth->issuers != NULL ? AUTH_USERS
                                                                  : AUTH_OPEN;
     if (has_user) {
-        auth->sole.name = r->user == NULL ? "" : r->user;
-        auth->sole.password = r->password == NULL ? "" : r->password;
+        auth->sole.name = text_or_empty(r->user);
+        auth->sole.password = text_or_empty(r->password);
         auth_check_hash(r, r->place, auth->sole.password);
     }
     if (has_token) {
@@ -360,7 +361,7 @@ static const struct user *find_no_auth_user(struct auth_reading *r, const char *
 {
     const struct user *user;
 
-    if (name == NULL || name[0] == '\0')
+    if (!text_is_set(name))
         return NULL;
     user = auth_find_user(r->auth, name);
     if (user == NULL)

@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/key_rules.h"
 
@@ -45,14 +46,7 @@ const struct conf_value *auth_first_item(struct auth_reading *r, const struct co
 
 bool auth_is_key(const struct conf_value *value, const char *names)
 {
-    struct bytes rest = bytes_of_str(names);
-    struct bytes name;
-
-    while (bytes_take_word(&rest, &name)) {
-        if (bytes_equal_nocase(name, value->key))
-            return true;
-    }
-    return false;
+    return text_has_word_nocase(names, value->key);
 }
 
 void auth_error_at_key(struct auth_reading *r, const struct conf_value *value)
@@ -300,11 +294,6 @@ static void read_users(struct auth_reading *r, const struct conf_value *list, co
 }
 
 /* --- users of leaf nodes --------------------------------------------------------------------- */
-
-static const char *text_or_empty(const char *text)
-{
-    return text == NULL ? "" : text;
-}
 
 static void read_leaf_user_field(struct auth_reading *r, const struct conf_value *value,
                                  struct user *user)

@@ -2,6 +2,7 @@
 
 #include "lib/base/random.h"
 #include "lib/base/secret.h"
+#include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/certificate.h"
 
@@ -12,14 +13,10 @@ _Static_assert(NONCE_TEXT_LEN + 1 ==
                    sodium_base64_ENCODED_LEN(NONCE_BYTES, sodium_base64_VARIANT_URLSAFE_NO_PADDING),
                "a nonce is sent as base64");
 
-static bool is_empty(const char *text)
-{
-    return text == NULL || text[0] == '\0';
-}
-
 bool credentials_are_empty(const struct credentials *c)
 {
-    return is_empty(c->user) && is_empty(c->password) && is_empty(c->token) && is_empty(c->nkey);
+    return !text_is_set(c->user) && !text_is_set(c->password) && !text_is_set(c->token) &&
+           !text_is_set(c->nkey);
 }
 
 bool nonce_make(char out[NONCE_TEXT_LEN + 1])
@@ -58,7 +55,7 @@ bool nonce_is_signed(const char *nonce, const char *text, const uint8_t key[NKEY
 {
     uint8_t signature[crypto_sign_BYTES];
 
-    if (is_empty(nonce) || is_empty(text) || !read_signature(text, signature))
+    if (!text_is_set(nonce) || !text_is_set(text) || !read_signature(text, signature))
         return false;
     return crypto_sign_verify_detached(signature, (const uint8_t *)nonce, strlen(nonce), key) == 0;
 }
@@ -70,7 +67,7 @@ static enum credentials_verdict check_secret(const char *expected, const char *g
 {
     if (!password_is_hash(expected))
         return secret_is_equal(expected, given) ? CREDENTIALS_RIGHT : CREDENTIALS_WRONG;
-    if (is_empty(given))
+    if (!text_is_set(given))
         return CREDENTIALS_WRONG;
     out->hash = expected;
     out->given = given;
@@ -81,7 +78,7 @@ static enum credentials_verdict check_user(const struct auth *auth, const struct
                                            const struct credentials *c,
                                            struct credentials_result *out)
 {
-    if (is_empty(c->user))
+    if (!text_is_set(c->user))
         return CREDENTIALS_WRONG;
     /* Without the decoy hash, the response time would show which users exist. */
     if (user == NULL || !secret_is_equal(user->name, c->user) ||
@@ -121,7 +118,7 @@ static enum credentials_verdict check_users(const struct auth *auth, const struc
         out->user = auth_no_auth_user(auth, c->type);
         return CREDENTIALS_RIGHT;
     }
-    if (!is_empty(c->nkey)) {
+    if (text_is_set(c->nkey)) {
         out->user = auth_find_nkey(auth, c->nkey);
         return out->user != NULL && nonce_is_signed(c->nonce, c->signature, out->user->key)
                    ? CREDENTIALS_RIGHT
@@ -134,7 +131,7 @@ static enum credentials_verdict check_users(const struct auth *auth, const struc
         return out->user->password[0] == '\0' ? CREDENTIALS_RIGHT
                                               : check_secret(out->user->password, c->password, out);
     }
-    return check_user(auth, is_empty(c->user) ? NULL : auth_find_user(auth, c->user), c, out);
+    return check_user(auth, text_is_set(c->user) ? auth_find_user(auth, c->user) : NULL, c, out);
 }
 
 static enum credentials_verdict check_by_kind(const struct auth *auth, const struct credentials *c,

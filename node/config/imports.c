@@ -1,5 +1,6 @@
 #include "node/config/imports.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/interest.h"
 #include "lib/nats/subject.h"
 
@@ -57,7 +58,7 @@ const struct export *exports_find(const struct export *exports, size_t count,
 static bool make_transforms(const struct wanted_import *wanted, struct import *import,
                             struct transform_error *refusal)
 {
-    const char *prefix = wanted->prefix == NULL ? "" : wanted->prefix;
+    const char *prefix = text_or_empty(wanted->prefix);
     size_t len = strlen(prefix);
     char here[TRANSFORM_TEXT_MAX + 2]; /* if it is truncated, it is too long for a transform */
 

@@ -6,6 +6,7 @@
  *     streams in the same cluster   the account imports the service "$JS.API.>" from the system account
  *     jetstream.domain: hub         "$JS.hub.API.INFO" is also mapped to "$JS.API.INFO"
  *     default_js_domain: {A: hub}   in A, "$JS.API.INFO" is mapped to "$JS.hub.API.INFO", for streams behind a hub */
+#include "lib/base/text.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
@@ -165,9 +166,7 @@ static void mark_system_imports(const struct imports *imports, const char *syste
 
 static bool has_default_domain(const struct auth *auth, const char *name)
 {
-    const char *domain = auth_default_js_domain(auth, name);
-
-    return domain != NULL && domain[0] != '\0';
+    return text_is_set(auth_default_js_domain(auth, name));
 }
 
 bool auth_give_jetstream(const struct auth *auth, struct auth_account *account)
@@ -211,7 +210,7 @@ void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sour
         const struct conf_value *value = conf_find(block, "domain");
         const char *domain = value == NULL ? NULL : read_domain(r, value, "jetstream.domain");
 
-        auth->js_domain = domain == NULL || domain[0] == '\0' ? NULL : domain;
+        auth->js_domain = text_is_set(domain) ? domain : NULL;
         if (auth_is_on(block))
             warn_of_storage_options(r, block);
     }

@@ -1,6 +1,7 @@
 #include "node/config/mappings.h"
 
 #include "lib/base/table.h"
+#include "lib/base/text.h"
 #include "lib/json/doc.h"
 #include "lib/nats/subject.h"
 
@@ -146,9 +147,7 @@ static struct bytes copy_text(char **at, struct bytes text)
 {
     struct bytes copy = bytes_of(*at, text.len);
 
-    if (text.len > 0)
-        memcpy(*at, text.data, text.len);
-    *at += text.len + 1; /* the memory is zeroed, so a NUL follows */
+    *at = text_append(*at, text) + 1; /* the memory is zeroed, so a NUL follows */
     return copy;
 }
 

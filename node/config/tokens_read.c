@@ -5,6 +5,7 @@
  *
  * The order matters: a token belongs to the first entry whose issuer, audience and required claims fit. issuer->user
  * is the prototype of the users that log in through the entry. token_keys.c reads the options for keys. */
+#include "lib/base/text.h"
 #include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
 #include "node/config/templates.h"
@@ -52,7 +53,7 @@ static void read_required_claims(struct auth_reading *r, const struct conf_value
                                : value->boolean         ? "true"
                                                         : "false";
 
-            if (text == NULL || text[0] == '\0') {
+            if (!text_is_set(text)) {
                 auth_error(r, value, "require", "a non-empty string, an integer, true or false");
             } else if (required != NULL) {
                 *required = (struct required_claim){issuer->required, auth_keep(r, claim->key),
@@ -176,8 +177,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     /* The origin tells users with equal names apart: "ali" of one issuer is not "ali" of another. */
     snprintf(origin, sizeof origin, "token%s %s %s",
              text_equal(issuer->name_claim, "sub") ? "" : issuer->name_claim,
-             issuer->issuer == NULL ? "" : issuer->issuer,
-             issuer->audience == NULL ? "" : issuer->audience);
+             text_or_empty(issuer->issuer), text_or_empty(issuer->audience));
     issuer->user.origin = auth_keep(r, origin);
     check_issuer(r, issuer);
     if (issuer->user.connection_types == 0)

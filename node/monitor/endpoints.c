@@ -1,5 +1,6 @@
 #include "node/monitor/endpoints.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/version.h"
 #include "node/broker/shard/broker.h"
 #include "node/monitor/handlers.h"
@@ -56,8 +57,7 @@ static struct endpoint endpoint_at(size_t i)
 /* The configured http_base_path, without slashes at its end. */
 static struct bytes base_path_of(const struct monitor_facts *facts)
 {
-    const char *path = facts->options->http_base_path;
-    struct bytes base = bytes_of_str(path == NULL ? "" : path);
+    struct bytes base = bytes_of_str(text_or_empty(facts->options->http_base_path));
 
     while (base.len > 0 && base.data[base.len - 1] == '/')
         base.len--;

@@ -4,6 +4,7 @@
  * nats-server, because its tools read them: "gomaxprocs", for example, is the number of shards. New fields that only
  * natter has belong in put_condition(). */
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/nats/version.h"
 #include "lib/net/address.h"
 #include "node/broker/client/client_protocol.h"
@@ -70,7 +71,7 @@ static void put_urls(struct doc *doc, const struct broker *broker, enum port_kin
 /* Writes words that are separated by blanks as a list, or nothing if there are none. */
 static void put_words(struct doc *doc, const char *name, const char *words)
 {
-    struct bytes rest = bytes_trim(bytes_of_str(words == NULL ? "" : words));
+    struct bytes rest = bytes_trim(bytes_of_str(text_or_empty(words)));
     struct bytes word;
 
     if (rest.len == 0)

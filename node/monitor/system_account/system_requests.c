@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/nats/parser.h"
 #include "lib/nats/server_request.h"
 #include "lib/nats/subject.h"
@@ -203,8 +204,7 @@ static enum server_request_fit check_request(const struct system_account *system
     struct event_source source = {.name = broker->server_name,
                                   .host = system->home->options->host,
                                   .tags = system->home->options->server_tags,
-                                  .cluster =
-                                      broker->cluster_name == NULL ? "" : broker->cluster_name};
+                                  .cluster = text_or_empty(broker->cluster_name)};
     enum server_request_fit fit;
 
     if (request->kind.answer == answer_idz)
