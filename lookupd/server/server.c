@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/base/random.h"
+#include "lib/base/text.h"
 #include "lib/net/address.h"
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
@@ -114,8 +115,7 @@ static bool nodes_use_tls(const struct options *options)
 {
     const struct tls_settings *tls = &options->tls;
 
-    return options->relay_requires_tls ||
-           (tls->ca_file != NULL && tls->ca_file[0] != '\0' && !tls->verify);
+    return options->relay_requires_tls || (text_is_set(tls->ca_file) && !tls->verify);
 }
 
 /* Loads keys and certificates for new connections. False if some cannot be used. */
@@ -151,9 +151,7 @@ static void on_certificates_changed(void *arg)
  * collect passwords. */
 static void warn_if_unprotected(const struct options *options)
 {
-    bool has_user = options->cluster_user != NULL && options->cluster_user[0] != '\0';
-
-    if (!has_user && !tls_is_configured(&options->cluster_tls)) {
+    if (!text_is_set(options->cluster_user) && !tls_is_configured(&options->cluster_tls)) {
         log_event(LOG_WARN, "lookupd.unauthenticated",
                   "reason=\"any server can register, and clients are sent to it with their "
                   "passwords: set cluster.authorization or cluster.tls\"");

@@ -1,4 +1,5 @@
 /* /problems: everything that needs an operator, the most urgent first. */
+#include "lib/base/clock.h"
 #include "lib/json/put.h"
 #include "lib/nats/version.h"
 #include "lookupd/console/api/endpoints.h"
@@ -12,11 +13,11 @@
 #include <math.h>
 #include <stdio.h>
 
-#define NS_PER_SEC UINT64_C(1000000000)
-#define MEMORY_CRITICAL_PERCENT 95   /* the node disconnects clients */
-#define UNREADY_NS (5 * NS_PER_SEC)  /* a node needs a moment to join */
-#define PART_NODES_MAX 5             /* named for each part of a split cluster */
-#define RECENT_NS (600 * NS_PER_SEC) /* slow consumers and lost jobs are a problem for this long */
+#define MEMORY_CRITICAL_PERCENT 95        /* the node disconnects clients */
+#define UNREADY_NS (5 * CLOCK_NS_PER_SEC) /* a node needs a moment to join */
+#define PART_NODES_MAX 5                  /* named for each part of a split cluster */
+/* slow consumers and lost jobs are a problem for this long */
+#define RECENT_NS (600 * CLOCK_NS_PER_SEC)
 #define CERTIFICATE_SECONDS (UINT64_C(7) * 24 * 3600) /* before it expires */
 
 /* The ending of a noun after this number. */
@@ -195,18 +196,18 @@ static void check_slow_consumers(struct problems *problems, const struct member 
 static void check_expiry(struct problems *problems, struct problem problem, const char *certificate,
                          uint64_t expires_s)
 {
-    uint64_t now_s = problems->registry->wall_ns / NS_PER_SEC;
+    uint64_t now_s = problems->registry->wall_ns / CLOCK_NS_PER_SEC;
 
     if (expires_s == 0 || expires_s > now_s + CERTIFICATE_SECONDS)
         return;
     if (expires_s <= now_s) {
         problem.severity = CRITICAL;
-        problem.since_wall_ns = expires_s * NS_PER_SEC;
+        problem.since_wall_ns = expires_s * CLOCK_NS_PER_SEC;
         problems_add(problems, problem, "%s has expired.", certificate);
     } else {
         unsigned hours = (unsigned)((expires_s - now_s) / 3600);
 
-        problem.since_wall_ns = (expires_s - CERTIFICATE_SECONDS) * NS_PER_SEC;
+        problem.since_wall_ns = (expires_s - CERTIFICATE_SECONDS) * CLOCK_NS_PER_SEC;
         if (hours == 0) {
             problems_add(problems, problem, "%s expires within an hour.", certificate);
         } else if (hours < 48) {

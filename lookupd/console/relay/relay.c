@@ -1,5 +1,6 @@
 #include "lookupd/console/relay/relay.h"
 
+#include "lib/base/minmax.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lib/nats/headers.h"
@@ -185,9 +186,7 @@ static void renew_quota(struct relay *relay)
         buffer_printf(&relay->to_node, "UNSUB %" PRIu64 "\r\n", relay->sid);
         subscribe(relay);
     }
-    allow_messages(relay, fitting == 0                   ? 1
-                          : fitting < RELAY_READ_PER_SEC ? fitting
-                                                         : RELAY_READ_PER_SEC);
+    allow_messages(relay, max_of(1, min_of(fitting, RELAY_READ_PER_SEC)));
     relay->shown = relay->hidden = 0;
     relay->bytes = 0;
 }

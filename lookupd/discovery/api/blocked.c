@@ -1,6 +1,7 @@
 #include "lookupd/discovery/api/blocked.h"
 
 #include "lib/base/list.h"
+#include "lib/base/text.h"
 #include "lib/nats/server_info.h"
 #include "lookupd/discovery/api/query.h"
 
@@ -202,7 +203,7 @@ bool blocked_add(struct blocked *blocked, const struct api_caller *caller, const
     buffer_init(&key, API_ANSWER_MAX);
     buffer_printf(&key, "%d %d %p %s%c%s%c", server_info_is_loopback(http_exchange_ip(exchange)),
                   (int)caller->login, (const void *)caller->accounts, caller->name, '\0',
-                  zone == NULL ? "" : zone, '\0');
+                  text_or_empty(zone), '\0');
     BUFFER_FORMAT(&key, "%?%", request->path, request->query);
     if (key.has_failed)
         free(reply->watch);

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
+#include "lib/base/text.h"
 #include "lib/json/put.h"
 
 #include <stdio.h>
@@ -34,7 +35,6 @@ static bool read_tags(struct api_call *call, struct query *query)
 
 bool query_read(struct api_call *call, struct query *query)
 {
-    const char *near = call->facts->caller_zone;
     struct subjects_scope scope;
     char status[16];
 
@@ -43,13 +43,14 @@ bool query_read(struct api_call *call, struct query *query)
         return false;
     query->shows_details = call->caller->role >= ROLE_VIEWER;
     query->directory = directory_of(call->registry);
-    query->selects = (struct directory_query){.account = scope.account,
-                                              .cluster = scope.cluster,
-                                              .name = bytes_of_str(call->name),
-                                              .tags = bytes_of_str(query->tags),
-                                              .is_remote = call->facts->is_caller_remote,
-                                              .zone = bytes_of_str(query->zone),
-                                              .near = bytes_of_str(near == NULL ? "" : near)};
+    query->selects =
+        (struct directory_query){.account = scope.account,
+                                 .cluster = scope.cluster,
+                                 .name = bytes_of_str(call->name),
+                                 .tags = bytes_of_str(query->tags),
+                                 .is_remote = call->facts->is_caller_remote,
+                                 .zone = bytes_of_str(query->zone),
+                                 .near = bytes_of_str(text_or_empty(call->facts->caller_zone))};
     if (status[0] == '\0' ||
         directory_read_statuses(bytes_of_str(status), &query->selects.statuses))
         return true;

@@ -1,4 +1,5 @@
 /* /services: the services and their instances. */
+#include "lib/base/minmax.h"
 #include "lib/json/put.h"
 #include "lib/nats/nkey.h"
 #include "lookupd/discovery/api/endpoints.h"
@@ -66,8 +67,7 @@ static bool add_instance(void *arg, const struct instance *instance)
     summary->sums.requests += instance->stats.requests;
     summary->sums.errors += instance->stats.errors;
     summary->sums.processing_ns += instance->stats.processing_ns;
-    if (instance->since_wall_ns < summary->since_wall_ns)
-        summary->since_wall_ns = instance->since_wall_ns;
+    summary->since_wall_ns = min_of(summary->since_wall_ns, instance->since_wall_ns);
     if (table_find(&summary->nodes, hash, is_same_node, instance->node->id) == NULL)
         summary->lacks_memory = !table_add(&summary->nodes, hash, instance->node);
     return !summary->lacks_memory;

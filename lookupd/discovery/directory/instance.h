@@ -12,6 +12,7 @@
 #define NATTER_LOOKUPD_DISCOVERY_DIRECTORY_INSTANCE_H
 
 #include "lib/base/bytes.h"
+#include "lib/base/text.h"
 #include "lib/base/timers.h"
 #include "lib/nats/micro.h"
 
@@ -165,9 +166,7 @@ struct instance_address instance_address_read(struct bytes text);
 /* Copies <text> to *room, which must be large enough, and advances *room. Returns the copy. */
 static inline struct bytes instance_copy_text(char **room, struct bytes text)
 {
-    if (text.len > 0)
-        memcpy(*room, text.data, text.len);
-    *room += text.len;
+    *room = text_append(*room, text);
     return bytes_of(*room - text.len, text.len);
 }
 

@@ -877,9 +877,7 @@ static uint64_t instances_next_due(const struct registry *registry)
     due_ns = min_of(due_ns, timers_next_due(&instances->service_timers));
     if (!instances->is_passive && registry->member_count + instances->directory.instance_count > 0)
         due_ns = min_of(due_ns, instances->sweep_ns);
-    return instances->settle_due_ns != 0 && instances->settle_due_ns < due_ns
-               ? instances->settle_due_ns
-               : due_ns;
+    return instances->settle_due_ns != 0 ? min_of(due_ns, instances->settle_due_ns) : due_ns;
 }
 
 /* --- start and end ---------------------------------------------------------------------------- */

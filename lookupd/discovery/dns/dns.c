@@ -1,5 +1,6 @@
 #include "lookupd/discovery/dns/dns.h"
 
+#include "lib/base/text.h"
 #include "lookupd/discovery/directory/host_names.h"
 #include "lookupd/discovery/directory/instances.h"
 #include "lookupd/discovery/dns/names.h"
@@ -366,7 +367,7 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     struct registry_counts *counts = &dns->registry->counts;
     const char *zone = zones_find(&dns->registry->options->zones, ip);
     struct target targets[DNS_INSTANCES_MAX];
-    struct lookup lookup = {.dns = dns, .zone = zone == NULL ? "" : zone, .targets = targets};
+    struct lookup lookup = {.dns = dns, .zone = text_or_empty(zone), .targets = targets};
     struct dns_query query;
     int code;
 

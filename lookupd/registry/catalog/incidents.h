@@ -13,6 +13,7 @@
 #define NATTER_LOOKUPD_REGISTRY_CATALOG_INCIDENTS_H
 
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -67,9 +68,7 @@ struct incident {
 /* Whether a leaf node was lost, is back or was dismissed. Then the cluster is that of its hub. */
 static inline bool incident_is_of_leaf(const struct incident *incident)
 {
-    const char *account = incident->texts[INCIDENT_ACCOUNT];
-
-    return incident->kind <= INCIDENT_DISMISSED && account != NULL && account[0] != '\0';
+    return incident->kind <= INCIDENT_DISMISSED && text_is_set(incident->texts[INCIDENT_ACCOUNT]);
 }
 
 struct incident_entry {

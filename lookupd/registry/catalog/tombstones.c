@@ -1,5 +1,8 @@
 #include "lookupd/registry/catalog/tombstones.h"
 
+#include "lib/base/minmax.h"
+#include "lib/base/text.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +25,7 @@ static struct tombstone *copy_of(const struct tombstone *template_of)
     t->id = strdup(template_of->id);
     t->name = strdup(template_of->name);
     t->cluster = strdup(template_of->cluster);
-    t->account = strdup(template_of->account == NULL ? "" : template_of->account);
+    t->account = strdup(text_or_empty(template_of->account));
     if (t->id != NULL && t->name != NULL && t->cluster != NULL && t->account != NULL)
         return t;
     free_tombstone(t);
@@ -119,10 +122,8 @@ uint64_t tombstones_next_due(const struct tombstones *tombstones)
 {
     uint64_t due = UINT64_MAX;
 
-    for (const struct tombstone *t = tombstones->first; t != NULL; t = t->next) {
-        if (t->until_ns < due)
-            due = t->until_ns;
-    }
+    for (const struct tombstone *t = tombstones->first; t != NULL; t = t->next)
+        due = min_of(due, t->until_ns);
     return due;
 }
 

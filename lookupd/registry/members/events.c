@@ -1,6 +1,7 @@
 #include "lookupd/registry/members/events.h"
 
 #include "lib/base/log.h"
+#include "lib/base/text.h"
 #include "lib/json/put.h"
 #include "lib/nats/version.h"
 #include "lookupd/registry/members/member.h"
@@ -41,7 +42,7 @@ void events_joined(struct registry *registry, const struct member *member)
     log_event(LOG_INFO, "node.joined",
               "name=\"%s\" id=%s cluster=\"%s\" remote=%s version=\"%s\" nodes=%u",
               member_name(member), member->info.server_id, member_cluster(member), member->remote,
-              member->info.version == NULL ? "" : member->info.version, registry->member_count);
+              text_or_empty(member->info.version), registry->member_count);
     if (version_is_mismatch(member->info.natter_proto))
         log_event(LOG_WARN, "node.protocol_mismatch", "name=\"%s\" protocol=%d own=%d",
                   member_name(member), (int)member->info.natter_proto, NATTER_PROTOCOL);

@@ -1,5 +1,6 @@
 #include "lookupd/registry/members/gossip.h"
 
+#include "lib/base/text.h"
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/registry/members/server_session.h"
@@ -35,7 +36,7 @@ static struct bytes render_info(const struct member *peer, bool is_for_natter,
  * works only for nodes on the daemon's own machine. */
 static bool can_dial(const struct member *to, const struct member *peer)
 {
-    bool is_advertised = peer->info.ip != NULL && peer->info.ip[0] != '\0';
+    bool is_advertised = text_is_set(peer->info.ip);
 
     return peer->route_url[0] != '\0' &&
            (is_advertised || !server_info_is_loopback(peer->session->ip) ||

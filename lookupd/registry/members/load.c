@@ -1,5 +1,6 @@
 #include "lookupd/registry/members/load.h"
 
+#include "lib/base/minmax.h"
 #include "lib/json/read.h"
 
 #include <stdlib.h>
@@ -30,8 +31,7 @@ static struct load_listed read_listed(const json_t *routes, const struct load_li
         listed.rid_sum += rid;
         if (rid <= last->rid_max)
             listed.old_rid_sum += rid;
-        if (rid > listed.rid_max)
-            listed.rid_max = rid;
+        listed.rid_max = max_of(listed.rid_max, rid);
     }
     return listed;
 }

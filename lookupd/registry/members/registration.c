@@ -19,8 +19,7 @@ static bool is_authorized(const struct registry_options *options,
     if (!text_is_set(options->user))
         return true;
     user_is_right = secret_is_equal(options->user, connect->user);
-    return secret_is_any_line(options->password == NULL ? "" : options->password, connect->pass) &&
-           user_is_right;
+    return secret_is_any_line(text_or_empty(options->password), connect->pass) && user_is_right;
 }
 
 /* Checks the name of the server's cluster. Sends an error text if it is rejected. */
@@ -35,7 +34,7 @@ static enum status check_cluster(struct server_session *session, const char *nam
         return STATUS_OK;
     snprintf(text, sizeof text,
              "Rejecting connection, cluster name \"%.255s\" does not match \"%.255s\"", name,
-             text_is_set(ours) ? ours : "");
+             text_or_empty(ours));
     server_session_send_error(session, text);
     return STATUS_WRONG_CLUSTER;
 }
@@ -254,7 +253,7 @@ bool registration_request_interest(const struct member *member)
  * reconnect. */
 static bool has_changed_cluster(const struct member *member, const struct server_info *info)
 {
-    const char *cluster = info->cluster == NULL ? "" : info->cluster;
+    const char *cluster = text_or_empty(info->cluster);
 
     return !text_is_set(member->session->registry->options->cluster) &&
            strcmp(cluster, member->cluster) != 0;

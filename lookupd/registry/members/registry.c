@@ -5,6 +5,7 @@
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/base/secret.h"
+#include "lib/base/text.h"
 #include "lib/nats/nkey.h"
 #include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/gossip.h"
@@ -25,10 +26,8 @@
 
 static void apply_options(struct registry *registry, const struct registry_options *options)
 {
-    bool has_name = options->name != NULL && options->name[0] != '\0';
-
     registry->options = options;
-    registry->name = has_name ? options->name : registry->server_id;
+    registry->name = text_is_set(options->name) ? options->name : registry->server_id;
 }
 
 bool registry_init(struct registry *registry, const struct registry_options *options, uint64_t seed,
