@@ -72,44 +72,16 @@ void tree_remove(struct tree_node **root, tree_compare_fn *compare, const void *
     *root = before != NULL ? before : after;
 }
 
-static void push(struct tree_walk *walk, struct tree_node *node)
-{
-    assert(walk->count < sizeof walk->ahead / sizeof(struct tree_node *));
-    walk->ahead[walk->count++] = node;
-}
-
-void tree_walk_begin(struct tree_walk *walk, struct tree_node *root, tree_compare_fn *compare,
-                     const void *key)
-{
-    walk->count = 0;
-    while (root != NULL) {
-        if (compare(key, root) < 0) {
-            push(walk, root);
-            root = root->left;
-        } else {
-            root = root->right;
-        }
-    }
-}
-
-struct tree_node *tree_walk_next(struct tree_walk *walk)
-{
-    struct tree_node *node;
-
-    if (walk->count == 0)
-        return NULL;
-    node = walk->ahead[--walk->count];
-    for (struct tree_node *next = node->right; next != NULL; next = next->left)
-        push(walk, next);
-    return node;
-}
-
 struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, const void *key)
 {
-    struct tree_walk walk;
+    struct tree_node *after = NULL;
 
-    tree_walk_begin(&walk, root, compare, key);
-    return walk.count == 0 ? NULL : walk.ahead[walk.count - 1];
+    while (root != NULL) {
+        if (compare(key, root) < 0)
+            after = root;
+        root = after == root ? root->left : root->right;
+    }
+    return after;
 }
 
 struct tree_node *tree_before(struct tree_node *root, tree_compare_fn *compare, const void *key)

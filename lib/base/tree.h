@@ -32,17 +32,4 @@ struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, c
 /* Returns the last node before <key>, or NULL. */
 struct tree_node *tree_before(struct tree_node *root, tree_compare_fn *compare, const void *key);
 
-/* Visits nodes in order, in constant time for each. The tree must not change meanwhile. */
-struct tree_walk {
-    size_t count;
-    struct tree_node *ahead[128]; /* about ln(n) are used */
-};
-
-/* Begins with the first node after <key>. */
-void tree_walk_begin(struct tree_walk *walk, struct tree_node *root, tree_compare_fn *compare,
-                     const void *key);
-
-/* Returns NULL at the end. */
-struct tree_node *tree_walk_next(struct tree_walk *walk);
-
 #endif

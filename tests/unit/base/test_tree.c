@@ -15,9 +15,8 @@ static int compare(const void *key, const struct tree_node *node)
     return *(const int *)key - (int)(node - nodes);
 }
 
-Test(tree, walk_finds_what_is_left_in_order)
+Test(tree, search_finds_what_is_left_in_order)
 {
-    struct tree_walk walk;
     int key;
 
     for (int i = 0; i < COUNT; i++) {
@@ -26,12 +25,8 @@ Test(tree, walk_finds_what_is_left_in_order)
     }
     for (key = 1; key < COUNT; key += 2)
         tree_remove(&root, compare, &key);
-    key = 100;
-    cr_expect_eq(tree_after(root, compare, &key), &nodes[102]);
-    tree_walk_begin(&walk, root, compare, &key);
-    for (key = 102; key < COUNT; key += 2)
-        cr_assert_eq(tree_walk_next(&walk), &nodes[key]);
-    cr_expect_null(tree_walk_next(&walk));
+    for (key = 0; key < COUNT - 1; key++)
+        cr_assert_eq(tree_after(root, compare, &key), &nodes[key + 2 - key % 2]);
     cr_expect_null(tree_after(root, compare, &key));
 }
 
