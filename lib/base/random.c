@@ -1,5 +1,7 @@
 #include "lib/base/random.h"
 
+#include "lib/base/rendezvous.h"
+
 #include <assert.h>
 #include <sys/random.h>
 
@@ -12,11 +14,8 @@ static uint64_t rotate_left(uint64_t x, int by)
 void random_init(struct random *r, uint64_t seed)
 {
     for (size_t i = 0; i < 4; i++) {
-        uint64_t z = (seed += UINT64_C(0x9e3779b97f4a7c15));
-
-        z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-        z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-        r->state[i] = z ^ (z >> 31);
+        seed += UINT64_C(0x9e3779b97f4a7c15);
+        r->state[i] = rendezvous_mix(seed);
     }
 }
 

@@ -1,16 +1,13 @@
 #include "lib/base/tree.h"
 
+#include "lib/base/rendezvous.h"
+
 #include <assert.h>
 #include <stdint.h>
 
-/* The mixer of SplitMix64. */
 static uint64_t priority_of(const struct tree_node *node)
 {
-    uint64_t x = (uintptr_t)node;
-
-    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return x ^ (x >> 31);
+    return rendezvous_mix((uintptr_t)node);
 }
 
 void tree_add(struct tree_node **root, struct tree_node *node, tree_compare_fn *compare,
