@@ -187,11 +187,6 @@ void doc_str_if(struct doc *doc, const char *name, const void *value)
         doc_str(doc, name, text);
 }
 
-void doc_chars_at(struct doc *doc, const char *name, const void *value)
-{
-    doc_str(doc, name, value);
-}
-
 void doc_seconds_at(struct doc *doc, const char *name, const void *value)
 {
     doc_real(doc, name, (double)*(const int64_t *)value / (double)CLOCK_NS_PER_SEC);

@@ -65,7 +65,6 @@ typedef void doc_value(struct doc *doc, const char *name, const void *value);
 doc_value doc_u64_at, doc_i64_at, doc_u16_at;
 doc_value doc_flag_at;
 doc_value doc_str_at, doc_str_if; /* a char * */
-doc_value doc_chars_at;           /* a char array */
 doc_value doc_seconds_at;         /* int64_t nanoseconds, written as seconds: 2.5 */
 doc_value doc_time_at;            /* a time by the clock that shards use */
 

@@ -78,8 +78,7 @@ Test(doc, writes_the_members_of_a_struct_by_a_table)
         uint16_t port;
         char *text, *none;
         bool yes, no;
-        char chars[4];
-    } record = {UINT64_MAX, -1, 2 * (int64_t)SECOND, 4222, "t", NULL, true, false, "c"};
+    } record = {UINT64_MAX, -1, 2 * (int64_t)SECOND, 4222, "t", NULL, true, false};
     static const struct doc_field fields[] = {
         {"big", doc_u64_at, offsetof(struct record, big)},
         {"small", doc_i64_at, offsetof(struct record, small)},
@@ -91,13 +90,12 @@ Test(doc, writes_the_members_of_a_struct_by_a_table)
         {"text_if", doc_str_if, offsetof(struct record, text)},
         {"yes", doc_flag_at, offsetof(struct record, yes)},
         {"no", doc_flag_at, offsetof(struct record, no)},
-        {"chars", doc_chars_at, offsetof(struct record, chars)},
     };
 
     doc_fields(&doc, fields, sizeof fields / sizeof fields[0], &record);
     expect_page(
         "\"big\": 18446744073709551615,\"small\": -1,\"span\": 2,\"port\": 4222,\"text\": \"t\","
-        "\"none\": \"\",\"text_if\": \"t\",\"yes\": true,\"no\": false,\"chars\": \"c\"");
+        "\"none\": \"\",\"text_if\": \"t\",\"yes\": true,\"no\": false");
 }
 
 Test(doc, uptime_starts_with_the_largest_unit)
