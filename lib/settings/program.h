@@ -118,7 +118,6 @@ struct unsupported_option {
     const char *ignored;  /* accepted with a warning that gives this reason */
     const char *feature;  /* an error: "does not support <feature>", */
     const char *instead;  /* and what to do instead */
-    bool is_on_if_empty;  /* an empty block enables the feature */
     bool is_strict;       /* only false switches it off, and its use as a variable does not */
 };
 

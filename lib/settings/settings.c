@@ -151,7 +151,7 @@ static void report_unsupported(struct reading *r, struct bytes block,
     char name[NAME_SIZE];
 
     if ((!unsupported->is_strict || value->kind == CONF_BOOL) &&
-        (is_off(value) || (!unsupported->is_on_if_empty && is_empty_block(value))))
+        (is_off(value) || is_empty_block(value)))
         return;
     snprintf(name, sizeof name, "%.*s%s%s", BYTES_ARG(block), block.len > 0 ? "." : "", value->key);
     if (unsupported->ignored != NULL) {
