@@ -202,13 +202,10 @@ static void write_option_row(const struct settings_program *program, FILE *out,
 static bool repeats_tls_option(const struct settings_program *program, const struct option *option)
 {
     const char *name = strstr(option->name, ".tls.");
+    const struct option *namesake = name == NULL ? NULL : option_by_name(program, name + 1);
 
-    for (size_t i = 0; name != NULL && i < program->option_count; i++) {
-        if (strcmp(program->options[i].name, name + 1) == 0)
-            return strcmp(program->options[i].help, option->help) == 0 &&
-                   program->options[i].default_number == option->default_number;
-    }
-    return false;
+    return namesake != NULL && strcmp(namesake->help, option->help) == 0 &&
+           namesake->default_number == option->default_number;
 }
 
 static void write_sections(const struct settings_program *program, FILE *out)
@@ -252,7 +249,7 @@ static void write_commands(const struct settings_program *program, FILE *out)
     }
 }
 
-static void write_unsupported_heading(const struct settings_program *program, FILE *out)
+static void write_unsupported(const struct settings_program *program, FILE *out)
 {
     fprintf(out,
             "\n"
@@ -262,13 +259,6 @@ static void write_unsupported_heading(const struct settings_program *program, FI
             "Those that an application may rely on cause an *error* that suggests an alternative.\n"
             "An option that is disabled, as in `jetstream: false`, is always accepted.\n\n",
             program->name, program->name);
-}
-
-static void write_unsupported(const struct settings_program *program, FILE *out)
-{
-    if (program->unsupported_count == 0)
-        return;
-    write_unsupported_heading(program, out);
     fputs("| options | flags | effect | reason, or what to do instead |\n|---|---|---|---|\n", out);
     for (size_t i = 0; i < program->unsupported_count; i++) {
         const struct unsupported_option *unsupported = &program->unsupported[i];
