@@ -1,14 +1,15 @@
 #include "lib/base/ip_network.h"
 
+#include "lib/base/text.h"
+
 #include <arpa/inet.h>
 
 size_t ip_parse(struct bytes text, unsigned char out[IPV6_BYTES])
 {
-    char terminated[INET6_ADDRSTRLEN] = "";
+    char terminated[INET6_ADDRSTRLEN];
 
-    if (text.len == 0 || text.len >= sizeof terminated || memchr(text.data, 0, text.len) != NULL)
+    if (!text_copy(text, terminated, sizeof terminated))
         return 0;
-    memcpy(terminated, text.data, text.len);
     if (inet_pton(AF_INET, terminated, out) == 1)
         return IPV4_BYTES;
     return inet_pton(AF_INET6, terminated, out) == 1 ? IPV6_BYTES : 0;

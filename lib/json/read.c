@@ -1,11 +1,11 @@
 #include "lib/json/read.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/conf.h"
 
 #include <time.h>
 
 #define COUNT_MAX 1000 /* years or days */
-#define NS_PER_SEC UINT64_C(1000000000)
 
 /* jansson has an error code for each syntax error, so an unknown error means that memory ran out. */
 json_t *json_read_with(struct bytes text, size_t flags, bool *lacks_memory)
@@ -54,12 +54,12 @@ uint64_t json_parse_time_ns(const char *text)
     if (rest == NULL)
         return 0;
     rest += *rest == '.';
-    for (uint64_t unit_ns = NS_PER_SEC / 10; *rest >= '0' && *rest <= '9'; unit_ns /= 10)
+    for (uint64_t unit_ns = CLOCK_NS_PER_SEC / 10; *rest >= '0' && *rest <= '9'; unit_ns /= 10)
         fraction_ns += (uint64_t)(*rest++ - '0') * unit_ns;
     seconds = timegm(&tm) - (strptime(rest, "%z", &zone) == NULL ? 0 : zone.tm_gmtoff);
     if (seconds <= 0)
         return 0;
-    return (uint64_t)seconds >= UINT64_MAX / NS_PER_SEC
+    return (uint64_t)seconds >= UINT64_MAX / CLOCK_NS_PER_SEC
                ? UINT64_MAX
-               : (uint64_t)seconds * NS_PER_SEC + fraction_ns;
+               : (uint64_t)seconds * CLOCK_NS_PER_SEC + fraction_ns;
 }

@@ -49,9 +49,8 @@ static bool put_random(struct buffer *out, struct bytes arguments)
     uint64_t a;
     uint64_t b;
 
-    if (!bytes_take_word(&arguments, &word) || !bytes_to_u64(word, PAYLOAD_BYTES_MAX, &a) ||
-        !bytes_take_word(&arguments, &word) || !bytes_to_u64(word, PAYLOAD_BYTES_MAX, &b) ||
-        bytes_take_word(&arguments, &word))
+    if (!bytes_take_u64(&arguments, PAYLOAD_BYTES_MAX, &a) ||
+        !bytes_take_u64(&arguments, PAYLOAD_BYTES_MAX, &b) || bytes_take_word(&arguments, &word))
         return false;
     put_letters(out, (a < b ? a : b) + choose_below((uint32_t)(a < b ? b - a : a - b) + 1));
     return true;
