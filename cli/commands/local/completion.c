@@ -11,20 +11,14 @@
 
 /* --- candidates ------------------------------------------------------------------------------- */
 
-/* The command line up to the word that is being typed. */
-struct line {
-    char **words;
-    int count;           /* without the last word */
-    const char *current; /* the last word */
-};
-
-static void print_candidate(const struct line *line, const char *prefix, struct bytes word,
+/* Prints the word if it begins with <current>, the word that is being typed. */
+static void print_candidate(const char *current, const char *prefix, struct bytes word,
                             const char *description)
 {
     char text[128];
 
     snprintf(text, sizeof text, "%s%.*s", prefix, BYTES_ARG(word));
-    if (strncmp(text, line->current, strlen(line->current)) == 0)
+    if (strncmp(text, current, strlen(current)) == 0)
         printf("%s\t%.*s\n", text, (int)strcspn(description, "\n"), description);
 }
 
@@ -46,34 +40,34 @@ static const struct args_option *find_option(const struct args_group *const *gro
     return NULL;
 }
 
-static void print_options(const struct line *line, const struct args_group *const *group)
+static void print_options(const char *current, const struct args_group *const *group)
 {
     for (; *group != NULL; group++) {
         for (size_t i = 0; i < (*group)->option_count; i++)
-            print_candidate(line, "--", bytes_of_str((*group)->options[i].name),
+            print_candidate(current, "--", bytes_of_str((*group)->options[i].name),
                             (*group)->options[i].help);
     }
 }
 
-static void print_contexts(const struct line *line)
+static void print_contexts(const char *current)
 {
     json_auto_t *names = context_names();
 
     for (size_t i = 0; i < json_array_size(names); i++)
-        print_candidate(line, "", bytes_of_str(json_string_value(json_array_get(names, i))),
+        print_candidate(current, "", bytes_of_str(json_string_value(json_array_get(names, i))),
                         "context");
 }
 
 /* Returns false if the option takes the name of a file. */
-static bool print_values(const struct line *line, const struct args_option *option)
+static bool print_values(const char *current, const struct args_option *option)
 {
     if (strcmp(option->name, "context") == 0)
-        print_contexts(line);
+        print_contexts(current);
     return option->value == NULL || strcmp(option->value, "FILE") != 0;
 }
 
 /* Prints the words that can follow those of <begun>, such as "list" after "server". */
-static void print_next_words(const struct line *line, char **begun, int begun_count)
+static void print_next_words(const char *current, char **begun, int begun_count)
 {
     const struct command_group *group = NULL;
     int word_count = 0;
@@ -97,35 +91,34 @@ static void print_next_words(const struct line *line, char **begun, int begun_co
                 strncmp(g->name, (*row)->name, strlen(g->name)) == 0)
                 summary = g->summary;
         }
-        print_candidate(line, "", bytes_of(word, len), summary);
+        print_candidate(current, "", bytes_of(word, len), summary);
         last = word;
         last_len = len;
     }
 }
 
-static void print_operands(const struct line *line, const struct command *command)
+static void print_operands(const char *current, const struct command *command)
 {
     static const char *const shells[] = {"bash", "zsh", "fish"};
 
     if (strncmp(command->name, "context ", strlen("context ")) == 0) {
-        print_contexts(line);
+        print_contexts(current);
     } else if (command == &command_completion) {
         for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++)
-            print_candidate(line, "", bytes_of_str(shells[i]), "shell");
+            print_candidate(current, "", bytes_of_str(shells[i]), "shell");
     }
 }
 
 bool completion_print(int count, char **words, const struct args_spec *program)
 {
-    struct line line = {
-        .words = words, .count = count - 1, .current = count > 0 ? words[count - 1] : ""};
+    const char *current = count > 0 ? words[count - 1] : "";
     const struct args_group *const *options = program->groups;
     const struct args_option *open = NULL; /* the option whose value comes next */
     const struct command *command = NULL;
     char *begun[8];
     int begun_count = 0;
 
-    for (int i = 0; i < line.count; i++) {
+    for (int i = 0; i < count - 1; i++) {
         int word_count;
 
         if (open != NULL) {
@@ -140,16 +133,16 @@ bool completion_print(int count, char **words, const struct args_spec *program)
         }
     }
     if (open != NULL)
-        return print_values(&line, open);
-    if (*line.current == '-')
-        print_options(&line, options);
+        return print_values(current, open);
+    if (*current == '-')
+        print_options(current, options);
     else if (command != NULL && command->operands->name != NULL &&
              strcmp(command->operands->name, "FILE") == 0)
         return false;
     else if (command != NULL)
-        print_operands(&line, command);
+        print_operands(current, command);
     else
-        print_next_words(&line, begun, begun_count);
+        print_next_words(current, begun, begun_count);
     return true;
 }
 
