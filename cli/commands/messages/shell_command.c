@@ -33,15 +33,13 @@ static _Thread_local pid_t survivor;
 
 /* --- starting --------------------------------------------------------------------------------- */
 
-/* Everything that the child needs, so that it allocates nothing: other threads may hold locks when it is forked. */
+/* Prepared for the child, so that it allocates nothing: other threads may hold locks when it is forked. */
 struct arguments {
     char *words[TOKENS_MAX + 5];
-    char *const *program; /* NULL: the shell runs <words> */
-    char *subject;        /* its tokens are in <words> */
-    char **variables;     /* NULL: those of natter */
+    char *subject;    /* its tokens are in <words> */
+    char **variables; /* NULL: those of natter */
     char *subject_variable;
     char *body_variable; /* may be NULL */
-    bool captures_errors;
 };
 
 static bool fits_variable(struct bytes payload)
@@ -77,8 +75,6 @@ static bool make_arguments(struct arguments *a, const struct shell_command *c)
     char *rest;
 
     *a = (struct arguments){.words = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"}};
-    a->program = c->program;
-    a->captures_errors = c->captures_errors;
     if (c->subject == NULL)
         return true;
     a->subject = rest = strdup(c->subject);
@@ -92,7 +88,7 @@ static bool make_arguments(struct arguments *a, const struct shell_command *c)
 }
 
 /* Runs in the child. */
-static void exec_command(const struct arguments *a, int in, int out)
+static void exec_command(const struct shell_command *c, const struct arguments *a, int in, int out)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     setpgid(0, 0);
@@ -100,10 +96,10 @@ static void exec_command(const struct arguments *a, int in, int out)
     signal(SIGXFSZ, SIG_DFL);
     dup2(in, STDIN_FILENO);
     dup2(out, STDOUT_FILENO);
-    if (a->captures_errors)
+    if (c->captures_errors)
         dup2(out, STDERR_FILENO);
-    if (a->program != NULL)
-        execvp(a->program[0], a->program);
+    if (c->program != NULL)
+        execvp(c->program[0], c->program);
     else
         execve("/bin/sh", a->words, a->variables != NULL ? a->variables : environ);
     _exit(127);
@@ -123,7 +119,7 @@ static bool fork_child(struct child *child, const struct arguments *a)
         pipe2(out, O_CLOEXEC) == 0) {
         child->pid = fork();
         if (child->pid == 0)
-            exec_command(a, in, out[1]);
+            exec_command(child->command, a, in, out[1]);
         close(out[1]);
         child->out = out[0];
         if (child->pid < 0)
