@@ -91,7 +91,6 @@ static enum status read_pattern(const struct bytes *words, size_t count, bool ha
     if (count != 1 && count != (has_weight ? 3 : 2))
         return STATUS_BAD_ARGUMENTS;
     event->message.subject = words[0];
-    event->is_silent = false;
     if (count == 1)
         return STATUS_OK;
     event->message.queue = words[1];
@@ -247,6 +246,7 @@ FAST void clear_event(struct route_event *event, enum route_event_kind kind,
     event->origin = bytes_of(NULL, 0);
     event->queues = bytes_of(NULL, 0);
     event->weight = 0;
+    event->is_silent = false;
     line_clear(&event->message, message);
 }
 

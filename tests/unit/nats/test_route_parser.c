@@ -296,6 +296,18 @@ Test(route_parser, what_comes_from_leaf_nodes_names_their_cluster)
     expect_events("LMSG edge $G foo 2\r\nhi\r\n", "BAD_ARGUMENTS");
 }
 
+/* A session parses all lines of a read into one event. */
+Test(route_parser, silent_queue_group_does_not_affect_the_next_line)
+{
+    struct bytes in = text("RS+ $G foo q 0\r\nLS- edge $G bar\r\n");
+    struct route_event event;
+
+    cr_assert_eq(route_parser_next(&default_limits, &in, &event), STATUS_OK);
+    cr_expect(event.is_silent);
+    cr_assert_eq(route_parser_next(&default_limits, &in, &event), STATUS_OK);
+    cr_expect_not(event.is_silent);
+}
+
 static void expect_leaf_events(const char *stream, const char *story)
 {
     cr_expect_str_eq(story_of_bytes(describe_leaf_stream, &default_limits, text(stream)), story,
