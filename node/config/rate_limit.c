@@ -9,31 +9,29 @@ void rate_limit_init(struct rate_limit *rate_limit, const struct rate_limit_limi
     token_bucket_init(&rate_limit->bytes, limits->bytes_per_second, limits->bytes_burst);
 }
 
-uint64_t rate_limit_take(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t messages,
-                         uint64_t bytes)
+uint64_t rate_limit_take(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t bytes)
 {
-    uint64_t wait_ns = token_bucket_take(&rate_limit->messages, now_ns, messages);
+    uint64_t wait_ns = token_bucket_take(&rate_limit->messages, now_ns, 1);
 
     if (wait_ns > 0)
         return wait_ns;
     wait_ns = token_bucket_take(&rate_limit->bytes, now_ns, bytes);
     if (wait_ns > 0)
-        token_bucket_give_back(&rate_limit->messages, messages);
+        token_bucket_give_back(&rate_limit->messages, 1);
     return wait_ns;
 }
 
-uint64_t rate_limit_reserve(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t messages,
-                            uint64_t bytes)
+uint64_t rate_limit_reserve(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t bytes)
 {
-    uint64_t for_messages_ns = token_bucket_reserve(&rate_limit->messages, now_ns, messages);
+    uint64_t for_messages_ns = token_bucket_reserve(&rate_limit->messages, now_ns, 1);
     uint64_t for_bytes_ns = token_bucket_reserve(&rate_limit->bytes, now_ns, bytes);
 
     return for_messages_ns > for_bytes_ns ? for_messages_ns : for_bytes_ns;
 }
 
-void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t messages, uint64_t bytes)
+void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t bytes)
 {
-    token_bucket_give_back(&rate_limit->messages, messages);
+    token_bucket_give_back(&rate_limit->messages, 1);
     token_bucket_give_back(&rate_limit->bytes, bytes);
 }
 

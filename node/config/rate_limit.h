@@ -32,17 +32,15 @@ struct rate_limit {
 
 void rate_limit_init(struct rate_limit *rate_limit, const struct rate_limit_limits *limits);
 
-/* Takes tokens for <messages> with <bytes> in total. Returns 0 if they may pass now. Otherwise
+/* Takes the tokens for one message of <bytes>. Returns 0 if it may pass now. Otherwise
  * takes nothing and returns how many nanoseconds to wait before trying again. */
-uint64_t rate_limit_take(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t messages,
-                         uint64_t bytes);
+uint64_t rate_limit_take(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t bytes);
 
-/* Takes the tokens in any case, and returns how many nanoseconds the messages must wait. */
-uint64_t rate_limit_reserve(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t messages,
-                            uint64_t bytes);
+/* Takes the tokens in any case, and returns how many nanoseconds the message must wait. */
+uint64_t rate_limit_reserve(struct rate_limit *rate_limit, uint64_t now_ns, uint64_t bytes);
 
-/* Returns the tokens of messages that were not sent after all. */
-void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t messages, uint64_t bytes);
+/* Returns the tokens of a message that was not sent after all. */
+void rate_limit_give_back(struct rate_limit *rate_limit, uint64_t bytes);
 
 /* Counts a message above the limit. Every RATE_LIMIT_LOG_SECONDS it returns how many there were, for the log; otherwise
  * 0. */

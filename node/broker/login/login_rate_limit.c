@@ -60,11 +60,11 @@ bool login_rate_limit_spend(struct peer *p, size_t bytes)
     find_limits(p, limits);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] == NULL || !limits[i]->drops ||
-            rate_limit_take(limits[i], shard->now_ns, 1, bytes) == 0)
+            rate_limit_take(limits[i], shard->now_ns, bytes) == 0)
             continue;
         /* The account's limit drops the message, so it must not count towards the user's limit. */
         if (i == ACCOUNT_LIMIT && limits[USER_LIMIT] != NULL && limits[USER_LIMIT]->drops)
-            rate_limit_give_back(limits[USER_LIMIT], 1, bytes);
+            rate_limit_give_back(limits[USER_LIMIT], bytes);
         log_excess(p, limits[i], i == USER_LIMIT);
         return false;
     }
@@ -90,7 +90,7 @@ static uint64_t reserve_tokens(struct peer *p, size_t bytes,
             reserved[i] = NULL;
         if (reserved[i] == NULL)
             continue;
-        wait_ns = rate_limit_reserve(reserved[i], now_ns, 1, bytes);
+        wait_ns = rate_limit_reserve(reserved[i], now_ns, bytes);
         if (wait_ns > LOGIN_RATE_LIMIT_WAIT_MIN_NS)
             log_excess(p, reserved[i], i == USER_LIMIT);
         longest_ns = wait_ns > longest_ns ? wait_ns : longest_ns;
@@ -134,7 +134,7 @@ void login_rate_limit_refund(struct peer *p)
     find_limits(p, limits);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] != NULL && !limits[i]->drops)
-            rate_limit_give_back(limits[i], 1, 0);
+            rate_limit_give_back(limits[i], 0);
     }
 }
 
@@ -147,7 +147,7 @@ void login_rate_limit_end(struct peer *p)
     if (login->paid != NULL && login->paid->is_paid) {
         for (int i = 0; i < LIMIT_COUNT; i++) {
             if (login->paid->reserved[i] != NULL)
-                rate_limit_give_back(login->paid->reserved[i], 1, login->paid->bytes);
+                rate_limit_give_back(login->paid->reserved[i], login->paid->bytes);
         }
         peer_continue(p, WAIT_RATE_LIMIT);
     }
