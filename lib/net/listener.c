@@ -16,8 +16,8 @@
 
 struct listener {
     int fds[LISTENER_SOCKETS_MAX];
-    struct address_ip bound[LISTENER_SOCKETS_MAX];
     size_t count;
+    unsigned port;
     int reserve_fd; /* -1 while another thread has taken the descriptor */
 };
 
@@ -102,9 +102,11 @@ static void add_socket(struct listener *listener, int fd)
     struct sockaddr_storage address;
     socklen_t len = sizeof address;
     int result = getsockname(fd, (struct sockaddr *)&address, &len);
+    struct address_ip bound;
 
     assert(result == 0);
-    address_of_socket((struct sockaddr *)&address, &listener->bound[listener->count]);
+    address_of_socket((struct sockaddr *)&address, &bound);
+    listener->port = bound.port;
     listener->fds[listener->count++] = fd;
 }
 
@@ -237,14 +239,9 @@ int listener_fd(const struct listener *listener, size_t i)
     return listener->fds[i];
 }
 
-const struct address_ip *listener_address(const struct listener *listener, size_t i)
-{
-    return &listener->bound[i];
-}
-
 unsigned listener_port(const struct listener *listener)
 {
-    return listener->bound[0].port;
+    return listener->port;
 }
 
 void listener_suspend(struct listener *listener)

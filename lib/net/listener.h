@@ -43,10 +43,9 @@ struct listener *listener_open(const char *host, int port, struct net_error *err
 
 unsigned listener_port(const struct listener *listener); /* the same on all sockets */
 
-/* The sockets, 0 to listener_count() - 1: the descriptor to wait on for reading, and its address. */
+/* The sockets, 0 to listener_count() - 1: the descriptor to wait on for reading. */
 size_t listener_count(const struct listener *listener);
 int listener_fd(const struct listener *listener, size_t i);
-const struct address_ip *listener_address(const struct listener *listener, size_t i);
 
 /* Makes the kernel refuse connections, but keeps the port reserved. Do not wait on the sockets meanwhile. */
 void listener_suspend(struct listener *listener);

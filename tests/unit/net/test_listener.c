@@ -22,6 +22,17 @@ static struct listener *listen_on(const char *host, int port)
     return listener;
 }
 
+static void expect_ip(const struct listener *listener, const char *ip)
+{
+    struct sockaddr_storage address;
+    socklen_t len = sizeof address;
+    struct address_ip bound;
+
+    cr_assert_eq(getsockname(listener_fd(listener, 0), (struct sockaddr *)&address, &len), 0);
+    address_of_socket((struct sockaddr *)&address, &bound);
+    cr_expect_str_eq(bound.ip, ip);
+}
+
 /* Connects to <port> over IPv4 or IPv6, and blocks until then. Returns -1 if the connection is refused. */
 static int dial(int family, unsigned port)
 {
@@ -59,7 +70,7 @@ Test(listener, takes_a_free_port)
     cr_expect_gt(listener_port(listener), 0);
     cr_expect_gt(listener_port(other), 0);
     cr_expect_neq(listener_port(listener), listener_port(other));
-    cr_expect_str_eq(listener_address(listener, 0)->ip, "127.0.0.1");
+    expect_ip(listener, "127.0.0.1");
     listener_close(listener);
     listener_close(other);
 }
@@ -140,7 +151,7 @@ Test(listener, ipv4_wildcard_does_not_accept_ipv6)
 
     cr_expect_geq(by_ipv4, 0);
     cr_expect_lt(dial(AF_INET6, listener_port(listener)), 0);
-    cr_expect_str_eq(listener_address(listener, 0)->ip, "0.0.0.0");
+    expect_ip(listener, "0.0.0.0");
     close(by_ipv4);
     listener_close(listener);
 }

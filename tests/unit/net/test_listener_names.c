@@ -85,8 +85,14 @@ static void expect_sockets(const struct listener *listener, size_t count, const 
 {
     cr_assert_eq(listener_count(listener), count);
     for (size_t i = 0; i < count; i++) {
-        cr_expect_str_eq(listener_address(listener, i)->ip, ips[i]);
-        cr_expect_eq(listener_address(listener, i)->port, listener_port(listener));
+        struct sockaddr_storage address;
+        socklen_t len = sizeof address;
+        struct address_ip bound;
+
+        cr_assert_eq(getsockname(listener_fd(listener, i), (struct sockaddr *)&address, &len), 0);
+        address_of_socket((struct sockaddr *)&address, &bound);
+        cr_expect_str_eq(bound.ip, ips[i]);
+        cr_expect_eq(bound.port, listener_port(listener));
     }
 }
 
