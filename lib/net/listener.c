@@ -308,7 +308,7 @@ static enum listener_result drop_connection(struct listener *listener, int liste
     listener->reserve_fd = open_reserve();
     if (fd >= 0 || is_peer_error(error_number))
         return LISTENER_SHED;
-    return error_number == EAGAIN ? LISTENER_AGAIN : LISTENER_EXHAUSTED;
+    return error_number == EAGAIN ? LISTENER_AGAIN : LISTENER_FAILED;
 }
 
 enum listener_result listener_accept(struct listener *listener, size_t i,
@@ -328,18 +328,9 @@ enum listener_result listener_accept(struct listener *listener, size_t i,
         out->fd = fd;
         return LISTENER_ACCEPTED;
     }
-    switch (errno) {
-    case EAGAIN:
-        return LISTENER_AGAIN;
-    case EMFILE:
-    case ENFILE:
+    if (errno == EMFILE || errno == ENFILE)
         return drop_connection(listener, listener->fds[i]);
-    case ENOBUFS:
-    case ENOMEM:
-        return LISTENER_EXHAUSTED;
-    default:
-        return LISTENER_FAILED;
-    }
+    return errno == EAGAIN ? LISTENER_AGAIN : LISTENER_FAILED;
 }
 
 void listener_close(struct listener *listener)

@@ -59,11 +59,10 @@ struct listener_accepted {
 };
 
 enum listener_result {
-    LISTENER_ACCEPTED,  /* *out is a new connection */
-    LISTENER_AGAIN,     /* nobody is waiting */
-    LISTENER_SHED,      /* no descriptor was free: one connection was taken and closed. Go on */
-    LISTENER_EXHAUSTED, /* not even the reserve could be used: leave it alone for a while */
-    LISTENER_FAILED     /* the socket itself is unusable; errno says why */
+    LISTENER_ACCEPTED, /* *out is a new connection */
+    LISTENER_AGAIN,    /* nobody is waiting */
+    LISTENER_SHED,     /* no descriptor was free: one connection was taken and closed. Go on */
+    LISTENER_FAILED    /* no memory, no reserve, or a broken socket: try again after a pause */
 };
 
 /* Accepts one waiting connection of socket <i>. Skips peers that gave up while they waited. */
