@@ -54,6 +54,16 @@ void stream_init(struct stream *stream, int fd);
 void stream_init_over(struct stream *stream, int fd, const struct stream_transport *transport,
                       void *state);
 
+/* The sum of the lengths of <pieces>. */
+static inline size_t stream_total_bytes(const struct iovec *pieces, size_t count)
+{
+    size_t len = 0;
+
+    for (size_t i = 0; i < count; i++)
+        len += pieces[i].iov_len;
+    return len;
+}
+
 /* Read and write plain TCP; also used by transports on top of it. */
 ssize_t stream_plain_read(struct stream *stream, const struct iovec *pieces, size_t count);
 ssize_t stream_plain_write(struct stream *stream, const struct iovec *pieces, size_t count);

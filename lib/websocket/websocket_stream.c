@@ -252,15 +252,6 @@ static void move_pong_to_preamble(struct websocket_state *state)
     state->pong_len = 0;
 }
 
-static size_t total_bytes(const struct iovec *pieces, size_t count)
-{
-    size_t len = 0;
-
-    for (size_t i = 0; i < count; i++)
-        len += pieces[i].iov_len;
-    return len;
-}
-
 static void begin_frame(struct websocket_state *state, uint64_t len)
 {
     char head[WEBSOCKET_CLIENT_HEAD_MAX];
@@ -339,7 +330,7 @@ static ssize_t write_frame(struct stream *stream, const struct iovec *pieces, si
     ssize_t n;
 
     if (state->frame_left == 0)
-        begin_frame(state, min_of(total_bytes(pieces, count), FRAME_BYTES_MAX));
+        begin_frame(state, min_of(stream_total_bytes(pieces, count), FRAME_BYTES_MAX));
     n = stream_write(&state->below, all, gather_frame(state, pieces, count, all));
     if (n < 0)
         return copy_error(stream, n);
@@ -390,7 +381,7 @@ static size_t mqtt_packet_len(const struct iovec *pieces, size_t count, size_t a
 static struct bytes frame_mqtt_packets(const struct iovec *pieces, size_t count,
                                        char room[COPIED_BYTES_MAX], size_t *text_len)
 {
-    size_t offered = total_bytes(pieces, count), used = 0, at = 0, len;
+    size_t offered = stream_total_bytes(pieces, count), used = 0, at = 0, len;
 
     *text_len = 0;
     while ((len = mqtt_packet_len(pieces, count, at)) > 0 && *text_len + len <= offered &&
@@ -462,7 +453,7 @@ static ssize_t write_copied_frames(struct stream *stream, const struct iovec *pi
     }
     if (n < 0 || state->frame_left > 0)
         return n < 0 ? copy_error(stream, n) : STREAM_AGAIN;
-    written = min_of(total_bytes(pieces, count), state->text_left);
+    written = min_of(stream_total_bytes(pieces, count), state->text_left);
     state->text_left -= written;
     send_pong(state);
     return (ssize_t)written;
@@ -481,7 +472,7 @@ static ssize_t write_mqtt_frames(struct stream *stream, const struct iovec *piec
 
         if (len == 0)
             return STREAM_AGAIN;
-        if (len < total_bytes(pieces, count) && len <= COPIED_BYTES_MAX / 2)
+        if (len < stream_total_bytes(pieces, count) && len <= COPIED_BYTES_MAX / 2)
             return write_copied_frames(stream, pieces, count);
         begin_frame(state, len);
     }

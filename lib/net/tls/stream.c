@@ -311,15 +311,6 @@ static ssize_t open_stream(struct stream *stream)
 
 /* --- reading --------------------------------------------------------------------------------- */
 
-static size_t total_bytes(const struct iovec *pieces, size_t count)
-{
-    size_t room = 0;
-
-    for (size_t i = 0; i < count; i++)
-        room += pieces[i].iov_len;
-    return room;
-}
-
 /* The caller's room: what is left of it, and how much is filled. */
 struct room {
     const struct iovec *pieces;
@@ -484,7 +475,7 @@ static ssize_t tls_read(struct stream *stream, const struct iovec *pieces, size_
     if (len > 0)
         memcpy(wire, tls->unread.data + tls->unread.at, len);
     if (!tls->has_record)
-        result = receive(stream, wire, &len, total_bytes(pieces, count), &is_drained);
+        result = receive(stream, wire, &len, stream_total_bytes(pieces, count), &is_drained);
     keep_unread(stream, read_records(stream, bytes_of((const char *)wire, len), &room), is_drained);
     if (result == STREAM_CLOSED)
         tls->records.has_ended = true; /* without close_notify */
@@ -537,7 +528,7 @@ static size_t batch_bytes(const struct stream *stream, const struct room *from)
     size_t room;
 
     if (surplus < TLS_SURPLUS_BYTES_MAX / 2 ||
-        total_bytes(from->pieces, from->count) - from->at <= TLS_WRITE_BYTES_MIN)
+        stream_total_bytes(from->pieces, from->count) - from->at <= TLS_WRITE_BYTES_MIN)
         return most;
     room = tcp_socket_room_bytes(stream->fd);
     return room < TLS_WRITE_BYTES_MIN ? TLS_WRITE_BYTES_MIN : room < most ? room : most;
@@ -581,7 +572,7 @@ static ssize_t tls_write(struct stream *stream, const struct iovec *pieces, size
     if (result != 0)
         return result;
     if (tls->unsent_text > 0) /* the caller may offer fewer bytes than before */
-        done = min_of(tls->unsent_text, total_bytes(pieces, count));
+        done = min_of(tls->unsent_text, stream_total_bytes(pieces, count));
     fill(&from, done);
     tls->unsent_text -= done;
     while (result == 0 && from.count > 0) {
