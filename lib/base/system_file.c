@@ -81,14 +81,6 @@ bool system_file_read(const char *path, char *room, size_t size, struct bytes *o
     return was_read;
 }
 
-bool system_file_take_line(struct bytes *text, struct bytes *line)
-{
-    if (text->len == 0)
-        return false;
-    *line = bytes_take_until(text, '\n');
-    return true;
-}
-
 bool system_file_take_number(struct bytes *text, uint64_t *out)
 {
     return bytes_take_u64(text, UINT64_MAX, out);

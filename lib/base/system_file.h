@@ -54,9 +54,6 @@ bool system_file_read(const char *path, char *room, size_t size, struct bytes *o
 /* Like system_file_read(), from the beginning of an open file. */
 bool system_file_read_fd(int fd, char *room, size_t size, struct bytes *out);
 
-/* Removes the first line from *text. Returns false when nothing is left. */
-bool system_file_take_line(struct bytes *text, struct bytes *line);
-
 /* Removes the first word of a line and reads it as a number. Returns false if it is not a number; it is
  * removed in any case. */
 bool system_file_take_number(struct bytes *text, uint64_t *out);

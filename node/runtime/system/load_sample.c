@@ -93,7 +93,6 @@ static bool read_ticks(const struct load_machine *machine, uint64_t *idle, uint6
 {
     char room[STAT_SIZE_MAX];
     struct bytes text;
-    struct bytes line;
     struct bytes word;
     uint64_t number;
 
@@ -101,8 +100,11 @@ static bool read_ticks(const struct load_machine *machine, uint64_t *idle, uint6
     *all = 0;
     if (machine->stat_fd < 0 || !system_file_read_fd(machine->stat_fd, room, sizeof room, &text))
         return false;
-    while (system_file_take_line(&text, &line) && bytes_take_word(&line, &word) &&
-           bytes_skip(&word, "cpu")) {
+    while (text.len > 0) {
+        struct bytes line = bytes_take_until(&text, '\n');
+
+        if (!bytes_take_word(&line, &word) || !bytes_skip(&word, "cpu"))
+            break;
         /* The line with the total has no number. */
         if (bytes_to_u64(word, UINT32_MAX, &number) && cpu_mask_has(&machine->cpus, number))
             add_cpu_ticks(line, idle, all);

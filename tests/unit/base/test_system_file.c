@@ -52,25 +52,18 @@ Test(system_file, empty_file_is_read_but_missing_file_fails)
     cr_expect_not(system_file_read("/tmp", room, sizeof room, &text));
 }
 
-Test(system_file, text_is_split_into_lines_words_and_numbers)
+Test(system_file, line_is_split_into_words_and_numbers)
 {
-    struct bytes line;
+    struct bytes line = bytes_of_str("cpu0  12 x");
     struct bytes word;
     uint64_t number;
 
-    text = bytes_of_str("cpu0  12 x\n\nlast");
-    cr_assert(system_file_take_line(&text, &line));
     cr_assert(bytes_take_word(&line, &word));
     cr_expect(bytes_equal_str(word, "cpu0"));
     cr_assert(system_file_take_number(&line, &number));
     cr_expect_eq(number, 12);
     cr_expect_not(system_file_take_number(&line, &number), "x is not a number");
     cr_expect_not(bytes_take_word(&line, &word));
-    cr_assert(system_file_take_line(&text, &line));
-    cr_expect_eq(line.len, 0);
-    cr_assert(system_file_take_line(&text, &line));
-    cr_expect(bytes_equal_str(line, "last"));
-    cr_expect_not(system_file_take_line(&text, &line));
 }
 
 /* With no free descriptors, /dev/null cannot be opened, as in a chroot without it. */
