@@ -34,17 +34,16 @@ static struct bytes authority_of(struct bytes text)
 
 static const char *read_user(struct bytes text, struct settings_url *out)
 {
-    const char *colon = memchr(text.data, ':', text.len);
-    struct bytes user = bytes_of(text.data, colon == NULL ? text.len : (size_t)(colon - text.data));
+    struct bytes password = text;
+    struct bytes user = bytes_take_until(&password, ':');
 
     out->has_user = true;
-    out->has_password = colon != NULL;
+    out->has_password = user.len < text.len;
     if (user.len == 0)
         return "there is no user before '@'";
     if (!http_decode_path(user, out->user, sizeof out->user))
         return "the user contains an invalid '%'; write it as %25";
-    if (colon != NULL &&
-        !http_decode_path(bytes_after(text, user.len + 1), out->password, sizeof out->password))
+    if (!http_decode_path(password, out->password, sizeof out->password))
         return "the password contains an invalid '%'; write it as %25";
     if (!utf8_is_valid(bytes_of_str(out->user)) || !utf8_is_valid(bytes_of_str(out->password)))
         return "user and password must be valid UTF-8";

@@ -24,12 +24,8 @@
 static bool list_has(struct bytes list, const char *token)
 {
     while (list.len > 0) {
-        const char *comma = memchr(list.data, ',', list.len);
-        size_t len = comma == NULL ? list.len : (size_t)(comma - list.data);
-
-        if (bytes_equal_nocase(bytes_trim(bytes_of(list.data, len)), token))
+        if (bytes_equal_nocase(bytes_trim(bytes_take_until(&list, ',')), token))
             return true;
-        list = bytes_after(list, comma == NULL ? len : len + 1);
     }
     return false;
 }
