@@ -64,22 +64,20 @@ static const char *find_login_problem(struct node *node)
  * may not repeat although the problem persists. */
 #define REFUSAL_NS (600 * CLOCK_NS_PER_SEC)
 
-static const char *find_reply_problem(const struct broker *broker)
+static void collect_refusals(const struct broker *broker, struct monitor_facts *facts)
 {
-    if (!is_recent(broker->denied_response_ns, REFUSAL_NS))
-        return NULL;
-    return "A response was denied. To respond after a reconnect, a pod needs publish: "
-           "[_REPLY.CALLER.>] "
-           "in serviceAccounts.grants. Search the node's log for \"client.response_denied\".";
-}
-
-static const char *find_inbox_problem(const struct broker *broker)
-{
-    if (!is_recent(broker->wrong_inbox_ns, REFUSAL_NS))
-        return NULL;
-    return "A client gets no replies. Set its inbox prefix, which for a pod is _REPLY.NAMESPACE, "
-           "and for an end user _INBOX._user.NAME. "
-           "Search the node's log for \"client.wrong_inbox\".";
+    if (is_recent(broker->subscription_limit_ns, REFUSAL_NS))
+        facts->limit_problem = "A backend has reached limits.max_subscriptions (Helm: "
+                               "serviceAccounts.maxSubscriptions). "
+                               "Search the node's log for \"client.subscription_limit\".";
+    if (is_recent(broker->denied_response_ns, REFUSAL_NS))
+        facts->reply_problem = "A response was denied. To respond after a reconnect, a pod needs "
+                               "publish: [_REPLY.CALLER.>] in serviceAccounts.grants. "
+                               "Search the node's log for \"client.response_denied\".";
+    if (is_recent(broker->wrong_inbox_ns, REFUSAL_NS))
+        facts->inbox_problem = "A client gets no replies. Set its inbox prefix, which for a pod is "
+                               "_REPLY.NAMESPACE, and for an end user _INBOX._user.NAME. "
+                               "Search the node's log for \"client.wrong_inbox\".";
 }
 
 /* A node counts as full for this long after it has refused a client for lack of memory or file descriptors. Otherwise
@@ -100,15 +98,6 @@ static const char *find_files_problem(const struct node *node)
                    "limit of open files (ulimit -n), or add nodes.";
     }
     return NULL;
-}
-
-static const char *find_limit_problem(const struct broker *broker)
-{
-    if (!is_recent(broker->subscription_limit_ns, REFUSAL_NS))
-        return NULL;
-    return "A backend has reached limits.max_subscriptions (Helm: "
-           "serviceAccounts.maxSubscriptions). "
-           "Search the node's log for \"client.subscription_limit\".";
 }
 
 /* <cluster> is NULL if the node is alone. */
@@ -146,12 +135,9 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .token_key_failures = node->key_sources.failures,
         .token_keys_failing = key_sources_count_failing(&node->key_sources),
         .auth_unavailable = atomic_load(&broker->auth_unavailable),
-        .limit_problem = find_limit_problem(broker),
         .files_problem = find_files_problem(node),
         .keys_problem = key_sources_find_problem(&node->key_sources, false),
-        .reply_problem = find_reply_problem(broker),
         .login_problem = find_login_problem(node),
-        .inbox_problem = find_inbox_problem(broker),
         .is_full = is_full(broker),
         .refused_for_memory = atomic_load(&broker->refused_for_memory),
         .closed_for_memory = atomic_load(&broker->closed_for_memory),
@@ -179,6 +165,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
     facts->memory_limit_bytes = limit == MEMORY_BUDGET_NONE ? 0 : limit;
     facts->memory_used_bytes =
         limit == MEMORY_BUDGET_NONE ? facts->usage.mem_bytes : pressure_used_bytes(&node->pressure);
+    collect_refusals(broker, facts);
     collect_cluster(broker->cluster, facts);
 }
 
