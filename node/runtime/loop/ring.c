@@ -68,12 +68,6 @@ struct ring {
     _Alignas(RING_CACHE_LINE) _Atomic uint64_t wanted;
 };
 
-void ring_bell_init(struct ring_bell *bell)
-{
-    atomic_init(&bell->is_set, false);
-    atomic_init(&bell->active, 0);
-}
-
 uint64_t ring_bell_active(const struct ring_bell *bell)
 {
     return atomic_load(&bell->active);

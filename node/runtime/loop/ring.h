@@ -40,13 +40,11 @@
 #define RING_CAPACITY_MAX ((size_t)1 << 32) /* bytes */
 #define RING_CACHE_LINE 64
 
-/* Says whether a reader sleeps. Each shard has one, shared by all that write to it. */
+/* Says whether a reader sleeps. Each shard has one, shared by all that write to it. Initialize it to zero. */
 struct ring_bell {
     _Alignas(RING_CACHE_LINE) atomic_bool is_set;
     _Atomic uint64_t active; /* see ring_bell_active() */
 };
-
-void ring_bell_init(struct ring_bell *bell);
 
 /* Reader: returns bit 1 << <number> for each ring that may have records. */
 uint64_t ring_bell_active(const struct ring_bell *bell);

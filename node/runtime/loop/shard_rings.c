@@ -49,10 +49,7 @@ bool shard_rings_init(struct shard_rings *shard_rings, unsigned count)
     shard_rings->ends = aligned_alloc(RING_CACHE_LINE, count * sizeof *shard_rings->ends);
     if (shard_rings->rings == NULL || shard_rings->ends == NULL)
         return false;
-    for (unsigned i = 0; i < count; i++) {
-        memset(&shard_rings->ends[i], 0, sizeof shard_rings->ends[i]);
-        ring_bell_init(&shard_rings->ends[i].bell);
-    }
+    memset(shard_rings->ends, 0, count * sizeof *shard_rings->ends);
     return open_rings(shard_rings);
 }
 

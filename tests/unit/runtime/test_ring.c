@@ -18,7 +18,7 @@ static struct ring *ring;
 
 static void open_ring(void)
 {
-    ring_bell_init(&bell);
+    bell = (struct ring_bell){0};
     ring = ring_open(CAPACITY, UINT32_MAX, &bell, 0);
     cr_assert_not_null(ring);
 }
