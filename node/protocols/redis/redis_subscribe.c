@@ -197,20 +197,8 @@ static void refuse_names(struct client *c, enum status st)
                                                           : "-ERR too many subscriptions\r\n"));
 }
 
-/* Confirms one channel or pattern of the (un)subscribe command <name>. channel.data == NULL: there was none. */
-static void redis_put_confirmation(struct buffer *out, bool is_resp3, const char *name,
-                                   struct bytes channel, size_t count)
-{
-    resp_put_push(out, is_resp3, 3);
-    resp_put_str(out, name);
-    if (channel.data == NULL)
-        resp_put_null(out, is_resp3);
-    else
-        resp_put_string(out, channel);
-    resp_put_integer(out, count);
-}
-
-/* Writes the confirmation for <name> into the buffer, with <ending> subscriptions fewer than the client has now. */
+/* Writes the confirmation for <name> into the buffer, with <ending> subscriptions fewer than the client has now.
+ * name.data == NULL: there was no channel or pattern. */
 static void write_confirmation(struct redis_client *r, struct bytes name, uint32_t ending)
 {
     struct redis_subscribing *s = r->subscribing;
@@ -219,8 +207,15 @@ static void write_confirmation(struct redis_client *r, struct bytes name, uint32
                          : session_view(r->client).subscription_count - r->shard_channel_count;
 
     s->buffer.len = 0;
-    if (s->action->name != NULL)
-        redis_put_confirmation(&s->buffer, r->is_resp3, s->action->name, name, count - ending);
+    if (s->action->name == NULL)
+        return;
+    resp_put_push(&s->buffer, r->is_resp3, 3);
+    resp_put_str(&s->buffer, s->action->name);
+    if (name.data == NULL)
+        resp_put_null(&s->buffer, r->is_resp3);
+    else
+        resp_put_string(&s->buffer, name);
+    resp_put_integer(&s->buffer, count - ending);
 }
 
 /* Subscribes to a name that check_name() has accepted. That can still fail, for example after a reload between two
