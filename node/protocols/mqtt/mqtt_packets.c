@@ -235,10 +235,10 @@ const char *mqtt_read_connect(const struct mqtt_packet *packet, struct mqtt_conn
     struct bytes name = take_binary(&r);
     bool is_old = bytes_equal_str(name, "MQIsdp");
     uint32_t version = take_integer(&r, 1);
-    uint8_t level = version & 0x7f;
+    uint8_t level = version & 0x7f; /* 3: MQTT 3.1, 4: MQTT 3.1.1, 5: MQTT 5 */
     uint32_t flags;
 
-    *connect = (struct mqtt_connect){.level = level, .packet_bytes_max = UINT32_MAX};
+    *connect = (struct mqtt_connect){.packet_bytes_max = UINT32_MAX};
     fail_if(&r, !is_old && !bytes_equal_str(name, "MQTT"), "unknown protocol name");
     if (is_old ? level != 3 : level != 4 && level != 5) {
         connect->refusal = MQTT_BAD_VERSION;

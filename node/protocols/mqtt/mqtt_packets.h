@@ -74,9 +74,8 @@ struct mqtt_connect {
     /* Not MQTT_OK: answer with this code, and close. That is an unknown version, enhanced
      * authentication, or an empty client id together with a wish for a session before MQTT 5. */
     enum mqtt_code refusal;
-    uint8_t level; /* 3: MQTT 3.1, 4: MQTT 3.1.1, 5: MQTT 5 */
     bool is_v5;
-    bool is_bridge;     /* the level's highest bit, which mosquitto sets before MQTT 5 */
+    bool is_bridge;     /* the protocol level's highest bit, which mosquitto sets before MQTT 5 */
     bool wants_session; /* no "clean" flag before MQTT 5; in MQTT 5 a session expiry above 0 */
     bool is_will_retained;
     uint16_t keep_alive_s;     /* 0: none */

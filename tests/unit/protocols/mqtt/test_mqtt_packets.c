@@ -76,7 +76,7 @@ Test(mqtt_packets, connect_has_all_its_fields_and_no_byte_more_or_less)
         cr_expect_eq(read_connect(bytes_of(FULL_CONNECT, len)) == NULL,
                      len == sizeof FULL_CONNECT - 1, "%zu", len);
     cr_assert_null(read_connect(B("\0\6MQIsdp\3\0\0\0\0\1a")));
-    cr_expect(connect.level == 3 && connect.wants_session &&
+    cr_expect(connect.refusal == MQTT_OK && !connect.is_v5 && connect.wants_session &&
               connect.packet_bytes_max == UINT32_MAX);
     cr_expect(connect.user.data == NULL && connect.will_topic.data == NULL);
 }
