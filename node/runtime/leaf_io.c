@@ -308,7 +308,7 @@ static void start_dialler(struct leaf_dial *dial)
     dialler_start(&dial->dialler, &request);
 }
 
-/* A connection would retry_after_failure while the local account is being loaded. */
+/* A connection would fail while the local account is being loaded. */
 static bool awaits_account(const struct leaf_dial *dial)
 {
     const struct shard *home = &dial->leaf_io->home->shard;
