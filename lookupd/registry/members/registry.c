@@ -290,25 +290,18 @@ static void report_lost_interest(void *arg, const struct holding *holding,
         events_interest(registry, &subject, holding_queue(holding), change);
 }
 
-/* Removes up to <max> of its subjects. Returns whether there are no more. */
-static bool forget_subjects(struct registry *registry, struct member *member, uint32_t max)
+bool registry_shed(struct registry *registry, struct member *member)
 {
     if (member_subject_count(member) > SUBJECT_EVENTS_MAX)
         member->needs_reset = true;
-    return subjects_forget(&registry->subjects, &member->interest, &member->forgotten, max,
-                           report_lost_interest, registry);
-}
-
-bool registry_shed(struct registry *registry, struct member *member)
-{
-    return forget_subjects(registry, member, REGISTRY_SHED_SUBJECTS);
+    return subjects_forget(&registry->subjects, &member->interest, &member->forgotten,
+                           REGISTRY_SHED_SUBJECTS, report_lost_interest, registry);
 }
 
 void registry_part(struct registry *registry, struct member *member, const char *reason)
 {
     bool has_left = strcmp(reason, "left") == 0;
 
-    (void)forget_subjects(registry, member, UINT32_MAX);
     registry->counts.left += has_left;
     registry->counts.lost += !has_left;
     lost_nodes_left(registry, member, reason);

@@ -211,7 +211,7 @@ bool registry_join(struct registry *registry, struct member *member);
 #define REGISTRY_SHED_SUBJECTS 500 /* less than a millisecond of work */
 bool registry_shed(struct registry *registry, struct member *member);
 
-/* Removes and frees <member>. <reason> is that of struct tombstone. */
+/* Removes and frees <member>, after registry_shed() has returned true. <reason> is that of struct tombstone. */
 void registry_part(struct registry *registry, struct member *member, const char *reason);
 
 /* Notes when the state of <member> changed, and reports it. Call it after each change. */

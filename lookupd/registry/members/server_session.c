@@ -485,17 +485,12 @@ struct server_session *server_session_open(struct registry *registry, const char
     return session;
 }
 
-/* The reason for the tombstone. */
-static const char *leave_reason(const struct server_session *session)
-{
-    const struct member *member = session->member;
-
-    return member->is_shutting_down || member->is_lame_duck ? "left" : session->reason;
-}
-
 void server_session_part(struct server_session *session)
 {
-    registry_part(session->registry, session->member, leave_reason(session));
+    struct member *member = session->member;
+    bool has_left = member->is_shutting_down || member->is_lame_duck;
+
+    registry_part(session->registry, member, has_left ? "left" : session->reason);
 }
 
 static void count_failed_attempt(const struct server_session *session)

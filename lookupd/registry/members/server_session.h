@@ -102,7 +102,8 @@ void server_session_close(struct server_session *session, enum status status);
  * SERVER_SESSION_PROBE_NS the session is closed. */
 void server_session_probe(struct server_session *session);
 
-/* Removes its member from the registry early, while the connection is still closing. */
+/* Removes its member from the registry early, while the connection is still closing. registry_shed() must have
+ * returned true. */
 void server_session_part(struct server_session *session);
 
 #endif
