@@ -200,8 +200,6 @@ void routes_encrypt(struct routes *routes, struct tls_context *context, bool is_
  * the servers are still running. */
 void routes_close(struct routes *routes)
 {
-    if (routes->registry == NULL)
-        return;
     acceptor_close(&routes->acceptor);
     tls_context_replace(&routes->tls, NULL);
     for (struct server_session *s = routes->registry->sessions; s != NULL; s = s->next) {
@@ -211,5 +209,4 @@ void routes_close(struct routes *routes)
     while (routes->registry->sessions != NULL)
         server_session_free(routes->registry->sessions);
     channels_fini(&routes->channels);
-    routes->registry = NULL;
 }

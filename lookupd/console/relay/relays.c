@@ -267,8 +267,6 @@ void relays_set_tls(struct relays *relays, const char *ca_file, bool needs_tls)
 
 void relays_close(struct relays *relays)
 {
-    if (relays->registry == NULL)
-        return;
     /* Their HTTP clients have gone, so only connections to nodes are left. */
     for (struct relay_connection *c = relays->connections, *next; c != NULL; c = next) {
         next = c->next;
@@ -277,5 +275,4 @@ void relays_close(struct relays *relays)
     channels_fini(&relays->channels);
     resolver_free(relays->resolver);
     tls_context_replace(&relays->tls, NULL);
-    relays->registry = NULL;
 }

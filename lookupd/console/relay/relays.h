@@ -17,7 +17,7 @@
 #define RELAYS_DIAL_SECONDS 2
 
 struct relays {
-    struct registry *registry; /* NULL: closed */
+    struct registry *registry;
     struct channels channels;
     struct resolver *resolver;
     const char *ca_file; /* these two: see relays_set_tls() */
@@ -26,7 +26,7 @@ struct relays {
     struct relay_connection *connections;
 };
 
-/* False if out of memory. */
+/* False if out of memory; there is nothing to close then. */
 bool relays_open(struct relays *relays, struct ev_loop *loop, struct registry *registry);
 
 /* Sets the file with the CA certificates that have signed those of nodes; NULL or "": those of the system. The text
