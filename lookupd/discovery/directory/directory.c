@@ -309,8 +309,6 @@ uint64_t directory_version(const struct directory *directory, const struct direc
         directory_services(directory, query, add_service_digest, &sum);
         return sum;
     }
-    if (query->account.len == 0)
-        return sum + directory->digest;
     account = find_account(directory, query->account);
     return account == NULL ? sum : sum + account->digest;
 }
@@ -461,7 +459,6 @@ static void count_instance(struct directory *directory, struct instance *instanc
     service->digest += digest - instance->digest;
     service->owner->digest += digest - instance->digest;
     service->owner->bytes += bytes - instance->bytes;
-    directory->digest += digest - instance->digest;
     directory->bytes += bytes - instance->bytes;
     directory->shares[instance->share] += (uint32_t)(bytes - instance->bytes);
     directory->changes += digest != instance->digest;
@@ -539,12 +536,12 @@ void directory_fini(struct directory *directory)
 
 void directory_check(const struct directory *directory)
 {
-    uint64_t digest = 0;
     size_t bytes = 0;
 
     for (uint32_t at = 0; at < directory->services.count; at++) {
         const struct service *service = directory->services.items[at];
         uint32_t counts[INSTANCE_STATUSES] = {0};
+        uint64_t digest = 0;
 
         bytes += service_bytes(service);
         for (uint32_t i = 0; i < service->instances.count; i++) {
@@ -554,8 +551,7 @@ void directory_check(const struct directory *directory)
             digest += instance->digest;
             bytes += instance->bytes;
         }
-        assert(memcmp(counts, service->counts, sizeof counts) == 0);
+        assert(memcmp(counts, service->counts, sizeof counts) == 0 && digest == service->digest);
     }
-    assert(digest == directory->digest && bytes == directory->bytes &&
-           bytes <= DIRECTORY_BYTES_MAX);
+    assert(bytes == directory->bytes && bytes <= DIRECTORY_BYTES_MAX);
 }

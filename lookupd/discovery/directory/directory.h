@@ -77,7 +77,6 @@ struct directory {
     struct directory_list services; /* by account, name without regard to case, name, and cluster */
     struct table accounts;          /* struct directory_account by name */
     uint32_t instance_count;
-    uint64_t digest;
     size_t bytes;
     size_t service_bytes;              /* the part for services, without their instances */
     uint32_t shares[DIRECTORY_SHARES]; /* the bytes of each user's instances */
@@ -134,7 +133,7 @@ uint64_t directory_index(const struct directory *directory, const struct directo
 
 /* Changes whenever the index of <query> or directory_can_answer() may have, and looks at no instance. A blocked reader
  * compares this when directory->changes has grown, and the index only if this differs. It ignores <distrusts_silence>,
- * since a 503 would only tell the reader to keep the answer that it has. */
+ * since a 503 would only tell the reader to keep the answer that it has. <query> must name an account. */
 uint64_t directory_version(const struct directory *directory, const struct directory_query *query);
 
 /* The number of its instances with one of <statuses>; 0 counts all. */
