@@ -71,7 +71,7 @@ static bool visit_range(const struct order *order, struct order_range range,
 
 /* Finds the subjects whose first token is <token>: the token alone, and the token followed by
  * '.'. */
-static size_t find_ranges(const struct order *order, struct bytes token, struct order_range out[2])
+static void find_ranges(const struct order *order, struct bytes token, struct order_range out[2])
 {
     char key[SUBJECTS_WORD_MAX + 1];
 
@@ -81,19 +81,17 @@ static size_t find_ranges(const struct order *order, struct bytes token, struct 
     out[0].to = order_find(order, bytes_of(key, token.len + 1));
     key[token.len] = '.';
     out[1] = order_beginning(order, bytes_of(key, token.len + 1));
-    return 2;
 }
 
 /* Finds all subjects that can overlap a pattern whose first token is <first>: those that begin
- * with it, with '*' or with '>'. Returns up to six disjoint ranges, in order. */
-static size_t find_candidate_ranges(const struct order *order, struct bytes first,
-                                    struct order_range out[6])
+ * with it, with '*' or with '>'. The six ranges are disjoint and in order. */
+static void find_candidate_ranges(const struct order *order, struct bytes first,
+                                  struct order_range out[6])
 {
-    size_t count = find_ranges(order, first, out);
-
-    count += find_ranges(order, bytes_of("*", 1), out + count);
-    count += find_ranges(order, bytes_of(">", 1), out + count);
-    for (size_t i = 1; i < count; i++) {
+    find_ranges(order, first, out);
+    find_ranges(order, bytes_of("*", 1), out + 2);
+    find_ranges(order, bytes_of(">", 1), out + 4);
+    for (size_t i = 1; i < 6; i++) {
         struct order_range range = out[i];
         size_t at = i;
 
@@ -101,21 +99,18 @@ static size_t find_candidate_ranges(const struct order *order, struct bytes firs
             out[at] = out[at - 1];
         out[at] = range;
     }
-    return count;
 }
 
 static void visit_overlapping(const struct order *order, const struct search *search)
 {
-    struct order_range ranges[6];
+    struct order_range ranges[6] = {{0, order->count}}; /* the others are empty */
     struct bytes rest = search->overlapping;
     struct bytes first;
-    size_t count = 1;
 
     subject_next_token(&rest, &first);
-    ranges[0] = (struct order_range){0, order->count};
     if (!subject_has_wildcard(first))
-        count = find_candidate_ranges(order, first, ranges);
-    for (size_t i = 0; i < count; i++) {
+        find_candidate_ranges(order, first, ranges);
+    for (size_t i = 0; i < 6; i++) {
         if (!visit_range(order, ranges[i], search))
             return;
     }
@@ -189,12 +184,10 @@ void subjects_from(struct subjects *subjects, const struct subjects_scope *scope
 
 bool subjects_service(struct bytes pattern, struct bytes *name, struct bytes *id)
 {
-    const struct bytes prefix = bytes_of_str(MICRO_PING_PREFIX);
-    struct bytes rest;
+    struct bytes rest = pattern;
 
-    if (!bytes_start_with(pattern, prefix) || subject_has_wildcard(pattern))
+    if (!bytes_skip(&rest, MICRO_PING_PREFIX) || subject_has_wildcard(pattern))
         return false;
-    rest = bytes_after(pattern, prefix.len);
     return subject_next_token(&rest, name) && subject_next_token(&rest, id) && rest.data == NULL &&
            name->len > 0 && id->len > 0 && utf8_is_printable(*name) && bytes_is_word(*id);
 }
