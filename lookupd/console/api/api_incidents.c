@@ -156,17 +156,6 @@ static const char *const text_names[INCIDENT_TEXTS] = {
     [INCIDENT_SERVICE] = "service", [INCIDENT_INSTANCE] = "instance",
 };
 
-static void begin_incident(struct buffer *out, const struct incident *incident)
-{
-    json_put_open(out, NULL, '{');
-    json_put_time(out, "at", incident->at_ns);
-    json_put_str(out, "kind", incident_kind_name(incident->kind));
-    for (size_t i = 0; i < INCIDENT_TEXTS; i++)
-        json_put_str_if(out, text_names[i], incident->texts[i]);
-    json_put_number_if(out, "cid", incident->cid);
-    json_put_number_if(out, "nodes", incident->nodes);
-}
-
 void api_incidents(struct api_call *call)
 {
     struct incidents *incidents = &call->registry->incidents;
@@ -188,7 +177,13 @@ void api_incidents(struct api_call *call)
         if (!passes_filter(incident, &filter) || !page_takes(&page))
             continue;
         describe_incident(incident, words);
-        begin_incident(out, incident);
+        json_put_open(out, NULL, '{');
+        json_put_time(out, "at", incident->at_ns);
+        json_put_str(out, "kind", incident_kind_name(incident->kind));
+        for (size_t k = 0; k < INCIDENT_TEXTS; k++)
+            json_put_str_if(out, text_names[k], incident->texts[k]);
+        json_put_number_if(out, "cid", incident->cid);
+        json_put_number_if(out, "nodes", incident->nodes);
         call_put_name_tag(call, bytes_of_str(incident->texts[INCIDENT_ACCOUNT]));
         json_put_str(out, "text", words);
         json_put_close(out, '}');
