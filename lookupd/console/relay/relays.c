@@ -170,8 +170,7 @@ static void try_next_address(struct relay_connection *c)
  * there. */
 static bool is_remote(const struct member *m, const char *url)
 {
-    const char *end = strrchr(m->remote, ':');
-    size_t len = end == NULL ? 0 : (size_t)(end - m->remote);
+    size_t len = (size_t)(strrchr(m->remote, ':') - m->remote);
 
     return len > 0 && strncmp(url, m->remote, len) == 0 && url[len] == ':';
 }

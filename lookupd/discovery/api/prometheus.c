@@ -118,8 +118,6 @@ static void put_node(struct api_call *call, const struct member *m, unsigned por
     struct buffer *out = &call->reply->body;
     const char *colon = strrchr(m->remote, ':');
 
-    if (colon == NULL)
-        return;
     begin_group(out, bytes_of(m->remote, (size_t)(colon - m->remote)), port);
     json_put_str(out, LABEL "node", member_name(m));
     json_put_str(out, LABEL "id", m->info.server_id);

@@ -182,8 +182,6 @@ static void restart_deadlines(struct server_session *session)
 
 void server_session_tick(struct server_session *session)
 {
-    if (session->is_closing)
-        return;
     if (was_suspended(session))
         restart_deadlines(session);
     if (session->member != NULL)

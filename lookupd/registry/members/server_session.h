@@ -84,7 +84,7 @@ void server_session_free(struct server_session *session);
 
 /* --- for the registry's other modules --------------------------------------------------------- */
 
-/* Handles everything that is due; called by registry_tick(). */
+/* Handles everything that is due; called by registry_tick(). A closing session has no timer, so it gets no call. */
 void server_session_tick(struct server_session *session);
 
 /* Sets the timer to the earliest deadline. */
