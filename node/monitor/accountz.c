@@ -35,9 +35,8 @@ static void put_account_detail(struct request *request, const char *name, struct
 {
     const struct broker *broker = request->facts.broker;
     struct doc *doc = &request->doc;
-    struct interest_counts interest = {0};
+    struct interest_counts interest = count_interest(account);
 
-    count_interest(account, &interest);
     doc_open(doc, name, '{');
     doc_str(doc, "account_name", account->name);
     doc_str(doc, "name_tag", account_name_tag(account));
@@ -206,9 +205,8 @@ static void put_account(struct request *request, struct account *account,
     uint32_t connections = atomic_load(&account->connections);
     uint32_t leafnodes = atomic_load(&account->leafnodes);
     struct doc *doc = &request->doc;
-    struct interest_counts interest = {0};
+    struct interest_counts interest = count_interest(account);
 
-    count_interest(account, &interest);
     doc_open(doc, NULL, '{');
     doc_str(doc, "acc", account->name);
     doc_str(doc, "name", account_name_tag(account));

@@ -6,12 +6,15 @@
 #include "node/broker/link/link.h"
 #include "node/broker/shard/peer.h"
 
-void count_interest(struct account *account, struct interest_counts *sum)
+struct interest_counts count_interest(struct account *account)
 {
+    struct interest_counts counts;
+
     account_read(account);
-    sum->current += account->interest.entry_count;
-    sum->added += account->interest.added_count;
+    counts.current = account->interest.entry_count;
+    counts.added = account->interest.added_count;
     account_read_end(account);
+    return counts;
 }
 
 /* natter has no cache for subscriptions, so nats-server's fields for it are zero. */

@@ -18,8 +18,7 @@ struct interest_counts {
     uint64_t added;   /* total since the node started */
 };
 
-/* Adds the counters of <account> to <sum>. */
-void count_interest(struct account *account, struct interest_counts *sum);
+struct interest_counts count_interest(struct account *account);
 void put_interest_counts(struct doc *doc, const struct interest_counts *counts);
 
 /* Writes one subscription as an object. Leaves out the account if <account> is NULL. */

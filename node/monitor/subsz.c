@@ -137,8 +137,12 @@ void subsz_write(struct request *request)
         interest.added = request->facts.broker->accounts.freed_inserts;
     for (struct account *a = request->facts.broker->accounts.first; a != NULL;
          a = accounts_next(a)) {
-        if (matches_account(listing, a))
-            count_interest(a, &interest);
+        if (matches_account(listing, a)) {
+            struct interest_counts counts = count_interest(a);
+
+            interest.current += counts.current;
+            interest.added += counts.added;
+        }
     }
     request_begin(request);
     put_interest_counts(&request->doc, &interest);

@@ -7,6 +7,7 @@
 #include "node/broker/shard/shard.h"
 #include "node/config/auth.h"
 #include "node/monitor/handlers.h"
+#include "node/monitor/put_subscriptions.h"
 #include "node/monitor/system_account/system_account.h"
 #include "node/monitor/system_account/system_commands.h"
 
@@ -40,17 +41,6 @@ static void count_traffic(struct system_account *system, struct account_traffic 
     }
 }
 
-/* Returns the subscriptions of the account, including the interest of other nodes. */
-static uint64_t count_subscriptions(struct account *account)
-{
-    uint64_t count;
-
-    account_read(account);
-    count = account->interest.entry_count;
-    account_read_end(account);
-    return count;
-}
-
 static char *write_event(struct system_account *system, struct account *account,
                          const struct account_traffic *traffic)
 {
@@ -71,7 +61,7 @@ static char *write_event(struct system_account *system, struct account *account,
     connections.sent_to_leafs = (struct event_traffic){sum.leaf_out_msgs, sum.leaf_out_bytes};
     connections.received_from_leafs = (struct event_traffic){sum.leaf_in_msgs, sum.leaf_in_bytes};
     connections.slow_consumers = sum.slow_consumers;
-    connections.subscriptions = count_subscriptions(account);
+    connections.subscriptions = count_interest(account).current;
     system_event_make_id(system->home, id);
     return server_event_write_connections(&source, &connections);
 }
@@ -237,7 +227,7 @@ void account_connections_changed(struct system_account *system)
     struct account_connections *c = &system->connections;
     uint64_t now_ns = system->home->now_ns;
 
-    if (count_subscriptions(&system->home->broker->system) > 0)
+    if (count_interest(&system->home->broker->system).current > 0)
         schedule_report(system, now_ns > c->next_report_ns ? now_ns : c->next_report_ns);
 }
 
@@ -245,7 +235,7 @@ enum account_use account_connections_use(const void *state)
 {
     const struct account_notes *notes = state;
     bool owes_report = (notes->reported_connections | notes->reported_leafnodes) != 0 &&
-                       count_subscriptions(&notes->system->home->broker->system) > 0;
+                       count_interest(&notes->system->home->broker->system).current > 0;
 
     return owes_report || notes->requests.count > 0 ? ACCOUNT_IN_USE : ACCOUNT_UNUSED;
 }
