@@ -82,14 +82,11 @@ static const struct system_endpoint {
 
 static const struct system_endpoint *find_endpoint(struct bytes name)
 {
-    static const struct system_endpoint of_module = {"", 0, module_endpoint_write};
-    size_t i = 0;
-
-    if (module_of_request(name) != NULL)
-        return &of_module;
-    while (i < sizeof endpoints / sizeof endpoints[0] && !bytes_equal_str(name, endpoints[i].name))
-        i++;
-    return i < sizeof endpoints / sizeof endpoints[0] ? &endpoints[i] : NULL;
+    for (size_t i = 0; i < sizeof endpoints / sizeof endpoints[0]; i++) {
+        if (bytes_equal_str(name, endpoints[i].name))
+            return &endpoints[i];
+    }
+    return NULL;
 }
 
 const char *system_endpoints_find(struct bytes name, unsigned way)
@@ -138,24 +135,21 @@ struct request *system_endpoints_begin(const struct monitor_callbacks *callbacks
                                        struct system_answer *answer)
 {
     const struct system_endpoint *endpoint = find_endpoint(bytes_of_str(question->name));
+    endpoint_fn *write = endpoint != NULL ? endpoint->write : module_endpoint_write;
     struct http_request http = {.path = bytes_of_str(question->name)};
     struct request *request = NULL;
     uint64_t begin_ns = clock_now_ns();
     struct buffer query = {.max = SIZE_MAX};
     const char *wrong;
 
-    if (endpoint == NULL) {
-        refuse(answer, 500, bytes_of_str("there is no such request"));
-        return NULL;
-    }
-    if (endpoint->write == jsz_write && question->account.len > 0) {
+    if (write == jsz_write && question->account.len > 0) {
         refuse(answer, 500, bytes_of_str("jetstream not enabled"));
         return NULL;
     }
     wrong = write_query(question, &query);
     if (wrong == NULL) {
         http.query = buffer_bytes(&query);
-        request = monitor_begin_compact(callbacks, &http, endpoint->write);
+        request = monitor_begin_compact(callbacks, &http, write);
         if (request == NULL)
             refuse(answer, 500, bytes_of_str("out of memory"));
     } else {

@@ -20,8 +20,8 @@ enum {
 /* Returns the constant <name> of an endpoint that can be asked for in this <way>, or NULL. */
 const char *system_endpoints_find(struct bytes name, unsigned way);
 
-/* Starts to answer. Returns NULL if <answer> has an error. Otherwise call system_endpoints_end() when the request is
- * complete. */
+/* Starts to answer a question whose name comes from system_endpoints_find(). Returns NULL if <answer> has an error.
+ * Otherwise call system_endpoints_end() when the request is complete. */
 struct request *system_endpoints_begin(const struct monitor_callbacks *callbacks,
                                        const struct system_question *question,
                                        struct system_answer *answer);
