@@ -67,7 +67,7 @@ void across_settle(struct peer *publisher, const char *subject, struct peer *con
     for (unsigned i = 0; i < count; i++) {
         all[i] =
             (struct subscriber){.peer = subscribers[i], .frame_len = subscribers[i]->frame_len};
-        subscribers[i]->frame_len = frame_delivery_len(strlen(subject), 0, sizeof sent);
+        subscribers[i]->frame_len = frame_delivery_len(strlen(subject), sizeof sent);
     }
     do {
         if (clock_now_ns() > give_up_ns)

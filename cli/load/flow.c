@@ -94,7 +94,7 @@ static void open_subscriber(struct flow *flow, unsigned index)
         peer->frame_len = frame_len;
         return;
     }
-    peer->frame_len = frame_delivery_len(strlen(subject), 0, flow->options.size);
+    peer->frame_len = frame_delivery_len(strlen(subject), flow->options.size);
     if (has_random_subjects(flow) && !flow->options.is_own) {
         if (flow->options.prefix != NULL)
             snprintf(subject, sizeof subject, "%s.>", flow->options.prefix);

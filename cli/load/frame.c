@@ -51,12 +51,11 @@ void frame_block_fini(struct frame_block *block)
     *block = (struct frame_block){0};
 }
 
-size_t frame_delivery_len(size_t subject_len, size_t reply_len, size_t size)
+size_t frame_delivery_len(size_t subject_len, size_t size)
 {
     char digits[32];
     int size_len = snprintf(digits, sizeof digits, "%zu", size);
-    size_t reply_field = reply_len > 0 ? reply_len + 1 : 0;
 
-    return strlen("MSG ") + subject_len + strlen(" " FRAME_SID " ") + reply_field +
-           (size_t)size_len + 2 + size + 2;
+    return strlen("MSG ") + subject_len + strlen(" " FRAME_SID " ") + (size_t)size_len + 2 + size +
+           2;
 }

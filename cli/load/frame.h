@@ -35,7 +35,7 @@ struct frame_block frame_block_delivery(const char *subject, size_t size);
 
 void frame_block_fini(struct frame_block *block);
 
-/* Length of "MSG <subject> <sid> [<reply> ]<size>" with its payload and line ends. */
-size_t frame_delivery_len(size_t subject_len, size_t reply_len, size_t size);
+/* Length of "MSG <subject> <sid> <size>" with its payload and line ends. */
+size_t frame_delivery_len(size_t subject_len, size_t size);
 
 #endif

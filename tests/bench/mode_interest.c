@@ -108,7 +108,7 @@ void mode_interest(const struct load_options *options)
 
     trial->latency = must_alloc(1, sizeof *trial->latency);
     peer_open(&trial->subscriber, "subscriber", &options->far);
-    trial->subscriber.frame_len = frame_delivery_len(SUBJECT_LEN, 0, sizeof trial->number);
+    trial->subscriber.frame_len = frame_delivery_len(SUBJECT_LEN, sizeof trial->number);
     peer_open(&trial->publisher, "publisher", &options->broker);
 
     subscribe_once(trial); /* not measured: the route may still be forming */

@@ -176,7 +176,7 @@ void mode_join(const struct load_options *options)
     peer_open(&joining->subscriber, "crowd", &options->far);
     many_subscribe(&joining->subscriber, 1, joining->count, FIRST_SID);
     joining->subscriber.frame_len =
-        frame_delivery_len(MANY_SUBJECT_LEN, 0, 1) - strlen(FRAME_SID) + SID_LEN;
+        frame_delivery_len(MANY_SUBJECT_LEN, 1) - strlen(FRAME_SID) + SID_LEN;
 
     launch = launch_start(options->command);
     peer_open(&joining->publisher, "publisher", &options->broker);

@@ -106,7 +106,7 @@ static void open_peers(struct pace *pace, const struct load_options *options)
     pace->block = options->numbers[LOAD_RELAY] ? frame_block_delivery(SUBJECT, size)
                                                : frame_block_publish(SUBJECT, size);
     peer_open(&pace->subscriber, "subscriber", &options->far);
-    pace->subscriber.frame_len = frame_delivery_len(strlen(SUBJECT), 0, size);
+    pace->subscriber.frame_len = frame_delivery_len(strlen(SUBJECT), size);
     peer_sendf(&pace->subscriber, "SUB " SUBJECT " " FRAME_SID "\r\n");
     peer_sync(&pace->subscriber);
     peer_open(&pace->publisher, "publisher", &options->broker);
