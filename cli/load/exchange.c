@@ -146,8 +146,7 @@ static void record_reply(struct peer *peer, const struct peer_message *message, 
     *sent_ns = 0;
     x->open_requests--;
     end->replies++;
-    if (message->payload.len >= strlen("NATS/1.0 503") &&
-        memcmp(message->payload.data, "NATS/1.0 503", strlen("NATS/1.0 503")) == 0)
+    if (bytes_start_with(message->payload, bytes_of_str("NATS/1.0 503")))
         x->has_no_responders = true;
 }
 

@@ -533,14 +533,6 @@ static void check_counts(struct flow *flow, const struct flow_result *result)
         fail("%" PRIu64 " deliveries, expected %" PRIu64, sum, result->delivered);
 }
 
-static uint64_t own_cpu_ns(void)
-{
-    struct timespec used;
-
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * CLOCK_NS_PER_SEC + (uint64_t)used.tv_nsec;
-}
-
 /* Of both nodes. */
 static uint64_t cpu_ns(const struct flow *flow)
 {
@@ -556,7 +548,7 @@ static struct flow_result run_unchecked(struct flow *flow, uint64_t duration_ms,
 {
     struct flow_result result = {0};
     uint64_t cpu_before = cpu_ns(flow);
-    uint64_t own_before = own_cpu_ns();
+    uint64_t own_before = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
 
     open_epoll(flow);
     reset_counts(flow, duration_ms, count);
@@ -564,7 +556,7 @@ static struct flow_result run_unchecked(struct flow *flow, uint64_t duration_ms,
     close(flow->epoll_fd);
     result.ns = flow->last_ns - flow->begun_ns;
     result.broker_cpu_ns = cpu_ns(flow) - cpu_before;
-    result.own_cpu_ns = own_cpu_ns() - own_before;
+    result.own_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - own_before;
     result.delivered = flow->expected;
     for (unsigned i = 0; i < flow->publisher_count; i++)
         result.published += published_by(&flow->publishers[i]);

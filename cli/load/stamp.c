@@ -1,8 +1,9 @@
 #include "cli/load/stamp.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <string.h>
+
+#include "lib/base/system_file.h"
 
 #define MACHINE_LEN 8 /* digits */
 #define TIME_LEN 16
@@ -13,13 +14,7 @@ static pthread_once_t machine_once = PTHREAD_ONCE_INIT;
 /* The kernel chooses a new id whenever it starts, which also restarts the clock. */
 static void read_machine(void)
 {
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-
-    if (file == NULL)
-        return;
-    if (fread(machine, 1, MACHINE_LEN, file) != MACHINE_LEN)
-        memset(machine, '0', MACHINE_LEN);
-    fclose(file);
+    system_file_read("/proc/sys/kernel/random/boot_id", machine, MACHINE_LEN, &(struct bytes){0});
 }
 
 void stamp_write(char *payload, uint64_t now_ns)
@@ -28,9 +23,7 @@ void stamp_write(char *payload, uint64_t now_ns)
 
     pthread_once(&machine_once, read_machine);
     *payload++ = '@';
-    for (int i = 0; i < MACHINE_LEN; i++)
-        payload[i] = machine[i];
-    payload += MACHINE_LEN;
+    payload = mempcpy(payload, machine, MACHINE_LEN);
     *payload++ = ':';
     for (int i = TIME_LEN - 1; i >= 0; i--, now_ns >>= 4)
         payload[i] = digits[now_ns & 15];
