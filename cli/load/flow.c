@@ -207,14 +207,13 @@ static uint64_t published_by(const struct member *member)
     return member->sent_bytes / member->block.frame_len;
 }
 
-/* Computes the number of expected deliveries after the last publisher has finished. */
-static void end_publishing(struct flow *flow)
+static uint64_t count_published(const struct flow *flow)
 {
     uint64_t published = 0;
 
     for (unsigned i = 0; i < flow->publisher_count; i++)
         published += published_by(&flow->publishers[i]);
-    flow->expected = published * flow->copies;
+    return published;
 }
 
 static void end_publisher(struct flow *flow, struct member *member)
@@ -225,7 +224,7 @@ static void end_publisher(struct flow *flow, struct member *member)
         fail_errno("epoll_ctl");
     flow->publishing--;
     if (flow->publishing == 0)
-        end_publishing(flow);
+        flow->expected = count_published(flow) * flow->copies;
 }
 
 static void set_events(struct flow *flow, struct member *member, uint32_t events)
@@ -241,8 +240,6 @@ static uint64_t in_flight_bytes(const struct flow *flow)
 {
     size_t frame_len = flow->publishers[0].block.frame_len;
 
-    if (flow->copies == 0)
-        return 0;
     /* MSG and PUB lines differ in length, so this counts frames, not bytes. */
     return flow->sent_bytes * flow->copies - flow->delivered * frame_len;
 }
@@ -269,8 +266,6 @@ static size_t room_of_rate(const struct flow *flow, const struct member *member)
     double elapsed_s = (double)(clock_now_ns() - flow->begun_ns) / (double)CLOCK_NS_PER_SEC;
     uint64_t due;
 
-    if (flow->options.rate == 0)
-        return SIZE_MAX;
     /* Publishers take turns: each has its own place in the interval between two messages. */
     due = (uint64_t)(elapsed_s * share +
                      (double)(flow->publisher_count - (size_t)(member - flow->publishers)) /
@@ -558,8 +553,7 @@ static struct flow_result run_unchecked(struct flow *flow, uint64_t duration_ms,
     result.broker_cpu_ns = cpu_ns(flow) - cpu_before;
     result.own_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - own_before;
     result.delivered = flow->expected;
-    for (unsigned i = 0; i < flow->publisher_count; i++)
-        result.published += published_by(&flow->publishers[i]);
+    result.published = count_published(flow);
     return result;
 }
 
