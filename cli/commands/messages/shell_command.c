@@ -1,6 +1,7 @@
 #include "cli/commands/messages/shell_command.h"
 
 #include "cli/base/interrupt.h"
+#include "cli/base/supervisor.h"
 #include "lib/base/clock.h"
 
 #include <errno.h>
@@ -146,18 +147,15 @@ static bool start(struct child *child, const struct shell_command *c)
 /* Starts a process that kills the command's group after SIGTERM, which it also gets when natter ends. */
 static pid_t start_guard(const struct child *child)
 {
-    pid_t parent = getpid();
     sigset_t all, before;
     pid_t pid;
 
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &before);
-    pid = fork();
+    pid = supervisor_fork(SIGTERM);
     if (pid == 0) {
         closefrom(0);
-        setsid();
-        prctl(PR_SET_PDEATHSIG, SIGTERM);
-        while (getppid() == parent && sigwaitinfo(&all, NULL) != SIGTERM)
+        while (sigwaitinfo(&all, NULL) != SIGTERM)
             continue;
         kill(-child->pid, SIGKILL);
         _exit(0);
