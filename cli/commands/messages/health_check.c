@@ -64,9 +64,7 @@ static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE
     const struct shell_command command = {.command = c->command,
                                           .program = c->program,
                                           .timeout_ms = c->timeout_ms,
-                                          .exit_status = &exit_status,
-                                          .captures_errors = true,
-                                          .leaves_nothing = true};
+                                          .exit_status = &exit_status};
     struct buffer output;
 
     buffer_init(&output, COMMAND_OUTPUT_BYTES_MAX);

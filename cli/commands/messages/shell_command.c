@@ -97,7 +97,7 @@ static void exec_command(const struct shell_command *c, const struct arguments *
     signal(SIGXFSZ, SIG_DFL);
     dup2(in, STDIN_FILENO);
     dup2(out, STDOUT_FILENO);
-    if (c->captures_errors)
+    if (c->subject == NULL)
         dup2(out, STDERR_FILENO);
     if (c->program != NULL)
         execvp(c->program[0], c->program);
@@ -246,7 +246,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
         return false;
     }
-    guard = c->leaves_nothing ? start_guard(&child) : -1;
+    guard = c->subject == NULL ? start_guard(&child) : -1;
     is_complete = read_output(&child, out);
     if (!is_complete)
         child.deadline_ns = 0;

@@ -7,7 +7,10 @@
  *     standard output                         the reply
  *
  * It has a process group of its own, so Ctrl-C does not interrupt it. It is killed after a time
- * limit, and when natter ends. If a check cannot be killed, further ones fail until it has ended.
+ * limit, and when natter ends.
+ *
+ * The output of a check includes its standard error. Its whole process group is killed when it ends,
+ * or when natter does. If a check cannot be killed, further ones fail until it has ended.
  *
  * Threads   Any that lives as long as the process. Each runs one command at a time. */
 #ifndef NATTER_CLI_COMMANDS_MESSAGES_SHELL_COMMAND_H
@@ -19,11 +22,9 @@ struct shell_command {
     const char *command;
     char *const *program; /* instead, without a shell: a name, its arguments, and NULL */
     int *exit_status;     /* receives that of a command that has exited in time; may be NULL */
-    const char *subject;  /* NULL: there is no request */
+    const char *subject;  /* NULL: it is a check, without a request */
     struct bytes payload;
     int64_t timeout_ms;
-    bool leaves_nothing;  /* its process group is killed when it ends, or when natter does */
-    bool captures_errors; /* standard error is part of the output */
     /* Called repeatedly while the command still runs after Ctrl-C or SIGTERM. May be NULL. */
     void (*on_interrupt)(void *arg);
     void *arg;
