@@ -10,14 +10,6 @@
 
 #include <stdio.h>
 
-static const struct status {
-    const char *name;
-    bool is_healthy;
-} statuses[] = {
-    {"ok", true}, {"moving", true}, {"failing", false}, {"silent", false}, {"new", false}};
-
-#define STATUS_COUNT (sizeof statuses / sizeof statuses[0])
-
 /* --- tables ----------------------------------------------------------------------------------- */
 
 static const struct table columns = {{
@@ -50,13 +42,14 @@ static const struct table instance_columns = {{
 /* Adds "summary", such as ["2 ok", "1 silent"]. */
 static void add_service(json_t *rows, json_t *service)
 {
+    static const char *const statuses[] = {"ok", "moving", "failing", "silent", "new"};
     json_t *summary = json_array();
 
-    for (size_t s = 0; s < STATUS_COUNT; s++) {
-        long long count = json_read_signed(service, statuses[s].name);
+    for (size_t s = 0; s < sizeof statuses / sizeof statuses[0]; s++) {
+        long long count = json_read_signed(service, statuses[s]);
 
         if (count > 0)
-            json_array_append_new(summary, json_sprintf("%lld %s", count, statuses[s].name));
+            json_array_append_new(summary, json_sprintf("%lld %s", count, statuses[s]));
     }
     json_object_set_new(service, "summary", summary);
     json_array_append(rows, service);
@@ -143,12 +136,10 @@ static bool has_healthy_instance(const json_t *document)
 
     json_array_foreach(json_object_get(document, "instances"), i, instance)
     {
-        const char *status = json_read_text_or_null(instance, "status");
+        const char *status = json_read_text(instance, "status");
 
-        for (size_t s = 0; status != NULL && s < STATUS_COUNT; s++) {
-            if (statuses[s].is_healthy && strcmp(status, statuses[s].name) == 0)
-                return true;
-        }
+        if (strcmp(status, "ok") == 0 || strcmp(status, "moving") == 0)
+            return true;
     }
     return false;
 }
