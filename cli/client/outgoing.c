@@ -7,11 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_wildcard(struct bytes token)
-{
-    return subject_is_star(token) || subject_is_tail(token);
-}
-
 /* Describes what is wrong with one token of a subject. NULL if it is valid. */
 static const char *find_error(struct bytes token, bool is_last, enum outgoing_subject_use use)
 {
@@ -19,7 +14,7 @@ static const char *find_error(struct bytes token, bool is_last, enum outgoing_su
         return "contains an empty token";
     if (!bytes_is_word(token))
         return "contains a space or a control character";
-    if (use == OUTGOING_TO_PUBLISH && is_wildcard(token))
+    if (use == OUTGOING_TO_PUBLISH && subject_has_wildcard(token))
         return "contains a wildcard; only subscriptions may";
     if (subject_is_tail(token) && !is_last)
         return "contains a '>' that is not the last token";
