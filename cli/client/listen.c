@@ -22,26 +22,19 @@ struct listener {
     uint64_t byte_count;
 };
 
-/* If possible, let the server count, too. Otherwise we would take too many messages from a queue
- * group. */
-static natsStatus subscribe(struct listener *l)
-{
-    const struct listen_options *o = l->options;
-    uint32_t count_max = o->subjects->count == 1 && o->accepts == NULL ? o->count : 0;
-    natsStatus s = NATS_OK;
-
-    for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
-        s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
-    return s;
-}
-
 /* Subscribes and waits for the server's confirmation. A server that rejects the subscription
  * sends its error before the PONG. */
 static enum command_status subscribe_and_confirm(struct listener *l)
 {
-    int64_t limit_ms = l->options->timeout_ms;
-    natsStatus s = subscribe(l);
+    const struct listen_options *o = l->options;
+    /* If possible, let the server count, too. Otherwise we would take too many messages from a
+     * queue group. */
+    uint32_t count_max = o->subjects->count == 1 && o->accepts == NULL ? o->count : 0;
+    int64_t limit_ms = o->timeout_ms;
+    natsStatus s = NATS_OK;
 
+    for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
+        s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
     if (limit_ms == 0 || limit_ms > CONNECTION_TIMEOUT_MS)
         limit_ms = CONNECTION_TIMEOUT_MS;
     if (s == NATS_OK)
