@@ -19,7 +19,7 @@ static void end_as_critical(const char *text)
 
 void check_begin(struct check *check, const char *name)
 {
-    *check = (struct check){.name = name, .status = COMMAND_CHECK_OK};
+    *check = (struct check){.status = COMMAND_CHECK_OK};
     buffer_init(&check->problems, SIZE_MAX);
     buffer_init(&check->text, SIZE_MAX);
     buffer_init(&check->performance, SIZE_MAX);
@@ -82,7 +82,7 @@ enum command_status check_end(struct check *check)
     buffer_put(&check->problems, buffer_bytes(&check->text));
     all = buffer_bytes(&check->problems);
     bytes_skip(&all, ", ");
-    printf("%s %s: %.*s |%.*s\n", check->name, words[check->status], BYTES_ARG(all),
+    printf("%s %s: %.*s |%.*s\n", current_name, words[check->status], BYTES_ARG(all),
            BYTES_ARG(buffer_bytes(&check->performance)));
     buffer_fini(&check->problems);
     buffer_fini(&check->text);

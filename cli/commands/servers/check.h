@@ -13,7 +13,6 @@
 #include "lib/base/buffer.h"
 
 struct check {
-    const char *name; /* such as "CONNECTION" */
     enum command_status status;
     struct buffer problems;    /* first: monitoring systems show the beginning of the line */
     struct buffer text;        /* of the other values */
@@ -27,6 +26,7 @@ struct check_limits {
     bool are_minimums; /* small values are bad */
 };
 
+/* <name> begins the line, such as "CONNECTION". One check in a process. */
 void check_begin(struct check *check, const char *name);
 
 /* Adds a value, its explanation, and the state that follows from its limits. <unit> is "s", "B",
