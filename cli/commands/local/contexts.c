@@ -45,12 +45,12 @@ static void store(json_t *context, const char *member, const char *value)
 static bool store_file(json_t *context, const char *member, const char *name)
 {
     char *path = name != NULL ? realpath(name, NULL) : NULL;
+    bool is_stored = path != NULL && json_object_set_new(context, member, json_string(path)) == 0;
 
     if (name != NULL && path == NULL)
         report_error("cannot read %s: %s", name, strerror(errno));
-    store(context, member, path);
     free(path);
-    return name == NULL || json_object_get(context, member) != NULL;
+    return name == NULL || is_stored;
 }
 
 /* New credentials replace all old ones. */

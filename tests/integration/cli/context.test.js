@@ -110,6 +110,14 @@ test('info says which secrets are saved', async () => {
     assert.deepEqual(JSON.parse((await user.natter('context', 'info', 'shop', '--json')).stdout).secrets, ['token', 'url'])
 })
 
+test('a missing file does not replace a saved one', async () => {
+    const user = newUser()
+    await user.natter('context', 'add', 'shop', '--tlsca', __filename)
+    const { status, stderr } = await user.natter('context', 'add', 'shop', '--tlsca', '/missing')
+    assert.match(stderr, /cannot read \/missing/)
+    assert.notEqual(status, 0)
+})
+
 test('long addresses continue below on a terminal', async () => {
     const user = newUser()
     const urls = ['one', 'two', 'three'].map((name) => `nats://${name}.messages.europe.example:4222`)
