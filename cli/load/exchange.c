@@ -44,7 +44,7 @@ struct exchange {
     uint64_t begun_ns;
     uint64_t deadline_ns;
     uint64_t progress_ns;
-    uint64_t last_ns; /* time of the last reply */
+    uint64_t last_ns; /* time of the last reply, or of the first request after all were answered */
     uint64_t open_requests;
     bool has_no_responders;
     struct histogram latency;
@@ -108,7 +108,8 @@ static void send_requests(struct end *end)
         end->sent_ns[end->sent % EXCHANGE_OUTSTANDING_MAX] = now_ns;
         put_publish(end, bytes_of_str(end->subject), reply);
         end->sent++;
-        x->open_requests++;
+        if (x->open_requests++ == 0)
+            x->last_ns = now_ns;
     }
     flush(end);
 }

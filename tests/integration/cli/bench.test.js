@@ -79,6 +79,11 @@ test('request measures its own responders, and those of other programs', async (
     assert.match(reply.stderr, /received 50 messages/)
 })
 
+test('request does not mistake a long pause between requests for a timeout', async () => {
+    const { messages } = await bench('request', 'rare', '-c', '11', '-n', '22', '--rate', '1', '--responders', '1')
+    assert.equal(messages, 22)
+})
+
 test('request exits with 4 if nobody answers', async () => {
     const refused = await broker.run(['bench', 'request', 'nobody'])
     assert.equal(refused.status, 4)
