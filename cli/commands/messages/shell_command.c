@@ -56,7 +56,7 @@ static char *make_variable(const char *name, struct bytes value)
     return asprintf(&text, "%s=%.*s", name, BYTES_ARG(value)) >= 0 ? text : NULL;
 }
 
-/* Adds the variables of the request to those of natter. */
+/* Adds the variables of the request to those of natter. If a name occurs twice, the shell takes the last. */
 static void make_variables(struct arguments *a)
 {
     size_t count = 0;
@@ -66,8 +66,8 @@ static void make_variables(struct arguments *a)
     a->variables = calloc(count + 3, sizeof *a->variables);
     if (a->variables == NULL)
         return;
-    a->variables[0] = a->subject_variable;
-    memcpy(a->variables + 1, environ, count * sizeof *environ);
+    memcpy(a->variables, environ, count * sizeof *environ);
+    a->variables[count] = a->subject_variable;
     a->variables[count + 1] = a->body_variable;
 }
 

@@ -29,7 +29,7 @@ const askService = async (subject) => (await ask(subject)).map(({ payload }) => 
 
 test('the command gets subject, tokens and payload, and its output is the reply', async () => {
     const command = 'echo "$1 and $2; $NATS_REQUEST_SUBJECT; $NATS_REQUEST_BODY; $(cat)"'
-    const reply = await broker.listen(['reply', 'run.*', '--command', command, '-H', 'Kind: echo'])
+    const reply = await broker.listen(['reply', 'run.*', '--command', command, '-H', 'Kind: echo'], { env: { NATS_REQUEST_SUBJECT: 'inherited' } })
     const [answer] = await ask('run.$(id)', "it's \"quoted\" `id`")
     assert.equal(answer.payload, 'run and $(id); run.$(id); it\'s "quoted" `id`; it\'s "quoted" `id`\n')
     assert.deepEqual(answer.headers, { Kind: ['echo'] })
