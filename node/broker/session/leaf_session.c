@@ -783,7 +783,6 @@ static const struct link_kind leaf_kind = {
              .options_changed = leaf_session_options_changed, .ping_rules = leaf_session_ping_rules,
              .name_of = leaf_session_name, .closed = leaf_session_closed, .shed = leaf_shed,
              .free = leaf_session_free, .check = leaf_check},
-    .needs_connect_first = true,
     .parse = leaf_parser_next,
     .on_message = on_message,
     .on_interest = set_interest,

@@ -30,8 +30,8 @@ static enum status check_order(struct link *link, enum route_event_kind kind)
 {
     if (kind == ROUTE_CONNECT || kind == ROUTE_INFO || kind == ROUTE_LANE)
         return STATUS_OK;
-    if (kind_of(link)->needs_connect_first && !link->is_dialled && !link->has_connected)
-        return login_of(&link->peer) == NULL ? STATUS_NOT_AUTHORIZED : login_refuse(&link->peer);
+    if (login_of(&link->peer) != NULL && !link->is_dialled && !link->has_connected)
+        return login_refuse(&link->peer);
     return kind == ROUTE_PING || kind == ROUTE_PONG || kind == ROUTE_ERROR || kind == ROUTE_IGNORED
                ? STATUS_OK
                : STATUS_PROTOCOL_ORDER;

@@ -17,10 +17,10 @@
 #include "node/broker/link/link.h"
 
 /* A handler returns why the operation is refused, or STATUS_OK. The link may then wait or close. Only CONNECT, INFO,
- * LANE, PING, PONG and -ERR arrive before the link is registered. */
+ * LANE, PING, PONG and -ERR arrive before the link is registered. If an accepted link has a login, only the first
+ * three arrive before its CONNECT has succeeded. */
 struct link_kind {
-    struct peer_kind peer;    /* first; begin it with LINK_PEER_KIND */
-    bool needs_connect_first; /* an accepted connection may send nothing else before, except INFO */
+    struct peer_kind peer; /* first; begin it with LINK_PEER_KIND */
     enum status (*parse)(const struct parser_limits *limits, struct bytes *in,
                          struct route_event *event);
     enum status (*on_message)(struct link *link, const struct route_event *e,
