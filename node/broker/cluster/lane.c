@@ -23,12 +23,9 @@ void lane_send(struct route *to, const char *format, ...)
     peer_send(&to->peer, bytes_of(line, len));
 }
 
-/* Asks the runtime to stop all shards, so that lanes_while_stopped() can act. */
-static void wake_home(const struct route *link)
+void lane_stop_shards_soon(const struct cluster *cluster)
 {
-    const struct lane_callbacks *callbacks = &link->cluster->callbacks.lanes;
-
-    callbacks->stop_soon(callbacks->arg);
+    cluster->callbacks.lanes.stop_soon(cluster->callbacks.lanes.arg);
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -141,7 +138,7 @@ static enum status on_barrier(struct route *link, struct bytes args, bool is_las
     arrived = atomic_fetch_add(&lane->shared->arrived, 1) + 1;
     expected = atomic_load(&lane->shared->expected);
     if (expected != 0 && arrived >= expected)
-        wake_home(link);
+        lane_stop_shards_soon(link->cluster);
     return STATUS_OK;
 }
 
@@ -236,7 +233,7 @@ void lane_closed(struct peer *p)
     if (carries_messages(lane->stage) &&
         atomic_compare_exchange_strong(&shared->failure, &none,
                                        is_silent ? p->status : STATUS_LANE_BROKEN))
-        wake_home(link);
+        lane_stop_shards_soon(link->cluster);
     if (lane->stage == LANE_OPENING)
         log_ratelimited(LOG_INFO, "lane.failed", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",
                         route_name(link), p->ip, p->port, status_reason(p->status));

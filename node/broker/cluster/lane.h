@@ -121,6 +121,9 @@ void lane_set_stage(struct route *link, enum lane_stage stage);
 /* For struct peer_kind. If messages may be missing, the home shard closes the route. */
 void lane_closed(struct peer *p);
 
+/* Asks the runtime to stop all shards, so that lanes_while_stopped() can act. Any shard may call it. */
+void lane_stop_shards_soon(const struct cluster *cluster);
+
 /* Sends "LANE " and the rest of a short line. */
 __attribute__((format(printf, 2, 3))) void lane_send(struct route *to, const char *format, ...);
 

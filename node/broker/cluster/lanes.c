@@ -49,11 +49,6 @@ static struct route *lane_at(const struct lanes *lanes, enum lane_way way, unsig
     return atomic_load(&lanes->shared.slots[way][sender]);
 }
 
-static void stop_soon(const struct cluster *cluster)
-{
-    cluster->callbacks.lanes.stop_soon(cluster->callbacks.lanes.arg);
-}
-
 /* --- routes ----------------------------------------------------------------------------------- */
 
 static bool make_key(char key[LANE_KEY_LEN + 1])
@@ -114,7 +109,7 @@ void lanes_route_closed(struct route *route)
          r = cluster_next_route(cluster, ROUTE_BY_ID, route->info.server_id, r))
         peer_wait(&r->peer, WAIT_LANES);
     if (lanes->has_had_lanes)
-        stop_soon(cluster);
+        lane_stop_shards_soon(cluster);
 }
 
 void lanes_fini(struct cluster *cluster)
@@ -296,7 +291,7 @@ void lanes_register(struct route *link)
     keepalive_begin_pings(&link->peer, link->peer.shard->now_ns);
     lane_set_stage(link, LANE_READY);
     if (link->lane->way == LANE_OUT)
-        stop_soon(link->cluster);
+        lane_stop_shards_soon(link->cluster);
     if (!link->link.is_dialled)
         lane_send(link, "READY");
 }
@@ -352,7 +347,7 @@ static void follow_load(struct lanes *lanes, unsigned sender)
     if (((lanes->wanted ^ lanes->sending) & bit_of(sender)) == 0)
         return;
     if (lane_at(lanes, LANE_OUT, sender) != NULL)
-        stop_soon(lanes->route->cluster);
+        lane_stop_shards_soon(lanes->route->cluster);
     else if ((lanes->wanted & bit_of(sender)) != 0)
         ask_for_lane(lanes, sender);
 }
@@ -413,7 +408,7 @@ bool lanes_mark_interest(struct route *route, const struct account *account, uin
     writer_commit(writer, len);
     peer_mark_dirty(&route->peer);
     if (route->queue.lines_pending > LANES_INTEREST_BYTES)
-        stop_soon(route->cluster);
+        lane_stop_shards_soon(route->cluster);
     return true;
 }
 
@@ -437,7 +432,7 @@ void lanes_flush(struct route *route)
         return;
     }
     route->lanes->is_flush_asked = route->lanes->is_barrier_asked = true;
-    stop_soon(route->cluster);
+    lane_stop_shards_soon(route->cluster);
 }
 
 bool lanes_are_flushed(const struct route *route)
@@ -485,7 +480,7 @@ static enum status on_barrier(struct lanes *lanes, struct bytes args)
     peer_wait(&lanes->route->peer, WAIT_LANES);
     atomic_store(&lanes->shared.expected, (uint32_t)count);
     if (atomic_load(&lanes->shared.arrived) >= count)
-        stop_soon(lanes->route->cluster);
+        lane_stop_shards_soon(lanes->route->cluster);
     return STATUS_OK;
 }
 
@@ -504,7 +499,7 @@ enum status lanes_on_line(struct route *route, struct bytes args)
     if (bytes_equal_str(verb, "FENCE") && lanes->sending != 0) {
         lanes->is_barrier_asked = true;
         peer_wait(&route->peer, WAIT_LANES);
-        stop_soon(route->cluster);
+        lane_stop_shards_soon(route->cluster);
     } else if (bytes_equal_str(verb, "KEY") && route->link.is_dialled) {
         if (args.len != LANE_KEY_LEN)
             return STATUS_BAD_ARGUMENTS;
