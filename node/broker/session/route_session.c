@@ -469,11 +469,6 @@ static void lane_session_refill(struct peer *p, enum refill how)
     lane_publish(route_of(p));
 }
 
-static void lane_session_regroup(struct peer *p)
-{
-    (void)p; /* no plan contains a lane */
-}
-
 static void lane_session_free(struct peer *p)
 {
     struct route *route = route_of(p);
@@ -497,9 +492,8 @@ static const struct link_kind lane_kind = {
              .is_lane = true, .need = route_session_need,
              .options_changed = lane_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
-             .regroup = lane_session_regroup, .refill = lane_session_refill,
-             .has_waiting = route_session_has_waiting, .closed = lane_closed,
-             .free = lane_session_free, .check = lane_session_check},
+             .refill = lane_session_refill, .has_waiting = route_session_has_waiting,
+             .closed = lane_closed, .free = lane_session_free, .check = lane_session_check},
     .parse = route_parser_next,
     .on_message = on_lane_message,
     .on_interest = on_lane_interest,

@@ -599,7 +599,8 @@ bool peer_move(struct peer *p, struct shard *to)
     timers_set(&to->timers, &p->deadline.timer, due_ns);
     if (was_marked || p->outbox.pending > 0)
         peer_mark_dirty(p);
-    p->kind->regroup(p);
+    if (p->kind->regroup != NULL)
+        p->kind->regroup(p);
     if (is_info_broadcast_on) /* the broadcast may not have reached it yet */
         info_broadcast_begin(&to->info_broadcast);
     if (p->kind->moved != NULL)

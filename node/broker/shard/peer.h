@@ -129,7 +129,7 @@ struct peer_kind {
     size_t (*pending_max)(const struct peer *p);
     /* Whether other shards may send messages to it. */
     bool (*has_interest)(const struct peer *p);
-    /* Invalidates the plans that contain its subscriptions, for peer_move(). NULL: it never moves. */
+    /* Invalidates the plans that contain its subscriptions, for peer_move(). NULL: it has none, or never moves. */
     void (*regroup)(struct peer *p);
     /* Called at the end of peer_move(). May be NULL. */
     void (*moved)(struct peer *p, struct shard *from);
