@@ -43,15 +43,14 @@ uint64_t dial_target_jitter_ns(struct random *random)
     return random_below(random, DIAL_TARGET_JITTER_NS + 1);
 }
 
-void dial_target_connected(struct dial_target *target, const char *server_id, uint64_t now_ns)
+void dial_target_connected(struct dial_target *target, uint64_t now_ns)
 {
     assert(target->state == DIAL_TARGET_DIALLING);
-    assert(server_id[0] != '\0');
+    assert(target->server_id[0] != '\0');
     if (!target->has_other_route)
         target->route_opened_ns = now_ns;
     target->state = DIAL_TARGET_CONNECTED;
     target->has_other_route = false;
-    dial_target_set_id(target, server_id);
 }
 
 void dial_target_route_opened(struct dial_target *target, uint64_t now_ns)

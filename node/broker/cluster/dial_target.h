@@ -112,8 +112,8 @@ uint64_t dial_target_backoff_ns(struct random *random, uint64_t last_ns, uint32_
 /* Returns a random part of DIAL_TARGET_JITTER_NS. */
 uint64_t dial_target_jitter_ns(struct random *random);
 
-/* Dialling has reached node <server_id>, and there is a route to it now. */
-void dial_target_connected(struct dial_target *target, const char *server_id, uint64_t now_ns);
+/* Dialling has reached a node, and there is a route to it now. Set its id first. */
+void dial_target_connected(struct dial_target *target, uint64_t now_ns);
 
 /* There is a route to the node at this address, whichever side dialled. */
 void dial_target_route_opened(struct dial_target *target, uint64_t now_ns);

@@ -541,7 +541,7 @@ void dial_targets_connected(struct dial_targets *targets, struct dial_target *ta
                             const char *server_id, uint64_t now_ns)
 {
     set_server_id(targets, target, server_id);
-    dial_target_connected(target, server_id, now_ns);
+    dial_target_connected(target, now_ns);
     dial_targets_route_opened(targets, server_id, now_ns);
 }
 

@@ -58,18 +58,16 @@ static bool write_own_info(struct route *to, struct server_info *info)
 {
     const struct auth *auth = to->peer.shard->options->auth;
     const struct permissions *permissions = auth == NULL ? NULL : auth->of_nodes;
-    struct server_urls allow;
-    struct server_urls deny;
     bool is_written;
 
     if (permissions == NULL)
         return gossip_write_info(to, info);
-    info->import_allow = allow = list_subjects(&permissions->publish_allow);
-    info->import_deny = deny = list_subjects(&permissions->publish_deny);
+    info->import_allow = list_subjects(&permissions->publish_allow);
+    info->import_deny = list_subjects(&permissions->publish_deny);
     is_written = gossip_write_info(to, info);
+    free((void *)(uintptr_t)info->import_allow.items);
+    free((void *)(uintptr_t)info->import_deny.items);
     info->import_allow = info->import_deny = (struct server_urls){0};
-    free((void *)(uintptr_t)allow.items);
-    free((void *)(uintptr_t)deny.items);
     return is_written || gossip_write_info(to, info);
 }
 

@@ -196,7 +196,7 @@ static void send_buffer(struct cluster *cluster, struct route *only, const struc
     }
 }
 
-/* Sends lines about one account to the routes that receive lines, and frees them. */
+/* Sends lines about one account to the routes that receive lines, and leaves <lines> empty. */
 static void send_lines(struct cluster *cluster, const struct account *account,
                        struct interest_lines *lines)
 {
@@ -216,10 +216,8 @@ static void send_lines(struct cluster *cluster, const struct account *account,
 static void send_if_uncovered(struct cluster *cluster, const struct account *account,
                               struct interest_lines *lines, const struct interest_change *change)
 {
-    if (change->was_covered && !change->is_covered && change->total > 0) {
+    if (change->was_covered && !change->is_covered && change->total > 0)
         send_lines(cluster, account, lines);
-        init_lines(lines, NULL);
-    }
 }
 
 /* Closes the routes that have missed a change. That locks accounts, so the caller must have no lock. */

@@ -52,15 +52,16 @@ Test(dial_target, failed_dial_does_not_matter_if_the_other_node_has_dialled_us)
 
 Test(dial_target, only_repeated_short_routes_count_as_failures)
 {
-    dial_target_connected(&dial_target, "B", NOW);
+    dial_target_set_id(&dial_target, "B");
+    dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + 1);
     cr_expect_leq(dial_target.due_ns, NOW + 1 + DIAL_TARGET_JITTER_NS);
     dial_target.state = DIAL_TARGET_DIALLING;
-    dial_target_connected(&dial_target, "B", NOW);
+    dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + 1);
     cr_expect_geq(dial_target.due_ns, NOW + DIAL_TARGET_BACKOFF_FIRST_NS * 3 / 4);
     dial_target.state = DIAL_TARGET_DIALLING;
-    dial_target_connected(&dial_target, "B", NOW);
+    dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + DIAL_TARGET_SHORT_ROUTE_NS);
     cr_expect_leq(dial_target.due_ns, NOW + DIAL_TARGET_SHORT_ROUTE_NS + DIAL_TARGET_JITTER_NS);
 }
