@@ -139,6 +139,16 @@ void *table_find(const struct table *t, uint32_t hash, table_equal_fn *equal, co
     return find_item(&t->moves->old, t->moves->old_order, hash, equal, key);
 }
 
+static bool is_same_item(const void *item, const void *key)
+{
+    return item == key;
+}
+
+bool table_contains(const struct table *t, uint32_t hash, const void *item)
+{
+    return table_find(t, hash, is_same_item, item) != NULL;
+}
+
 /* Stores an item in the first free slot after its home slot; there must be one. */
 static void insert_item(struct table *t, uint32_t hash, void *item)
 {

@@ -49,6 +49,9 @@ uint32_t table_count(const struct table *t);
 /* Returns the item with this <hash> for which <equal> returns true, or NULL. */
 void *table_find(const struct table *t, uint32_t hash, table_equal_fn *equal, const void *key);
 
+/* Whether <item> is in the table under this <hash>. It only compares the pointer. */
+bool table_contains(const struct table *t, uint32_t hash, const void *item);
+
 /* Adds <item>, which is not NULL and not in the table yet. Returns false and changes nothing when
  * memory is out or the table is full. */
 bool table_add(struct table *t, uint32_t hash, void *item);

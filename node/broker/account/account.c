@@ -310,14 +310,9 @@ static void withdraw(struct account *account, const struct subscription *sub,
         local_interest_remove(&account->local_interest, &what);
 }
 
-static bool is_same(const void *item, const void *key)
-{
-    return item == key;
-}
-
 bool account_is_announced(const struct account *account, const struct subscription *sub)
 {
-    return table_find(&account->unannounced, subscription_hash(sub), is_same, sub) == NULL;
+    return !table_contains(&account->unannounced, subscription_hash(sub), sub);
 }
 
 bool account_set_announced(struct account *account, struct subscription *sub, bool is_announced)

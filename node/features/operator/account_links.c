@@ -25,11 +25,6 @@ static uint32_t hash_of(const struct loaded_account *entry)
     return bytes_hash(bytes_of_str(entry->key));
 }
 
-static bool is_entry(const void *item, const void *key)
-{
-    return item == key;
-}
-
 static void on_links_due(struct deadline *deadline, uint64_t now_ns);
 
 static struct account_links *take_links(struct loaded_account *entry)
@@ -88,7 +83,7 @@ static void ref_exporter(struct loaded_account *entry, const char *key, struct t
 
     if (exporter == NULL)
         return;
-    if (table_find(exporters, hash, is_entry, exporter) != NULL) {
+    if (table_contains(exporters, hash, exporter)) {
         loaded_accounts_unref(exporter);
     } else if (table_remove(&entry->links->exporters, hash, exporter)) {
         loaded_accounts_unref(exporter); /* the reference of the old table */
@@ -239,8 +234,7 @@ static const struct account_claims *find_claims(void *arg, const char *key)
         return entry->claims;
     /* Ignore an exporter that ref_exporter() could not record. Its changes would not reach this importer. */
     return exporter != NULL && entry->links != NULL &&
-                   table_find(&entry->links->exporters, hash_of(exporter), is_entry, exporter) !=
-                       NULL
+                   table_contains(&entry->links->exporters, hash_of(exporter), exporter)
                ? exporter->claims
                : NULL;
 }

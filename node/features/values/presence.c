@@ -170,11 +170,6 @@ bool presence_is_held(const struct subject *s)
 
 /* --- holders ---------------------------------------------------------------------------------- */
 
-static bool is_same(const void *item, const void *key)
-{
-    return item == key;
-}
-
 /* Counts a hold that <holder> has begun or ended. */
 static void count_hold(struct store *store, const struct holder *holder, struct held *h,
                        bool is_held)
@@ -207,7 +202,7 @@ bool presence_hold(struct store *store, struct holder **holder, enum holder_kind
         *holder = calloc(1, sizeof **holder);
     if (h != NULL && *holder != NULL) {
         (*holder)->kind = kind;
-        if (table_find(&(*holder)->holds, hash, is_same, h) != NULL)
+        if (table_contains(&(*holder)->holds, hash, h))
             return true;
         if (has_room(store, kind == HOLDER_CLIENT ? h->share : NULL) &&
             table_add(&(*holder)->holds, hash, h)) {

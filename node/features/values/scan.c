@@ -110,18 +110,13 @@ struct search *scan_end(struct scan *scan)
     return NULL;
 }
 
-static bool is_same_item(const void *item, const void *wanted)
-{
-    return item == wanted;
-}
-
 /* The subject may have been freed between two portions. So its pointer is only compared, until the table confirms
  * it. */
 const struct subject *scan_subject(const struct scan *scan, uint32_t index)
 {
     const struct scan_source *source = &scan->search->sources[index];
 
-    return table_find(&scan->store->by_name, source->hash, is_same_item, source->item);
+    return table_contains(&scan->store->by_name, source->hash, source->item) ? source->item : NULL;
 }
 
 /* --- the heap of sources ---------------------------------------------------------------------- */

@@ -45,8 +45,11 @@ Test(table, item_is_found_until_removed)
     cr_expect_null(find_city(&t, 99, 2), "the hash alone is not enough");
     cr_expect_eq(table_collisions, 1);
     cr_expect_null(find_city(&t, 98, 1), "nor is the key");
+    cr_expect(table_contains(&t, 99, &rome));
+    cr_expect_not(table_contains(&t, 99, &t));
     cr_expect(table_remove(&t, 99, &rome));
     cr_expect_null(find_city(&t, 99, 1));
+    cr_expect_not(table_contains(&t, 99, &rome));
     cr_expect_not(table_remove(&t, 99, &rome));
     cr_expect_eq(t.capacity, 0);
 }
