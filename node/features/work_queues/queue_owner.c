@@ -567,7 +567,7 @@ static enum status on_node(struct work_queue *q, struct link *link, const uint64
     }
     if (is_new && q->told >= 0)
         send_state(q, link); /* it may have ignored the last one, before it had the rule */
-    node->rank = numbers[0] < RANK_READY ? numbers[0] : RANK_READY;
+    node->rank = min_of(numbers[0], RANK_READY);
     node->flags = numbers[1];
     return STATUS_OK;
 }

@@ -116,10 +116,7 @@ static void add_rule(struct auth_reading *r, struct conf_place place,
 void work_queue_read(struct auth_reading *r, const struct conf_value *list,
                      struct auth_account *account)
 {
-    bool is_list = list->kind == CONF_ARRAY;
-
-    for (const struct conf_value *entry = is_list ? list->first : list; entry != NULL;
-         entry = is_list ? entry->next : NULL) {
+    CONF_EACH (entry, list) {
         struct work_queue_rule rule = {
             .max_in_flight = 1, .max_work_ns = MINUTE_NS, .max_pending = 8 << 20};
         unsigned errors = r->errors;

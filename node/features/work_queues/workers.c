@@ -780,8 +780,7 @@ static struct job *find_job(struct job_worker *w)
 
     for (; job != NULL && !worker_accepts(w, job); job = job->newer) {
         w->cursor = job;
-        if (shard_count_work(q->intake.home, 1)) {
-            queue_mark_dirty(q);
+        if (!queue_has_time(q)) {
             job = NULL;
             break;
         }
@@ -854,10 +853,8 @@ void workers_dispatch(struct work_queue *q)
         } else if (w->is_ready) {
             QUEUE_ADD(&idle, w);
         }
-        if (shard_count_work(q->intake.home, 1)) {
-            queue_mark_dirty(q);
+        if (!queue_has_time(q))
             break;
-        }
     }
     while ((w = idle.oldest) != NULL) {
         QUEUE_REMOVE(&idle, w);
