@@ -41,13 +41,12 @@ struct partner {
 
 /* The state of the answer to a WANT, which is sent in portions. */
 struct transfer {
-    bool is_running;
     struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
     uint64_t until_ns;         /* later ones arrive live */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
-    char *done; /* the arguments of DONE */
+    char *done; /* the arguments of DONE; NULL: no transfer is running */
 };
 
 /* The number of the check that follows the transfer to a joining node. That node gets no other check until it has

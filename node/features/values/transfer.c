@@ -88,7 +88,6 @@ static enum status begin_transfer(struct exchange *x, struct bytes words)
     if (x->transfer.done == NULL)
         return STATUS_OUT_OF_MEMORY;
     start_ns = version_vector_start(has, sequences, false, NULL);
-    x->transfer.is_running = true;
     x->transfer.after = entry_key_behind(start_ns);
     x->transfer.until_ns = sequences->newest_ns;
     x->transfer.tombstone_change = start_ns == NEVER ? NEVER : 0;
@@ -111,7 +110,7 @@ bool transfer_is_due(const struct exchange *x)
     struct hold_cursor holds = x->holds;
     struct hold_change change;
 
-    return x->transfer.is_running || presence_read(x->store, &holds, &change);
+    return x->transfer.done != NULL || presence_read(x->store, &holds, &change);
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -247,11 +246,13 @@ static bool write_exchange(struct exchange *x, struct portion *p)
 {
     if (!x->has_greeting || x->rules_digest == 0)
         return true;
-    if (!write_holds(x, p) ||
-        (x->transfer.is_running && !(write_entries(x, p) && write_tombstones(x, p))))
+    if (!write_holds(x, p))
         return false;
-    if (x->transfer.done != NULL)
+    if (x->transfer.done != NULL) {
+        if (!write_entries(x, p) || !write_tombstones(x, p))
+            return false;
         write_done(x, p);
+    }
     transfer_end(&x->transfer);
     return true;
 }
