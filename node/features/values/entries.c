@@ -438,8 +438,7 @@ static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, u
         sequences_note_forgotten(sequence, time_ns, change);
 }
 
-struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
-                                uint64_t time_ns)
+void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns)
 {
     struct tombstone *tombstone = s == NULL ? NULL : s->tombstones;
     struct sequence *known = sequences_find(&store->sequences, sequence_id);
@@ -459,13 +458,12 @@ struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t
         store->tombstone_bytes += (uint64_t)TOMBSTONE_BYTES + s->len;
     } else {
         forget_subject(store, sequence_id, time_ns, ++store->change);
-        return NULL;
+        return;
     }
     tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;
     tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);
-    return tombstone;
 }
 
 void tombstone_forget(struct store *store, struct tombstone *tombstone)

@@ -481,8 +481,7 @@ static bool is_exchange_of(const void *item, const void *store)
 
 static struct exchange *find_exchange(const struct partner *partner, const struct store *store)
 {
-    return store == NULL ? NULL
-                         : table_find(&partner->exchanges, hash_of(store), is_exchange_of, store);
+    return table_find(&partner->exchanges, hash_of(store), is_exchange_of, store);
 }
 
 /* Returns NULL if the account has no rules. */

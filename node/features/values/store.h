@@ -421,9 +421,8 @@ void entry_add(struct store *store, struct entry *e, bool is_value);
 void entry_remove(struct store *store, struct entry *e);
 
 /* Records that a history message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
- * tombstone_forget(), and the result is NULL. */
-struct tombstone *tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
-                                uint64_t time_ns);
+ * tombstone_forget(). */
+void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns);
 
 /* Frees a tombstone, and moves its time to <forgotten_ns> of its sequence. Each reader before that time then gets a
  * gap, whatever its subjects: a needless gap is allowed, but a missing one is not. */
