@@ -172,13 +172,13 @@ static void set_links_deadline(struct account_links *links)
     int64_t left_s = entry->linked.due_s - now_seconds(entry);
     uint64_t wait_ns = links->pause_ns;
 
-    if (entry->awaited == 0 && entry->linked.due_s == INT64_MAX && !lacks_exporter(links))
+    if (!entry->awaits_exporters && entry->linked.due_s == INT64_MAX && !lacks_exporter(links))
         return;
     if (left_s <= (int64_t)(wait_ns / CLOCK_NS_PER_SEC) && left_s > 0)
         wait_ns = (uint64_t)left_s * CLOCK_NS_PER_SEC - shard_view(home).wall_ns % CLOCK_NS_PER_SEC;
     if (!timers_set(shard_view(home).timers, &links->deadline.timer,
                     shard_view(home).now_ns + wait_ns))
-        entry->awaited = 0;
+        entry->awaits_exporters = false;
 }
 
 /* The timer has three tasks. It lets the first logins go on when the exporters have arrived, or after about
@@ -193,14 +193,15 @@ static void on_links_due(struct deadline *deadline, uint64_t now_ns)
     (void)now_ns;
     if (!has_imports(entry))
         return;
-    if (entry->awaited > 0 && (pause_ns > LINKS_WAIT_NS / 2 || !is_fetching_any_exporter(links))) {
-        entry->awaited = 0;
+    if (entry->awaits_exporters &&
+        (pause_ns > LINKS_WAIT_NS / 2 || !is_fetching_any_exporter(links))) {
+        entry->awaits_exporters = false;
         loaded_accounts_change(entry);
     }
     if (entry->linked.due_s <= now_seconds(entry))
         loaded_accounts_change(entry);
     links->pause_ns = 2 * pause_ns < PAUSE_LAST_NS ? 2 * pause_ns : PAUSE_LAST_NS;
-    if (entry->awaited == 0 && pause_ns < CLOCK_NS_PER_SEC)
+    if (!entry->awaits_exporters && pause_ns < CLOCK_NS_PER_SEC)
         links->pause_ns = CLOCK_NS_PER_SEC;
     set_links_deadline(links);
     if (pause_ns >= CLOCK_NS_PER_SEC && lacks_exporter(links))
@@ -214,10 +215,10 @@ void account_links_note_claims(struct loaded_account *entry, const struct accoun
     struct loaded_account *importer;
 
     ref_exporters(entry);
-    entry->awaited = 0;
+    entry->awaits_exporters = false;
     if (has_imports(entry) && entry->links != NULL) {
         entry->links->pause_ns = PAUSE_FIRST_NS;
-        entry->awaited = entry->current == NULL && is_fetching_any_exporter(entry->links);
+        entry->awaits_exporters = entry->current == NULL && is_fetching_any_exporter(entry->links);
     }
     if (entry->links == NULL || linked_account_has_same_exports(before, entry->claims))
         return;
@@ -244,7 +245,8 @@ static void log_inactive(void *arg, const struct wanted_import *import, const ch
     const struct loaded_account *entry = arg;
     const struct loaded_account *exporter = loaded_accounts_find(entry->all, import->account);
 
-    if (entry->claims == NULL || entry->awaited > 0 || (exporter != NULL && exporter->is_fetching))
+    if (entry->claims == NULL || entry->awaits_exporters ||
+        (exporter != NULL && exporter->is_fetching))
         return;
     log_ratelimited(LOG_WARN, "import.inactive",
                     "account=%s exporter=\"%s\" subject=\"%.200s\" reason=\"%s\"", entry->key,

@@ -38,7 +38,7 @@ bool loaded_accounts_is_loading(const struct shard *home, const char *key)
 
     if (entry == NULL || entry->claims == NULL)
         return entry != NULL && entry->is_fetching;
-    return (entry->is_changed || entry->awaited > 0) && entry->current == NULL;
+    return (entry->is_changed || entry->awaits_exporters) && entry->current == NULL;
 }
 
 static bool is_flawed(const struct account_claims *claims)
@@ -172,14 +172,14 @@ static void configure_account(struct loaded_account *entry)
                         entry->key);
     if (entry->load.has_new_streams)
         account_links_pass_on_streams(entry);
-    if (entry->awaited == 0 || entry->current != NULL)
+    if (!entry->awaits_exporters || entry->current != NULL)
         loaded_accounts_publish(entry, entry->claims);
 }
 
 static void finish_change(struct loaded_account *entry)
 {
     linked_account_fini(&entry->retired);
-    if (entry->claims == NULL ? !entry->is_fetching : entry->awaited == 0)
+    if (entry->claims == NULL ? !entry->is_fetching : !entry->awaits_exporters)
         call_waiters(entry, "the account has ended");
     end_use(entry);
 }
@@ -487,7 +487,7 @@ bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t
         return false;
     waiter->next = entry->waiters;
     entry->waiters = waiter;
-    if (entry->claims != NULL && !entry->is_changed && entry->awaited == 0)
+    if (entry->claims != NULL && !entry->is_changed && !entry->awaits_exporters)
         call_waiters(entry, NULL);
     return true;
 }

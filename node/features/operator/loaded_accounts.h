@@ -58,8 +58,8 @@ struct loaded_account {
     struct account *account;       /* NULL until it has had claims */
     struct account_links *links;   /* its imports and importers; NULL: none */
     uint32_t refs;                 /* see loaded_accounts_ref() */
-    /* 1 while the first logins wait for the tokens of the account's exporters, otherwise 0. */
-    uint32_t awaited;
+    /* The first logins wait for the tokens of the account's exporters. */
+    bool awaits_exporters;
     bool is_fetching;
     struct account_load load;
     /* The claims that apply to logins. Any shard may use them until its turn ends, or take a reference. */
@@ -122,8 +122,8 @@ void loaded_accounts_unref(struct loaded_account *entry);
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter);
 
-/* Configures the account again at the end of the turn, checks its connections, and calls its waiters unless it has
- * <awaited>. */
+/* Configures the account again at the end of the turn, checks its connections, and calls its waiters unless it
+ * <awaits_exporters>. */
 void loaded_accounts_change(struct loaded_account *entry);
 
 #endif
