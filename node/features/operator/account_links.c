@@ -147,11 +147,6 @@ static bool is_fetching_any_exporter(struct account_links *first)
     return is_fetching;
 }
 
-static int64_t now_seconds(const struct loaded_account *entry)
-{
-    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
-}
-
 static bool lacks_exporter(const struct account_links *links)
 {
     const struct loaded_account *exporter;
@@ -169,7 +164,7 @@ static void set_links_deadline(struct account_links *links)
 {
     struct loaded_account *entry = links->entry;
     struct shard *home = entry->all->home;
-    int64_t left_s = entry->linked.due_s - now_seconds(entry);
+    int64_t left_s = entry->linked.due_s - loaded_account_now_s(entry);
     uint64_t wait_ns = links->pause_ns;
 
     if (!entry->awaits_exporters && entry->linked.due_s == INT64_MAX && !lacks_exporter(links))
@@ -198,7 +193,7 @@ static void on_links_due(struct deadline *deadline, uint64_t now_ns)
         entry->awaits_exporters = false;
         loaded_accounts_change(entry);
     }
-    if (entry->linked.due_s <= now_seconds(entry))
+    if (entry->linked.due_s <= loaded_account_now_s(entry))
         loaded_accounts_change(entry);
     links->pause_ns = 2 * pause_ns < PAUSE_LAST_NS ? 2 * pause_ns : PAUSE_LAST_NS;
     if (!entry->awaits_exporters && pause_ns < CLOCK_NS_PER_SEC)
@@ -258,7 +253,7 @@ bool account_links_make(struct loaded_account *entry, struct account_claims *cla
     bool is_complete =
         linked_account_init(&entry->linked, claims,
                             &(struct linking){.auth = shard_view(entry->all->home).options->auth,
-                                              .now_s = now_seconds(entry),
+                                              .now_s = loaded_account_now_s(entry),
                                               .find = find_claims,
                                               .note_inactive = log_inactive,
                                               .arg = entry});

@@ -250,11 +250,6 @@ static void on_changes_due(struct task *task, struct shard *home)
 
 /* --- tokens ----------------------------------------------------------------------------------- */
 
-static int64_t wall_seconds(const struct loaded_account *entry)
-{
-    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
-}
-
 /* A node with an empty directory needs a system account to ask other servers for tokens. So until it has the real
  * token, the account has no limits, and accepts the users that its own key has signed. nats-server does the same. */
 static struct account_claims *new_provisional(const struct loaded_account *entry)
@@ -321,7 +316,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     const char *reason = NULL;
 
     begin_use(entry);
-    if (claims != NULL && !account_claims_are_current(claims, wall_seconds(entry))) {
+    if (claims != NULL && !account_claims_are_current(claims, loaded_account_now_s(entry))) {
         reason = "the account's token has expired, or is not valid yet";
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = account_load(entry->all->home, entry->key, &entry->load);
@@ -425,7 +420,8 @@ static void on_deadline(struct deadline *deadline, uint64_t now_ns)
     struct loaded_account *entry = (struct loaded_account *)deadline;
 
     (void)now_ns;
-    if (entry->claims != NULL && !account_claims_are_current(entry->claims, wall_seconds(entry))) {
+    if (entry->claims != NULL &&
+        !account_claims_are_current(entry->claims, loaded_account_now_s(entry))) {
         log_event(LOG_INFO, "account.expired", "account=%s", entry->key);
         set_claims(entry, NULL, false);
         return;

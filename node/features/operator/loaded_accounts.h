@@ -18,6 +18,7 @@
 #ifndef NATTER_NODE_FEATURES_OPERATOR_LOADED_ACCOUNTS_H
 #define NATTER_NODE_FEATURES_OPERATOR_LOADED_ACCOUNTS_H
 
+#include "lib/base/clock.h"
 #include "lib/nats/nkey.h"
 #include "node/broker/api/login.h"
 #include "node/features/operator/claims/linked_account.h"
@@ -86,6 +87,12 @@ struct loaded_account {
     struct linked_account retired;
     struct loaded_account *next_applied;
 };
+
+/* Returns the seconds since 1970, to compare with the times in tokens. */
+static inline int64_t loaded_account_now_s(const struct loaded_account *entry)
+{
+    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
+}
 
 /* Does nothing without an operator. Call it before the shards run, and after system_account_open(). Loads the system
  * account, and those of leafnodes.remotes. False if the resolver cannot be opened. */
