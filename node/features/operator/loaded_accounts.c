@@ -347,7 +347,7 @@ static void fetch(struct loaded_account *entry, uint64_t network)
 {
     if (!lacks_token(entry) || entry->is_fetching)
         return;
-    entry->is_fetching = resolver_fetch(entry->all->resolver, bytes_of_str(entry->key), network);
+    entry->is_fetching = resolver_fetch(entry->all->resolver, entry->key, network);
     if (entry->is_fetching)
         begin_use(entry);
 }

@@ -382,21 +382,18 @@ static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
     return false;
 }
 
-bool resolver_fetch(struct account_resolver *r, struct bytes key, uint64_t network)
+bool resolver_fetch(struct account_resolver *r, const char *key, uint64_t network)
 {
-    char text[NKEY_TEXT_LEN + 1];
-    uint8_t decoded[NKEY_BYTES];
     json_t *token = NULL;
 
-    if (!nkey_decode(NKEY_ACCOUNT, key, decoded))
+    if (!nkey_is_valid(NKEY_ACCOUNT, key))
         return false;
-    snprintf(text, sizeof text, "%.*s", BYTES_ARG(key));
-    if (r->used != NULL && (token = json_object_get(r->used, text)) == NULL) {
-        token = json_object_get(preload_of(r), text);
-        if (token != NULL && json_object_set(r->used, text, token) != 0)
+    if (r->used != NULL && (token = json_object_get(r->used, key)) == NULL) {
+        token = json_object_get(preload_of(r), key);
+        if (token != NULL && json_object_set(r->used, key, token) != 0)
             return false;
     }
-    return begin_job(r, JOB_FETCH, text, token, network);
+    return begin_job(r, JOB_FETCH, key, token, network);
 }
 
 /* --- the exchange of all tokens ---------------------------------------------------------------- */

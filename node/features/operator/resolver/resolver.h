@@ -67,7 +67,7 @@ void resolver_close(struct account_resolver *resolver);
 /* Asks for the claims of an account. False if <key> is no public key of an account or memory runs out; otherwise
  * fetched() follows, at the latest after twice the resolver's timeout and the time for the disk. While fetches wait,
  * each <network> of clients gets its turn. RESOLVER_BACKGROUND can take longer. */
-bool resolver_fetch(struct account_resolver *resolver, struct bytes key, uint64_t network);
+bool resolver_fetch(struct account_resolver *resolver, const char *key, uint64_t network);
 
 /* False while a full resolver waits for its first sync with another one, at most for RESOLVER_READY_NS after the start.
  * Accepts NULL. */

@@ -45,11 +45,11 @@ void __wrap_resolver_close(struct account_resolver *resolver)
     (void)resolver;
 }
 
-bool __wrap_resolver_fetch(struct account_resolver *resolver, struct bytes key, uint64_t network)
+bool __wrap_resolver_fetch(struct account_resolver *resolver, const char *key, uint64_t network)
 {
     (void)resolver, (void)network;
-    if (!bytes_equal_str(key, silent_key))
-        snprintf(fetches[fetch_count++], sizeof fetches[0], "%.*s", BYTES_ARG(key));
+    if (strcmp(key, silent_key) != 0)
+        snprintf(fetches[fetch_count++], sizeof fetches[0], "%s", key);
     return true;
 }
 
