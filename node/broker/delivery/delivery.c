@@ -40,7 +40,7 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
     d->scratch.cleaned.pool = d->scratch.fanout.pool = &shard->blocks;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
-    plan_cache_init(&d->plans, index);
+    d->plans.own_shard = index;
     d->scratch.next = calloc(BATCH_MAX, sizeof *d->scratch.next);
     d->scratch.assigned = calloc(BATCH_MAX, sizeof *d->scratch.assigned);
     d->scratch.chosen = calloc(BATCH_MAX, sizeof *d->scratch.chosen);

@@ -228,6 +228,7 @@ struct plan_match {
     struct plan_name name;
 };
 
+/* It begins as zeros, except for <own_shard>. */
 struct plan_cache {
     struct plan *plans;    /* PLAN_CACHE_SLOTS of them; NULL until the first is needed */
     struct plan for_links; /* see plan_for_links() */
@@ -246,7 +247,6 @@ struct plan_cache {
     size_t bytes;      /* in the arrays of all plans */
 };
 
-void plan_cache_init(struct plan_cache *cache, unsigned own_shard);
 void plan_cache_fini(struct plan_cache *cache);
 
 /* Frees all plans. */

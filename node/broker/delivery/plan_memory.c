@@ -4,11 +4,6 @@
 
 #include <stdlib.h>
 
-void plan_cache_init(struct plan_cache *cache, unsigned own_shard)
-{
-    *cache = (struct plan_cache){.own_shard = own_shard};
-}
-
 void plan_free(struct plan *p)
 {
     free(p->subject);
@@ -53,5 +48,4 @@ void plan_cache_fini(struct plan_cache *cache)
     plan_free(&cache->for_links);
     free(cache->plans);
     free(cache->matches);
-    plan_cache_init(cache, cache->own_shard);
 }

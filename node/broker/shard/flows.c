@@ -11,17 +11,12 @@
  * pages from returning to the system. */
 #define GROUP_FLOWS 64
 
-void flows_init(struct flows *flows)
-{
-    *flows = (struct flows){.unauthenticated.key = FLOW_UNAUTHENTICATED};
-}
-
 void flows_fini(struct flows *flows)
 {
     for (uint32_t i = 0; i < flows->group_cap; i++)
         free(flows->groups[i]);
     free(flows->groups);
-    flows_init(flows);
+    *flows = (struct flows){0};
 }
 
 struct flow *flows_get(struct flows *flows, uint32_t key)

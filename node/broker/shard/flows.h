@@ -63,6 +63,7 @@ struct flow_list {
     struct flow *last;
 };
 
+/* Zeroed: empty. The key of <unauthenticated> is 0. */
 struct flows {
     struct flow_list fresh;   /* flows that had nothing to do before */
     struct flow_list waiting; /* the others */
@@ -77,7 +78,6 @@ struct flows {
     uint32_t group_cap;
 };
 
-void flows_init(struct flows *flows);
 void flows_fini(struct flows *flows);
 
 /* Returns the flow with this key. If memory runs out, the peer has to share that of unauthenticated ones. */

@@ -14,7 +14,6 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
     shard->writer.pool = &shard->blocks;
     timers_init(&shard->timers);
     random_init(&shard->random, seed + index);
-    flows_init(&shard->ready);
     shard->info_broadcast.shard = shard;
     if (shard_messages_init(&shard->shard_messages, shard_count))
         return true;
