@@ -126,7 +126,7 @@ static void move_connections(struct node *node, void *arg)
     struct worker *from = &node->workers[planned.from];
     struct worker *to = &node->workers[planned.to];
     uint64_t now_ns = clock_now_ns();
-    size_t count = from->shard.peer_count;
+    size_t count = table_count(&from->shard.by_cid);
     struct placement_candidate *candidates =
         lanes_are_behind(&node->cluster_io.cluster) ? NULL : calloc(count + 1, sizeof *candidates);
     size_t copied = 0;

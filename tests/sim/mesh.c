@@ -397,9 +397,9 @@ static const char *node_residue_flaw(struct sim_node *node)
         size_t in_use = (shard->writer.block == NULL ? 0 : shard->writer.block->capacity) +
                         (fanout == NULL ? 0 : fanout->capacity);
 
-        if (shard->peer_count != due)
+        if (table_count(&shard->by_cid) != due)
             return sim_flaw("%s has %u connections left on shard %u, expected %u", node->host.name,
-                            shard->peer_count, i, due);
+                            table_count(&shard->by_cid), i, due);
         if (shard->blocks.bytes_in_use > in_use)
             return sim_flaw("%s has %zu bytes of blocks in use on shard %u", node->host.name,
                             shard->blocks.bytes_in_use, i);

@@ -456,7 +456,6 @@ static void add_to_shard(struct peer *p)
         atomic_fetch_or(&p->shard->broker->used_shards, shard);
     LIST_ADD(&p->shard->peers, p);
     p->number = ++p->shard->peers_added;
-    p->shard->peer_count++;
     p->shard->client_count += p->type == PEER_CLIENT;
 }
 
@@ -464,7 +463,6 @@ static void remove_from_shard(struct peer *p)
 {
     info_broadcast_skip(&p->shard->info_broadcast, p);
     LIST_REMOVE(p);
-    p->shard->peer_count--;
     p->shard->client_count -= p->type == PEER_CLIENT;
     table_remove(&p->shard->by_cid, peer_cid_hash(p->cid), p);
 }

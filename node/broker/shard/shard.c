@@ -23,7 +23,7 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
 
 void shard_fini(struct shard *shard)
 {
-    assert(shard->peer_count == 0);
+    assert(shard->peers == NULL);
     free(shard->traffic);
     outbox_clear(&shard->discarded, &shard->slices);
     shard_messages_fini(&shard->shard_messages);
@@ -88,7 +88,6 @@ void shard_check(const struct shard *shard)
         p->kind->check(p);
         count++;
     }
-    assert(count == shard->peer_count);
     assert(count == table_count(&shard->by_cid));
     flows_check(&shard->ready);
     check_unwritten(&shard->unwritten);

@@ -120,9 +120,8 @@ struct shard {
     uint8_t secret[16];   /* a key for crypto_shorthash(); the runtime sets it */
     struct timers timers; /* each is part of a struct deadline */
 
-    struct peer *peers;  /* all peers, linked by <next>; the newest comes first */
-    struct table by_cid; /* the same peers */
-    uint32_t peer_count;
+    struct peer *peers;            /* all peers, linked by <next>; the newest comes first */
+    struct table by_cid;           /* the same peers */
     _Atomic uint32_t client_count; /* the clients among them; any thread may read it */
     uint64_t peers_added;
     struct flows ready; /* peers that have sent something, or are dirty: see peer_mark_dirty() */

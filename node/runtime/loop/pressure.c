@@ -573,7 +573,7 @@ static uint64_t victim_bytes_min(const struct pressure_end *end)
 static uint64_t search_interval_ns(const struct shard *shard)
 {
     return max_of(SAMPLE_NS_MIN,
-                  shard->peer_count * UINT64_C(500) +
+                  table_count(&shard->by_cid) * UINT64_C(500) +
                       (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
                       shard->waiting_bytes / 4);
 }

@@ -28,7 +28,7 @@ static void move_random_connection(struct node *n, void *arg)
     from = random_below(&random, 2);
     if (n->workers[from].connections == NULL)
         from = 1 - from;
-    skip = random_below(&random, n->workers[from].shard.peer_count);
+    skip = random_below(&random, table_count(&n->workers[from].shard.by_cid));
     for (conn = n->workers[from].connections; skip > 0; skip--)
         conn = conn->next;
     if (connection_move(conn, &n->workers[1 - from]))

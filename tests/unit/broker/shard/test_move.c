@@ -27,8 +27,8 @@ Test(move, client_is_found_on_its_new_shard)
     cr_expect_eq(c->peer.shard, fixture.shards[1]);
     cr_expect_null(shard_find(fixture.shards[0], c->peer.cid));
     cr_expect_eq(shard_find(fixture.shards[1], c->peer.cid), &c->peer);
-    cr_expect_eq(fixture.shards[0]->peer_count, 0);
-    cr_expect_eq(fixture.shards[1]->peer_count, 1);
+    cr_expect_eq(table_count(&fixture.shards[0]->by_cid), 0);
+    cr_expect_eq(table_count(&fixture.shards[1]->by_cid), 1);
 }
 
 Test(move, subscriptions_move_along)
