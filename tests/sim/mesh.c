@@ -349,10 +349,10 @@ static const char *account_residue_flaw(struct sim_node *node, const struct acco
         return sim_flaw("%s has %llu entries left in its table of %s", node->host.name,
                         (unsigned long long)account->interest.entry_count, account->name);
     if (table_count(&account->local_interest.entries) != 0 ||
-        account->local_interest.announced_count != 0)
-        return sim_flaw("%s has %u subjects of %s left without subscribers, and has announced %llu",
+        account->local_interest.oldest != NULL)
+        return sim_flaw("%s has %u subjects of %s left without subscribers, and has announced %s",
                         node->host.name, table_count(&account->local_interest.entries),
-                        account->name, (unsigned long long)account->local_interest.announced_count);
+                        account->name, account->local_interest.oldest != NULL ? "some" : "none");
     if (atomic_load(&account->connections) != 0)
         return sim_flaw("%s has %u clients left in %s", node->host.name,
                         atomic_load(&account->connections), account->name);

@@ -370,7 +370,6 @@ static void remove_announced(struct local_interest *interest, struct local_inter
             walk->entry = e->older;
     }
     QUEUE_REMOVE(interest, e);
-    interest->announced_count--;
     table_remove(&interest->entries, hash_of_entry(e), e);
     interest->spent = e;
 }
@@ -390,10 +389,8 @@ bool local_interest_take_change(struct local_interest *interest, struct interest
             drop_if_unused(interest, e);
             continue;
         }
-        if (!is_announced(e)) {
+        if (!is_announced(e))
             QUEUE_ADD(interest, e);
-            interest->announced_count++;
-        }
         *out = local_interest_entry_name(e);
         out->told = e->announced;
         out->total_told = e->total_told;
@@ -448,7 +445,6 @@ void local_interest_check(const struct local_interest *interest)
         assert(e->cover == 0 || interest->covers[e->cover - 1].covered > 0);
         announced_count += is_announced(e);
     }
-    assert(announced_count == interest->announced_count);
     for (e = interest->oldest; e != NULL; e = e->newer)
         announced_count -= is_announced(e);
     assert(announced_count == 0);

@@ -81,8 +81,7 @@ struct local_interest {
     struct local_interest_entry *changed; /* the last entry of a ring, in order of change */
     /* the entry returned last, if it was removed from the table */
     struct local_interest_entry *spent;
-    uint64_t announced_count;            /* entries that other nodes know of */
-    struct local_interest_entry *oldest; /* the same entries: see list.h */
+    struct local_interest_entry *oldest; /* the entries that other nodes know of: see list.h */
     struct local_interest_entry *newest;
     struct local_interest_walk *walks;
     struct local_interest_cover *covers;
