@@ -231,8 +231,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
                            .is_shared = from->is_shared,
                            .origin = stays_here ? from->origin : bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};
-    struct trace_crossing crossing = {
-        .from = from->account, .subject = e->subject, .allows_trace = target->allows_trace};
+    struct trace_crossing crossing = {.subject = e->subject, .allows_trace = target->allows_trace};
     struct event request;
     struct block *block;
     uint32_t reached;
@@ -479,7 +478,7 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
                            .flags = (from->flags & MESSAGE_ANSWER) |
                                     storable_answer_flags(return_path->reply)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];
-    struct trace_crossing crossing = {.from = from->account, .subject = e->subject};
+    struct trace_crossing crossing = {.subject = e->subject};
     struct event response = *e;
 
     response.subject = return_path->reply;

@@ -91,8 +91,7 @@ void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes
 
 /* A message on its way into another account. */
 struct trace_crossing {
-    struct account *from;
-    struct bytes subject; /* there */
+    struct bytes subject; /* in the account that it leaves */
     bool allows_trace;    /* the other account does */
 };
 
