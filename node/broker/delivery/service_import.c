@@ -26,13 +26,6 @@
 
 #include <stdlib.h>
 
-static const struct import_list *services_of(const struct account *account)
-{
-    const struct imports *imports = atomic_load(&account->imports);
-
-    return imports == NULL ? NULL : &imports->of[IMPORT_SERVICE];
-}
-
 /* Whether a request to <subject> goes to this service. Accounts import the JetStream API from the system account,
  * but nats-servers answer some of its requests in the client's own account. Those are not imported, since nobody
  * would answer them in the system account. */
@@ -44,10 +37,10 @@ static bool is_for_service(const struct import *import, struct bytes subject)
 
 bool service_import_matches(const struct account *account, struct bytes subject)
 {
-    const struct import_list *services = services_of(account);
+    const struct imports *imports = atomic_load(&account->imports);
 
-    for (size_t i = 0; services != NULL && i < services->count; i++) {
-        if (is_for_service(&services->items[i], subject))
+    for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
+        if (is_for_service(&imports->of[IMPORT_SERVICE].items[i], subject))
             return true;
     }
     return false;
