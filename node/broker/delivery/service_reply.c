@@ -327,22 +327,19 @@ bool service_reply_add(struct shard *shard, const struct service_reply *return_p
     request->return_path = *return_path;
     memcpy(request->reply, return_path->reply.data, return_path->reply.len);
     request->return_path.reply.data = request->reply;
-    if (!timers_set(&shard->timers, &request->deadline.timer, due_ns))
-        goto failed;
-    if (!table_add(&r->requests, bytes_hash(bytes_of(request->subject, sizeof request->subject)),
-                   request))
-        goto untime;
+    if (!timers_set(&shard->timers, &request->deadline.timer, due_ns) ||
+        !table_add(&r->requests, bytes_hash(bytes_of(request->subject, sizeof request->subject)),
+                   request)) {
+        timers_cancel(&shard->timers, &request->deadline.timer);
+        free(request);
+        return false;
+    }
     QUEUE_ADD(requester, request);
     if (requester->count++ == 0)
         account_ref(requester->account);
     requester->reply_bytes += return_path->reply.len;
     memcpy(subject, request->subject, sizeof request->subject);
     return true;
-untime:
-    timers_cancel(&shard->timers, &request->deadline.timer);
-failed:
-    free(request);
-    return false;
 }
 
 /* --- end and check ---------------------------------------------------------------------------- */
