@@ -317,7 +317,7 @@ void account_links_sweep(struct shard *home)
         entry->load.is_needed = is_needed;
         if (is_needed) {
             entry->links->is_found = false;
-        } else if (entry->account != NULL && has_imports(entry)) {
+        } else if (entry->account != NULL && has_imports(entry) && account_is_idle(&entry->load)) {
             /* <next_changed> is free to use: an account with a pending change is not idle. */
             entry->next_changed = unused;
             unused = entry;

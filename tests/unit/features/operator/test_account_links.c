@@ -569,6 +569,28 @@ Test(account_links, lack_of_memory_during_a_change_leaves_no_link_behind)
     cr_expect_eq(table_count(&loaded_accounts_of(fixture.shards[SHARD_HOME])->by_key), 0);
 }
 
+Test(account_links, an_importer_with_a_client_stays_loaded_after_memory_ran_out)
+{
+    struct loaded_accounts *all = loaded_accounts_of(fixture.shards[SHARD_HOME]);
+    bool has_failed = true;
+
+    push("Ashop", "");
+    push("Aweb", "");
+    log_in(1, "Aweb", "");
+    for (uint32_t nth = 1; has_failed; nth++) {
+        struct account_claims *claims;
+
+        push("Aweb", "");
+        claims = store("Aweb", "", test_json("'imports':[%s]", both("Ashop", "a")));
+        out_of_memory_begin(nth, false);
+        listener.changed(listener.arg, claims);
+        has_failed = out_of_memory_end();
+        settle();
+        account_links_sweep(fixture.shards[SHARD_HOME]);
+        cr_assert_not_null(loaded_accounts_find(all, test_key("Aweb"))->claims, "number %u", nth);
+    }
+}
+
 /* --- many importers --------------------------------------------------------------------------- */
 
 enum { IMPORTERS = 40, SERVICES = 16 };
