@@ -12,8 +12,8 @@
 #define MESSAGE_NS_MAX (5 * CLOCK_NS_PER_MS)
 #define DEBT_NS_MAX (40 * CLOCK_NS_PER_MS)
 
-/* Under memory pressure, the cost of messages whose consumers all *lag*, which means that they have over PACE_LAG_BYTES
- * pending. */
+/* Under memory pressure, the cost of a client's messages whose consumers all *lag*, which means that they have over
+ * PACE_LAG_BYTES pending. A link does not pay it, because the messages of all other clients would wait too. */
 #define LAG_NS_PER_BYTE 1540 /* 650 kB/s */
 #define LAG_DEBT_NS_MAX (100 * CLOCK_NS_PER_MS)
 
@@ -43,7 +43,8 @@ void pace_note_backlog(const struct peer *consumer, size_t pending, const struct
 {
     struct shard *shard = consumer->shard;
     bool may_slow = !consumer->is_end_user && !peer_has_stopped(consumer);
-    bool is_between_links = from->client_ref.type != PEER_CLIENT && consumer->type != PEER_CLIENT;
+    bool is_from_client = from->client_ref.type == PEER_CLIENT;
+    bool is_between_links = !is_from_client && consumer->type != PEER_CLIENT;
     /* Its socket has room, so it is the node that cannot write as fast as the publisher sends. */
     bool is_written_late = receivers > HIGH_FANOUT && pending > PACE_LAG_BYTES &&
                            consumer->type == PEER_CLIENT && consumer->blocked_ns == 0;
@@ -52,7 +53,7 @@ void pace_note_backlog(const struct peer *consumer, size_t pending, const struct
         (may_slow && !is_between_links && pending >= pace_behind_bytes(consumer)))
         pace_note_behind(&shard->pace, messages);
     shard->pace.has_lagging |=
-        may_slow && shard->memory.is_under_pressure && pending > PACE_LAG_BYTES;
+        may_slow && is_from_client && shard->memory.is_under_pressure && pending > PACE_LAG_BYTES;
 }
 
 /* --- publishers ------------------------------------------------------------------------------- */

@@ -280,18 +280,23 @@ function readSlowly(socket) {
     });
 }
 
-it('closes no slow subscriber when a burst arrives on a route', async (t) => {
+it('closes slow subscribers instead of stalling the route that feeds them', async (t) => {
     const nodes = [];
     await addNode(t, nodes, 'max_memory: 128mb');
     await addNode(t, nodes, '');
     const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood ${i}\r\n`)));
+    const bystander = await join(nodes[0], {}, 'SUB other 1\r\n');
     const publisher = await join(nodes[1]);
     await until(async () => await say(publisher, 'PUB flood 5\r\nfirst\r\n') && readers[4].tail.includes('first'));
     readers.forEach(readSlowly);
-    while (!nodes[0].log.includes('slow_publishers')) await say(publisher, pub('flood', 1000).repeat(1000));
-    await say(publisher, `${pub('flood', 1000).repeat(4000)}PUB flood 3\r\nend\r\n`);
-    await until(() => readers.every((socket) => socket.tail.includes('end') || socket.destroyed));
-    for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed|message.lost/, node.log);
+    while (!nodes[0].log.includes('memory.closed')) {
+        await say(publisher, pub('flood', 1000).repeat(1000));
+        const [{ pending_size: pending }] = (await nodes[1].page('routez')).routes;
+        assert.ok(pending < 100 * MIB, `${pending} bytes wait for the route`);
+    }
+    await say(publisher, 'PUB other 3\r\nend\r\n');
+    await until(() => bystander.tail.includes('end'));
+    for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed kind=route|cluster.left/, node.log);
 });
 
 // Each message arrives alone, so it is the only one in the block that the node reads it into.

@@ -84,6 +84,8 @@ const NAMED = {
         subscribers: [fast(0), fast(2)], services: [bystander(0, 1)] },
     queue_across_routes: { ...cluster(), publishers: [burst(0, 200 * MB)],
         subscribers: [queued(fast(1)), queued(slow(2, 10 * MB))], services: [bystander(0, 2)] },
+    slow_workers_fill_a_node: { ...cluster(), maxMemoryMib: 256, seconds: 8, publishers: [feed(0, 80 * MB)],
+        subscribers: [queued(slow(1, MB, 6))], services: [bystander(0, 1)] },
 
     // Two hubs and a leaf node
     service_events_over_leaf: { ...leaf(20), subscribers: [fast(1)], services: [emitter(2, 2, 6.5 * MB, 500)] },
@@ -99,6 +101,8 @@ const NAMED = {
         services: [bystander(2, 0), bystander(2, 2)] },
     slow_behind_leaf: { ...leaf(), publishers: [burst(0, 150 * MB)], subscribers: [slow(2, 25 * MB)],
         services: [bystander(0, 2)] },
+    slow_workers_fill_a_hub: { ...leaf(), maxMemoryMib: 256, seconds: 8, publishers: [feed(2, 80 * MB)],
+        subscribers: [queued(slow(1, MB, 6))], services: [bystander(2, 1)] },
     hung_leaf_node: { ...leaf(), hung: { node: 2 }, publishers: [feed(0, 50 * MB)], subscribers: [fast(1), fast(2)],
         services: [bystander(0, 1)] },
 };

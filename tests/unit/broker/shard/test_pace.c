@@ -306,8 +306,16 @@ Test(pace, under_memory_pressure_messages_cost_more_if_all_their_consumers_lag)
     expect_cost_on_each_shard("foo", 20);
     expect_cost_on_each_shard("bar", 0);
     cr_expect_eq(cost_ms(0, "foo", 10), 100);
+}
+
+Test(pace, under_memory_pressure_a_link_does_not_wait_for_consumers_that_lag)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++)
+        consumer(shard, "foo");
+    fill("foo", 2);
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
     fake_route_sayf(b, "RMSG $G foo 13000\r\n%s\r\n", large('x', 13000));
-    cr_expect_eq(take_debt_ms(&b->route->peer), 20);
+    cr_expect_eq(take_debt_ms(&b->route->peer), 0);
 }
 
 Test(pace, under_memory_pressure_a_fast_subscriber_on_any_shard_keeps_its_feed)
