@@ -10,7 +10,6 @@
 #include "lib/base/minmax.h"
 #include "lib/json/read.h"
 
-#include <inttypes.h>
 #include <libsmartcols.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -6,7 +6,6 @@
 #include "lib/settings/settings_show.h"
 #include "lib/settings/settings_value.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <strings.h>

@@ -13,7 +13,6 @@
 #include <jansson.h>
 #include <mbedtls/version.h>
 #include <sodium.h>
-#include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 

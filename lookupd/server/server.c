@@ -13,7 +13,6 @@
 #include "lookupd/registry/choice/choice.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <string.h>
 
 #define NATS_PORT 4222

@@ -1,6 +1,5 @@
 #include "lookupd/server/settings_table.h"
 
-#include "lib/base/clock.h"
 #include "lib/base/ip_network.h"
 #include "lib/nats/version.h"
 #include "lib/net/address.h"
@@ -12,8 +11,6 @@
 #include "lookupd/registry/members/member.h"
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/server/options.h"
-
-#include <assert.h>
 
 enum section {
     SECTION_SERVER,

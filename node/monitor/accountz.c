@@ -7,7 +7,6 @@
  *
  * This file also has some helpers that other endpoints share. handlers.h describes them. */
 #include "lib/base/clock.h"
-#include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"

@@ -8,7 +8,6 @@
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/route_session.h"
-#include "node/broker/session/turn.h"
 #include "node/config/auth.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/handshake.h"

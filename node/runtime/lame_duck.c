@@ -5,7 +5,6 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/membership.h"
-#include "node/runtime/loop/connection.h"
 #include "node/runtime/node.h"
 
 #include <stdlib.h>

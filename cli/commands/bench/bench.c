@@ -1,7 +1,6 @@
 /* natter bench pub, sub, request: measures how fast a server is. */
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
-#include "cli/client/connection.h"
 #include "cli/client/outgoing.h"
 #include "cli/commands/bench/bench_result.h"
 #include "cli/commands/bench/load_target.h"

@@ -7,7 +7,6 @@
 #include "lib/json/read.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,6 @@
 #include "cli/client/context.h"
 #include "cli/client/credentials.h"
 #include "cli/commands/local/ask.h"
-#include "cli/print/output.h"
 #include "cli/print/table.h"
 
 #include <assert.h>

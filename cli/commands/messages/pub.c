@@ -5,7 +5,6 @@
 #include "cli/commands/messages/payload.h"
 #include "cli/commands/messages/template.h"
 #include "cli/commands/messages/trace_tree.h"
-#include "cli/print/output.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 

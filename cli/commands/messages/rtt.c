@@ -2,7 +2,6 @@
 #include "cli/base/report.h"
 #include "cli/client/connection.h"
 #include "cli/client/server_url.h"
-#include "cli/print/output.h"
 #include "cli/print/table.h"
 #include "lib/base/clock.h"
 #include "lib/base/secret.h"

@@ -1,7 +1,6 @@
 /* natter account info: the user, account and permissions of a connection. */
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
-#include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "lib/nats/nkey.h"

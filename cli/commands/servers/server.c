@@ -1,5 +1,4 @@
 /* natter server list, info: the servers of a cluster. */
-#include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"

@@ -4,7 +4,6 @@
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
-#include "lib/json/read.h"
 
 #include <assert.h>
 #include <string.h>

@@ -2,8 +2,6 @@
 #include "cli/base/quantity.h"
 #include "cli/client/answers.h"
 #include "cli/commands/servers/check.h"
-#include "cli/print/output.h"
-#include "cli/print/rows.h"
 #include "cli/query/server_source.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"

@@ -1,5 +1,4 @@
 /* natter top: a live table of servers, clients or subjects. */
-#include "cli/base/quantity.h"
 #include "cli/base/report.h"
 #include "cli/commands/servers/top_rows.h"
 #include "cli/commands/servers/traffic.h"
@@ -13,7 +12,6 @@
 
 #include <assert.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 

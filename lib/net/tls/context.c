@@ -14,7 +14,6 @@
 #include "lib/net/tls/signature.h"
 #include "lib/net/tls/trust.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <glob.h>
 #include <limits.h>

@@ -4,8 +4,6 @@
 #include "lib/json/read.h"
 #include "lookupd/registry/members/account_names.h"
 
-#include <stdlib.h>
-
 #define ROWS_BYTES_MAX ((size_t)8 << 20)
 
 /* The node that has answered. */

@@ -4,7 +4,6 @@
  * instance has one check. Consul's "Node" is the machine of the instance, which its address names. */
 #include "lib/base/text.h"
 #include "lib/json/put.h"
-#include "lib/json/read.h"
 #include "lookupd/discovery/api/endpoints.h"
 #include "lookupd/discovery/api/query.h"
 #include "lookupd/registry/members/member.h"

@@ -4,7 +4,6 @@
 #include "lib/base/secret.h"
 #include "lib/base/text.h"
 #include "lib/nats/version.h"
-#include "lookupd/registry/members/events.h"
 #include "lookupd/registry/members/member.h"
 
 #include <stdio.h>

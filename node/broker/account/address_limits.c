@@ -1,6 +1,5 @@
 #include "node/broker/account/address_limits.h"
 
-#include "node/broker/account/account.h"
 #include "node/config/options.h"
 
 #include <stdlib.h>

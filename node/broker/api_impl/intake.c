@@ -9,7 +9,6 @@
 #include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/subscriber.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"

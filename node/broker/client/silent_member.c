@@ -5,7 +5,6 @@
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
-#include "node/broker/client/client_protocol.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 

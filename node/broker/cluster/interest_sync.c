@@ -1,7 +1,6 @@
 #include "node/broker/cluster/interest_sync.h"
 
 #include "lib/base/buffer.h"
-#include "lib/base/clock.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
 #include "node/broker/cluster/pending_interest.h"

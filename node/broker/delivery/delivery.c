@@ -1,7 +1,5 @@
 #include "node/broker/delivery/delivery.h"
 
-#include "lib/base/clock.h"
-#include "lib/nats/headers.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/account.h"

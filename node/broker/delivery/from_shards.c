@@ -9,8 +9,6 @@
  * the sender's plan was built. source.stamp is the version of a stored message (api/store.h). */
 #include "node/broker/account/account.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/shard/broker.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard_messages.h"
 
 #include <assert.h>

@@ -5,7 +5,6 @@
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/client/stored.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/cluster/route.h"

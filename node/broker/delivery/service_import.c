@@ -19,7 +19,6 @@
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/authority.h"
 #include "node/config/permissions.h"

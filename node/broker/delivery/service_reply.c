@@ -2,7 +2,6 @@
 
 #include "lib/base/list.h"
 #include "lib/nats/subject.h"
-#include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/shard/peer.h"

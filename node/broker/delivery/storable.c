@@ -4,16 +4,12 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
-#include "node/broker/delivery/service_import.h"
-#include "node/broker/delivery/service_reply.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/authority.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #define ANSWER_MARK "_sys_."
 #define RETAIN_MARK "_sys_.*"

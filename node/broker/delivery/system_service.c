@@ -1,7 +1,6 @@
 #include "node/broker/delivery/system_service.h"
 
 #include "node/broker/client/client.h"
-#include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/tracing.h"

@@ -1,7 +1,6 @@
 #include "node/broker/session/client_session.h"
 
 #include "lib/base/log.h"
-#include "lib/nats/jetstream.h"
 #include "lib/nats/micro.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
@@ -14,8 +13,6 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
-#include "node/broker/delivery/service_reply.h"
-#include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/end_user_limits.h"

@@ -6,7 +6,6 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
-#include "node/broker/client/stored.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/broker.h"

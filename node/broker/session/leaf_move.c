@@ -1,7 +1,6 @@
 #include "node/broker/session/leaf_move.h"
 
 #include "lib/base/clock.h"
-#include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"

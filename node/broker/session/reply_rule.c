@@ -6,7 +6,6 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/stored.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/leafnode/leaf.h"

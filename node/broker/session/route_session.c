@@ -5,7 +5,6 @@
 #include "lib/nats/connect.h"
 #include "lib/nats/route_parser.h"
 #include "node/broker/account/subscription.h"
-#include "node/broker/cluster/gossip.h"
 #include "node/broker/cluster/interest_sync.h"
 #include "node/broker/cluster/key_sharing.h"
 #include "node/broker/cluster/lanes.h"

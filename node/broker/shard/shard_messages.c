@@ -3,7 +3,6 @@
 #include "lib/base/text.h"
 #include "lib/nats/message_trace.h"
 #include "node/broker/api/intake.h"
-#include "node/broker/shard/lost.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 

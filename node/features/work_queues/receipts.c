@@ -8,7 +8,6 @@
  *
  * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
  * run on the home shard. */
-#include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "node/broker/api/protocol.h"
 #include "node/config/auth.h"

@@ -6,7 +6,6 @@
 #include "lib/json/read.h"
 #include "lib/nats/server_request.h"
 #include "node/broker/client/client.h"
-#include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdio.h>

@@ -2,7 +2,6 @@
 
 #include "lib/base/clock.h"
 #include "lib/nats/server_request.h"
-#include "node/broker/shard/broker.h"
 #include "node/monitor/handlers.h"
 
 #include <stdio.h>

@@ -1,7 +1,6 @@
 /* http_module: the option websocket.http, and the tables through which the broker calls this module. It also reports a
  * problem to monitoring while most requests are refused for their origin or a limit of connections. That usually means
  * a mistake in the configuration. */
-#include "lib/nats/server_info.h"
 #include "lib/settings/program.h"
 #include "node/protocols/http/http_client.h"
 

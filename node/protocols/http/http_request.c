@@ -3,7 +3,6 @@
  *
  * The functions of the phases return false if the request cannot go on now: it waits, or was refused. */
 #include "lib/base/random.h"
-#include "lib/nats/subject.h"
 #include "lib/net/http/login.h"
 #include "node/broker/api/history.h"
 #include "node/config/permissions.h"

@@ -3,7 +3,6 @@
  * of the parameter "lifetime". http_response.c writes the events, and docs/reference/http.md describes the parameters.
  *
  * Unless their comment or name says otherwise, functions return false if the request waits, or was refused. */
-#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/settings/program.h"
 #include "node/broker/api/history.h"

@@ -1,7 +1,6 @@
 #include "node/runtime/loop/input.h"
 
 #include "lib/base/clock.h"
-#include "lib/base/minmax.h"
 #include "lib/net/tls/stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"

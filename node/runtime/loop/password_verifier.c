@@ -6,7 +6,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/config/credentials.h"
 #include "node/config/token_keys.h"
-#include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/worker.h"
 
 #include <stddef.h>

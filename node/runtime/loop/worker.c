@@ -13,7 +13,6 @@
 #include "node/runtime/loop/shared_lock.h"
 #include "node/runtime/loop/unfinished_logins.h"
 
-#include <assert.h>
 #include <malloc.h>
 #include <sched.h>
 #include <stdlib.h>

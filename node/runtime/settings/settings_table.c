@@ -3,9 +3,7 @@
 #include "lib/base/ip_network.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/shared_options.h"
-#include "node/broker/delivery/plan.h"
 #include "node/broker/shard/broker.h"
-#include "node/broker/shard/shard.h"
 #include "node/config/options.h"
 #include "node/runtime/settings/port_access.h"
 
