@@ -66,18 +66,21 @@ static const char *find_login_problem(struct node *node)
 
 static void collect_refusals(const struct broker *broker, struct monitor_facts *facts)
 {
-    if (is_recent(broker->subscription_limit_ns, REFUSAL_NS))
+    if (is_recent(broker->subscription_limit_ns, REFUSAL_NS)) {
         facts->limit_problem = "A backend has reached limits.max_subscriptions (Helm: "
                                "serviceAccounts.maxSubscriptions). "
                                "Search the node's log for \"client.subscription_limit\".";
-    if (is_recent(broker->denied_response_ns, REFUSAL_NS))
+    }
+    if (is_recent(broker->denied_response_ns, REFUSAL_NS)) {
         facts->reply_problem = "A response was denied. To respond after a reconnect, a pod needs "
                                "publish: [_REPLY.CALLER.>] in serviceAccounts.grants. "
                                "Search the node's log for \"client.response_denied\".";
-    if (is_recent(broker->wrong_inbox_ns, REFUSAL_NS))
+    }
+    if (is_recent(broker->wrong_inbox_ns, REFUSAL_NS)) {
         facts->inbox_problem = "A client gets no replies. Set its inbox prefix, which for a pod is "
                                "_REPLY.NAMESPACE, and for an end user _INBOX._user.NAME. "
                                "Search the node's log for \"client.wrong_inbox\".";
+    }
 }
 
 /* A node counts as full for this long after it has refused a client for lack of memory or file descriptors. Otherwise

@@ -228,10 +228,12 @@ static bool check_options(const struct register_options *o)
                      o->address);
         return false;
     }
-    if (o->config_dir != NULL && describes_service(o))
+    if (o->config_dir != NULL && describes_service(o)) {
         report_error("with --config-dir, the files describe the services; remove NAME, COMMAND, "
                      "--port, --tag, --meta and the options of checks");
-    else if (o->config_dir == NULL && o->validates)
+        return false;
+    }
+    if (o->config_dir == NULL && o->validates)
         report_error("--validate needs --config-dir");
     else if (o->config_dir == NULL && o->name == NULL)
         report_error("NAME is missing; see 'natter register --help'");

@@ -196,6 +196,7 @@ static bool add_vacant(struct accounts *accounts)
     if (*page == NULL && accounts->more_buckets == NULL)
         accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
     if (*page == NULL && accounts->more_buckets != NULL)
+        /* The page comes first: NOLINTNEXTLINE(clang-analyzer-unix.MallocSizeof) */
         *page = calloc(1, sizeof(struct further_page));
     if (*page == NULL)
         return false;

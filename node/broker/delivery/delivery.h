@@ -256,10 +256,11 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
 {
     if (pending < d->shard->pace.least_pending)
         d->shard->pace.least_pending = pending;
-    if (pending > PACE_BACKLOG_BYTES_MIN && to != NULL)
+    if (pending > PACE_BACKLOG_BYTES_MIN && to != NULL) {
         pace_note_backlog(to, pending, &d->source,
                           (struct pace_amount){what->tail_bytes, what->count},
                           plan_receiver_count(d->current.plan));
+    }
 }
 
 /* Counts <count> copies of messages of the current batch as lost: see lost.h. <p> is the connection that the reason is

@@ -39,11 +39,12 @@ static void log_excess(struct peer *p, struct rate_limit *rate_limit, bool is_us
 {
     uint64_t count = rate_limit_note_excess(rate_limit, p->shard->now_ns);
 
-    if (is_user_limit && p->is_end_user)
+    if (is_user_limit && p->is_end_user) {
         peer_note_limit(p, atomic_load(&rate_limit->bytes.full_at_ns) >
                                    atomic_load(&rate_limit->messages.full_at_ns)
                                ? END_USER_BYTES
                                : END_USER_MESSAGES);
+    }
     if (count == 0)
         return;
     log_event(LOG_INFO, "quota.exceeded", "of=%s account=\"%s\" user=\"%.100s\" %s=%llu",

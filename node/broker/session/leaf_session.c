@@ -577,11 +577,12 @@ static bool may_use_reply(struct leaf *leaf, struct bytes reply)
 /* nats-server needs no permission for these responses, so a configuration that was written for it may lack one. */
 static void explain_denial(const struct leaf *leaf, struct bytes subject)
 {
-    if (bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) && leaf->dial == NULL)
+    if (bytes_start_with(subject, bytes_of_str(SERVICE_REPLY_PREFIX)) && leaf->dial == NULL) {
         log_ratelimited(LOG_WARN, "leafnode.response_denied",
                         "peer=\"%s\" user=\"%s\" reason=\"%s\"", leaf->name,
                         login_user_name(&leaf->login),
                         "to serve an import, the user needs a publish permission for _R_.>");
+    }
 }
 
 static enum status on_message(struct link *link, const struct route_event *e,

@@ -69,11 +69,12 @@ const char *reply_rule_check(struct peer *sender, struct bytes reply)
 {
     const char *fault = find_fault(sender, reply);
 
-    if (fault != NULL)
+    if (fault != NULL) {
         log_ratelimited(LOG_WARN, "reply.denied",
                         "kind=%s cid=%llu user=\"%s\" reply=\"%.*s\" reason=\"%s\"",
                         sender->kind->name, (unsigned long long)sender->cid,
                         login_user_name(login_of(sender)), BYTES_ARG(reply), fault + strlen("; "));
+    }
     return fault;
 }
 

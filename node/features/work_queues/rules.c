@@ -125,16 +125,17 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
             read_members(r, entry, &rule);
         if (r->errors != errors)
             continue;
-        if (rule.subject == NULL || rule.group == NULL)
+        if (rule.subject == NULL || rule.group == NULL) {
             auth_report(r, entry->place, "work_queues: an entry needs a subject and a group");
-        else if (rule.max_wait_ns == 0)
+        } else if (rule.max_wait_ns == 0) {
             auth_report(
                 r, entry->place,
                 "work_queues: an entry needs max_wait, the time that a job may stay queued. "
                 "For requests, use the callers' timeout minus twice the duration of a job. "
                 "For background jobs, use a separate entry with up to 10m");
-        else
+        } else {
             add_rule(r, entry->place, &rule, account);
+        }
     }
 }
 
