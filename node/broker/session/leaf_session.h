@@ -26,8 +26,6 @@
 #ifndef NATTER_NODE_BROKER_SESSION_LEAF_SESSION_H
 #define NATTER_NODE_BROKER_SESSION_LEAF_SESSION_H
 
-#include "lib/nats/status.h"
-
 #include <stdbool.h>
 
 struct leaf;

@@ -24,7 +24,6 @@
 #ifndef NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_ACCOUNT_CONNECTIONS_H
 #define NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_ACCOUNT_CONNECTIONS_H
 
-#include "lib/base/bytes.h"
 #include "node/broker/api/feature.h"
 #include "node/monitor/facts.h"
 

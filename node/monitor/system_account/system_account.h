@@ -17,7 +17,6 @@
 #ifndef NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_ACCOUNT_H
 #define NATTER_NODE_MONITOR_SYSTEM_ACCOUNT_SYSTEM_ACCOUNT_H
 
-#include "lib/base/buffer.h"
 #include "node/broker/account/usage.h"
 #include "node/broker/api/deadline.h"
 #include "node/broker/cluster/cluster.h"
