@@ -202,12 +202,16 @@ static inline bool lacks_memory(struct shard *shard)
            shard->is_out_of_memory(shard);
 }
 
-#define SPARED_BYTES ((size_t)16 << 10) /* a receiver that needs less memory is not closed */
+/* All clients share this part of the memory limit equally. One that needs less than its share is not closed. */
+#define SPARED_PART 16
 
 /* Closes <p> in place of giving it <count> messages, which need <bytes>. False if it is spared, or closed already. */
 static bool close_for_memory(struct peer *p, uint32_t count, size_t bytes)
 {
-    if (p->is_closing || p->outbox.pending + bytes < SPARED_BYTES)
+    uint64_t clients = atomic_load(&p->shard->broker->connections);
+
+    if (p->is_closing ||
+        (p->outbox.pending + bytes) * clients < p->shard->memory.limit_bytes / SPARED_PART)
         return false;
     delivery_lose(p->shard, LOSS_OUT_OF_MEMORY, count, p);
     peer_close(p, STATUS_OUT_OF_MEMORY);

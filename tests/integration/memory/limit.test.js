@@ -230,6 +230,15 @@ it('keeps to its limit when one message goes to 100,000 sids', (t) => staysInCon
 
 it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { clients: 40, sids: 50, size: 2000, reloads: true }));
 
+it('keeps to its limit when a few messages go to thousands of clients with different sids', async (t) => {
+    const node = await startMember(t, 'max_memory: 48mb');
+    const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 8000);
+    await say(await join(node), pub('flood', 4000).repeat(3));
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB with ${readers.length} clients`);
+    assert.ok(peakBytes(node) < 64 * MIB, `${peakBytes(node) / MIB} MiB`);
+    closeAll(readers);
+});
+
 it('closes no reader when a burst to thousands of sids takes half of its memory', async (t) => {
     const node = await startMember(t, 'max_memory: 192mb');
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
