@@ -129,6 +129,8 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
+#define MANY_FORMS 256 /* see <is_one_of_many> */
+
 /* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
  * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
  * that the client has subscribed to. Only NATS clients, whose sid shows the subscription, see that subject from another
@@ -145,6 +147,7 @@ static inline bool set_form(struct delivery *d, const struct subscription *sub,
         subject = d->source.stored_subject;
     if (name.len > 0 && delivery_has_ordinary_reply(d))
         form->reply_cut = BATCH_WHOLE_REPLY;
+    form->is_one_of_many = d->current.plan->group_count + d->current.plan->queue_count > MANY_FORMS;
     message->subject = subject;
     if (format != NULL) {
         message->is_stored = (d->source.flags & MESSAGE_STORED) != 0;
@@ -190,8 +193,9 @@ static inline bool render_for(struct shard *shard, const struct subscription *su
     return batch_render(&shard->delivery->batch, choose_writer(shard, receivers), form, what);
 }
 
-/* Whether to make no further copy of the current batch. Each sid and queue group needs its own, so 4 kB for 100,000
- * sids take 400 MB, and the runtime frees memory only at the end of a turn. False for a plan with few copies. */
+/* Whether to make no further copy of the current batch. Each sid and queue group needs its own, so 4 kB of short
+ * messages for 100,000 sids take 400 MB, and the runtime frees memory only at the end of a turn. False for a plan with
+ * few copies. */
 #define UNCHECKED_COPIES_MAX 32
 static inline bool lacks_memory(struct shard *shard)
 {
@@ -203,7 +207,7 @@ static inline bool lacks_memory(struct shard *shard)
 }
 
 /* All clients share this part of the memory limit equally. One that needs less than its share is not closed. */
-#define SPARED_PART 16
+#define SPARED_PART 32
 
 /* Closes <p> in place of giving it <count> messages, which need <bytes>. False if it is spared, or closed already. */
 static bool close_for_memory(struct peer *p, uint32_t count, size_t bytes)

@@ -359,8 +359,9 @@ static size_t head_bytes_max(const struct batch *batch, const struct form *form)
 /* Whether the payload is so large that outboxes refer to the input block instead of a copy. */
 static bool shares_tail(const struct batch *batch, const struct form *form, const struct message *m)
 {
-    return m->tail_len >= BATCH_SHARE_BYTES && batch->input_block != NULL &&
-           (form->headers || m->tail_len - m->header_len >= BATCH_SHARE_BYTES);
+    return m->tail_len >= BATCH_SHARE_BYTES_OF_MANY && batch->input_block != NULL &&
+           m->tail_len - (form->headers ? 0 : m->header_len) >=
+               (form->is_one_of_many ? BATCH_SHARE_BYTES_OF_MANY : BATCH_SHARE_BYTES);
 }
 
 static void add_piece(struct batch *batch, struct block *block, const char *data, size_t len)

@@ -33,8 +33,9 @@
 
 #define BATCH_MAX 1024
 #define BATCH_SHARE_BYTES 4096
-#define BATCH_WHOLE_REPLY SIZE_MAX /* see <reply_cut> */
-#define BATCH_END UINT16_MAX       /* marks the end of a chain of messages */
+#define BATCH_SHARE_BYTES_OF_MANY 256 /* the same for a form that <is_one_of_many> */
+#define BATCH_WHOLE_REPLY SIZE_MAX    /* see <reply_cut> */
+#define BATCH_END UINT16_MAX          /* marks the end of a chain of messages */
 
 struct message {
     const char *tail;
@@ -127,6 +128,7 @@ struct form {
     char server_letter;
     bool has_origin; /* the prefix names a cluster of leaf nodes */
     bool headers;
+    bool is_one_of_many; /* the batch is rendered in hundreds of forms, so copies would take long */
     enum form_shape shape;
 };
 

@@ -226,27 +226,31 @@ it('keeps to its limit when a burst goes to thousands of sids', (t) => staysInCo
 
 it('keeps to its limit when a burst goes to thousands of queue groups', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000, hasGroups: true }));
 
-it('keeps to its limit when one message goes to 100,000 sids', (t) => staysInContainer(t, { clients: 10, sids: 10_000, size: 4000 }));
+it('keeps to its limit when one batch goes to 100,000 sids', (t) => staysInContainer(t, { clients: 10, sids: 10_000, size: 240 }));
 
 it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { clients: 40, sids: 50, size: 2000, reloads: true }));
 
-it('keeps to its limit when a few messages go to thousands of clients with different sids', async (t) => {
+it('keeps to its limit when short messages go to thousands of clients with different sids', async (t) => {
     const node = await startMember(t, 'max_memory: 48mb');
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 8000);
-    await say(await join(node), pub('flood', 4000).repeat(3));
+    await say(await join(node), pub('flood', 200).repeat(60));
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB with ${readers.length} clients`);
     assert.ok(peakBytes(node) < 64 * MIB, `${peakBytes(node) / MIB} MiB`);
     closeAll(readers);
 });
 
-it('closes no reader when a burst to thousands of sids takes half of its memory', async (t) => {
-    const node = await startMember(t, 'max_memory: 192mb');
+async function keepsReaders(t, memory, burst) {
+    const node = await startMember(t, `max_memory: ${memory}`);
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
-    await say(await join(node), `${pub('flood', 4000).repeat(8)}PUB flood 3\r\nend\r\n`);
+    await say(await join(node), `${burst}PUB flood 3\r\nend\r\n`);
     await until(() => readers.filter(({ tail }) => tail.includes('end')).length === 3000);
     assert.doesNotMatch(node.log, /memory.closed|message.lost/);
     closeAll(readers);
-});
+}
+
+it('closes no reader when a burst to thousands of sids takes half of its memory', (t) => keepsReaders(t, '192mb', pub('flood', 200).repeat(140)));
+
+it('shares long payloads between thousands of sids', (t) => keepsReaders(t, '64mb', pub('flood', 4000).repeat(20)));
 
 // --- clients that grow after their login
 
