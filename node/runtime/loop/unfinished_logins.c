@@ -1,5 +1,6 @@
 #include "node/runtime/loop/unfinished_logins.h"
 
+#include "lib/base/minmax.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
@@ -96,29 +97,54 @@ static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
     return usual_bytes;
 }
 
-/* Keeps the newest unfinished logins that fit into <bytes_max>, and closes the rest. The worker's list begins with
- * the newest connection. */
-static void close_oldest(struct worker *worker, uint64_t bytes_max)
-{
-    uint64_t sums[2] = {0}; /* of those that send, and those that wait */
-    const uint64_t limits[2] = {bytes_max, waiting_limit_bytes(worker, bytes_max)};
+/* The memory of those that send, or of those that wait, during a walk from the newest to the oldest. */
+struct room {
+    uint64_t limit;
+    uint64_t kept;
+    uint64_t ahead; /* of those that the walk has yet to judge */
+};
 
+/* Keeps the newest that fit into half of the room, and the oldest that fit into the rest. */
+static bool keeps(struct room *room, size_t bytes)
+{
+    bool is_kept = room->kept + bytes <= room->limit / 2 || room->kept + room->ahead <= room->limit;
+
+    room->ahead -= min_of(room->ahead, bytes);
+    room->kept += is_kept ? bytes : 0;
+    return is_kept;
+}
+
+static bool is_waiting(const struct connection *conn)
+{
+    return conn->peer == NULL || peer_is_waiting(conn->peer);
+}
+
+static bool is_closing(const struct connection *conn)
+{
+    return conn->peer != NULL && conn->peer->is_closing;
+}
+
+/* The worker's list begins with the newest connection. */
+static void close_excess(struct worker *worker, uint64_t bytes_max)
+{
+    struct room rooms[2] = {{.limit = bytes_max},
+                            {.limit = waiting_limit_bytes(worker, bytes_max)}};
+
+    for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next)
+        rooms[is_waiting(conn)].ahead += is_closing(conn) ? 0 : unfinished_logins_bytes(conn);
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         struct peer *p = conn->peer;
         size_t bytes = unfinished_logins_bytes(conn);
 
         next = conn->next;
-        if (bytes == 0)
+        if (bytes == 0 || (!is_closing(conn) && keeps(&rooms[is_waiting(conn)], bytes)))
             continue;
         if (p == NULL) {
-            if ((sums[1] += bytes) > limits[1])
-                connection_abort(conn);
-            continue;
-        }
-        if (!p->is_closing && (sums[peer_is_waiting(p)] += bytes) > limits[peer_is_waiting(p)])
+            connection_abort(conn);
+        } else {
             peer_close(p, STATUS_UNFINISHED_LOGIN);
-        if (p->is_closing) /* all others could be read before its next turn */
-            worker_free_peer(p);
+            worker_free_peer(p); /* all others could be read before its next turn */
+        }
     }
 }
 
@@ -128,5 +154,5 @@ void unfinished_logins_turn(struct worker *worker)
         return;
     worker->new_login_bytes = 0;
     /* Leave room for the quarter that can arrive before the next walk. */
-    close_oldest(worker, limit_bytes(worker) / 4 * 3);
+    close_excess(worker, limit_bytes(worker) / 4 * 3);
 }

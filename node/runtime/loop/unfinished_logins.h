@@ -1,12 +1,15 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
- * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, the
- * oldest are closed without an error, so that clients try again. Those that wait for the check of their credentials,
+ * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, some
+ * are closed without an error, so that clients try again. Those that wait for the check of their credentials,
  * or only finish writing a response, may have as much again, and more while the node has room, since thousands of
  * clients can reconnect at once.
  *
+ * The newest stay, so that stalled connections cannot lock out fast clients. The oldest stay too: otherwise the retries
+ * of thousands of slow devices would displace each other for ever.
+ *
  * Threads   the connection's worker
- * Cost      One walk through the worker's connections each time a quarter of the limit has arrived. */
+ * Cost      Two walks through the worker's connections each time a quarter of the limit has arrived. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_UNFINISHED_LOGINS_H
 #define NATTER_NODE_RUNTIME_LOOP_UNFINISHED_LOGINS_H
 

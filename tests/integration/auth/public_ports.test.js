@@ -22,7 +22,7 @@ const peakMbOf = (pid) => fs.readFileSync(`/proc/${pid}/status`, 'utf8').match(/
 async function assertBounded(pid, port, text, count = 4000, maxMb = MEMORY_MB) {
     const sockets = [];
     for (let i = 0; i < count; i++) await new Promise((resolve) => (sockets[i] = listen(dial(port))).write(text, 'latin1', resolve));
-    await until(() => sockets.slice(0, count / 2).every(({ isClosed }) => isClosed), 'the oldest are closed');
+    await until(() => sockets.filter(({ isClosed }) => isClosed).length >= count / 2, 'half of them are closed');
     assert.ok(!sockets.at(-1).isClosed);
     const peakMb = peakMbOf(pid);
     console.log(`${count} times ${text.length} bytes: ${peakMb.toFixed()} MB`);
@@ -41,6 +41,17 @@ for (const [port, text] of Object.entries({
         assert.ok(!ann.isClosed);
     });
 }
+
+it('lets a slow login finish while newer ones exceed the bound', { skip }, async (t) => {
+    const node = await startMember(t, NODE);
+    const slow = listen(dial(node.port));
+    slow.write(`CONNECT {"auth_token":"${tokenOf('ann')}"`);
+    await slow.hears(/INFO/);
+    await assertBounded(node.pid, node.port, CONNECT);
+    assert.ok(!slow.isClosed);
+    slow.write('}\r\nPING\r\n');
+    await slow.hears(/PONG/);
+});
 
 const UPGRADE = 'GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: x\r\nSec-WebSocket-Version: 13';
 const LONG = 'x'.repeat(15_000);
