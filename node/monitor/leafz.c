@@ -46,7 +46,7 @@ static void begin_leaf(struct doc *doc, struct peer *peer)
     doc_flag(doc, "is_spoke", leaf->is_hub); /* this node is the leaf node */
     doc_str(doc, "account", leaf->account->name);
     doc_duration(doc, "rtt", leaf->peer.rtt_ns);
-    doc_number(doc, "subscriptions", link_interest_count(&leaf->link));
+    doc_number(doc, "subscriptions", leaf->link.interest_count);
     doc_str(doc, "compression", "off");
     /* only in natter */
     doc_str(doc, "remote_account", leaf->remote_account);

@@ -38,7 +38,7 @@ static void begin_route(struct doc *doc, struct peer *peer)
     doc_number(doc, "pending_size",
                peer->outbox.pending + route->queue.pending + route->queue.lines_pending +
                    lanes_count(route, LANE_PENDING));
-    doc_number(doc, "subscriptions", link_interest_count(&route->link));
+    doc_number(doc, "subscriptions", route->link.interest_count);
     /* the rest is only in natter */
     doc_number(doc, "dropped_msgs", route->link.dropped + lanes_count(route, LANE_DROPPED));
     doc_number(doc, "lanes", lanes_active(route));

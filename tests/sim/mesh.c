@@ -379,8 +379,8 @@ static const char *node_residue_flaw(struct sim_node *node)
         return wrong;
     for (const struct route *r = node->cluster.routes; r != NULL; r = r->next) {
         bool is_of_mesh = sim_route_host(r)->index < node->host.sim->node_count;
-        uint64_t count = link_interest_count(&r->link) -
-                         table_count(link_interest(&r->link, &node->broker.system));
+        uint64_t count =
+            r->link.interest_count - table_count(link_interest(&r->link, &node->broker.system));
 
         if (!is_of_mesh && r->peer.outbox.pending != 0 &&
             node->host.sim->node_count > SIM_SMALL_MAX)

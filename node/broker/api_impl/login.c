@@ -12,7 +12,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/subject_mapping.h"
-#include "node/broker/link/link_interest.h"
+#include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/certificate.h"
@@ -85,7 +85,7 @@ static void check_peer(const struct account_load *load, struct peer *p)
     p->kind->options_changed(p);
     if (load->has_fewer_subscriptions && !p->is_closing && login_of(p)->is_admitted &&
         login_is_at_subscription_limit(p, c != NULL ? client_subscription_count(c)
-                                                    : (uint32_t)link_interest_count(link_of(p))))
+                                                    : (uint32_t)link_of(p)->interest_count))
         peer_close(p, STATUS_NO_SUBSCRIPTIONS_LEFT);
     /* Free a closing peer now, because it may still point to the old imports. */
     if (p->is_closing && p->shard->free_peer != NULL)

@@ -40,7 +40,7 @@ static bool lacks_memory(const struct leaf *leaf)
 enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *change)
 {
     struct shard *shard = leaf->peer.shard;
-    uint32_t count = (uint32_t)link_interest_count(&leaf->link);
+    uint32_t count = (uint32_t)leaf->link.interest_count;
     enum status st;
 
     if (leaf->view.is_withdrawn)
@@ -51,7 +51,7 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
     st = link_set_interest(&leaf->link, leaf->account, change,
                            login_is_at_subscription_limit(&leaf->peer, count));
     /* Close the connection: the other side would never announce a refused subscription again. */
-    return link_interest_count(&leaf->link) > count && lacks_memory(leaf) ? STATUS_NODE_FULL : st;
+    return leaf->link.interest_count > count && lacks_memory(leaf) ? STATUS_NODE_FULL : st;
 }
 
 static struct interest_source source_of_subscription(const struct subscription *sub)

@@ -43,11 +43,6 @@ const struct table *link_interest(const struct link *link, const struct account 
     return index < link->interest_cap ? &link->interest[index] : &none;
 }
 
-uint64_t link_interest_count(const struct link *link)
-{
-    return link->interest_count;
-}
-
 /* Returns the table for this account, created if needed. NULL when out of memory. */
 static struct table *ensure_table(struct link *link, const struct account *account)
 {
@@ -294,7 +289,7 @@ static void remove_all_interest(struct link *link)
 
 void link_end_interest(struct link *link)
 {
-    if (link_interest_count(link) + table_count(&link->stream_imports) <= REMOVED_AT_ONCE_MAX) {
+    if (link->interest_count + table_count(&link->stream_imports) <= REMOVED_AT_ONCE_MAX) {
         remove_all_interest(link);
         return;
     }

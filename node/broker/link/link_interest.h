@@ -14,9 +14,6 @@
 /* Returns the struct subscription of a registered link in an account; the table may be empty. */
 const struct table *link_interest(const struct link *link, const struct account *account);
 
-/* Counts its interest in all accounts. */
-uint64_t link_interest_count(const struct link *link);
-
 /* Returns where a subscription of a link comes from. Any shard may ask while the account is locked. */
 struct interest_source link_interest_source(const struct subscription *sub);
 

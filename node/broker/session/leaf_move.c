@@ -203,10 +203,10 @@ static bool has_interest_of_hub(struct leaf_move *move)
 {
     uint64_t before = move->interest_count;
 
-    move->interest_count = link_interest_count(&move->to->link);
+    move->interest_count = move->to->link.interest_count;
     return keepalive_is_flushed(&move->to->peer) &&
            (move->interest_count <= before ||
-            move->interest_count >= link_interest_count(&move->from->link));
+            move->interest_count >= move->from->link.interest_count);
 }
 
 static void begin_switch(struct leaf_move *move)

@@ -435,7 +435,7 @@ static void close_leaking_subscriber(struct pressure_end *end, struct shard *sha
               (unsigned long long)largest->cid, largest->kind->account_of(largest)->name,
               (unsigned long long)(client_of(largest) != NULL
                                        ? client_subscription_count(client_of(largest))
-                                       : link_interest_count(link_of(largest))),
+                                       : link_of(largest)->interest_count),
               (unsigned long long)largest_bytes);
     peer_close(largest, STATUS_TOO_MANY_SUBSCRIPTIONS);
 }

@@ -333,7 +333,7 @@ Test(accounts_over_routes, other_nodes_can_create_a_limited_number_of_accounts)
     cr_expect_eq(atomic_load(&fixture.broker.accounts.ignored), 7);
     cr_expect_not_null(get_account("shop"), "configured accounts have room");
     fake_route_say(b, "RS+ shop foo\r\n");
-    cr_expect_eq(link_interest_count(&b->route->link), FEW_REMOTE_MAX - 2 + 1);
+    cr_expect_eq(b->route->link.interest_count, FEW_REMOTE_MAX - 2 + 1);
     fake_route_leaves(b);
 }
 

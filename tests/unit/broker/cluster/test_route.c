@@ -95,7 +95,7 @@ Test(route, gateway_operations_are_ignored)
 {
     fake_route_say(b, "RS+ shop foo\r\nA- shop\r\nA+ mill\r\n");
     cr_expect_eq(fake_route_status(b), STATUS_OK);
-    cr_expect_eq(link_interest_count(&b->route->link), 1);
+    cr_expect_eq(b->route->link.interest_count, 1);
     cr_expect_null(accounts_find(&fixture.broker.accounts, bytes_of_str("mill")));
 }
 

@@ -118,7 +118,7 @@ Test(leaf_session, leaf_node_has_the_permissions_of_its_user)
     cr_expect(count_of(text, "\"export\":{\"allow\":[\"up.*\"]}") == 1, "%s", text);
     cr_expect(count_of(text, "\"import\":{\"deny\":[\"secret\"]}") == 1, "%s", text);
     fake_leaf_say(leaf, "LS+ secret\r\nLS+ open\r\n");
-    cr_expect_eq(link_interest_count(&leaf->link), 1);
+    cr_expect_eq(leaf->link.interest_count, 1);
     configure(ALI("subscribe: { deny: secret }, publish: \"up.*\""));
     cr_expect(!leaf->peer.is_closing);
     configure(ALI("publish: \"up.*\""));
@@ -226,7 +226,7 @@ Test(leaf_session, interest_waits_for_the_password_check)
 
     login_answer(fixture.shards[0], leaf->peer.cid, STATUS_OK, check.user, NULL);
     fake_leaf_say(leaf, "");
-    cr_expect_eq(link_interest_count(&leaf->link), 1);
+    cr_expect_eq(leaf->link.interest_count, 1);
     leaf = leaf_with_hashed_password();
     login_answer(fixture.shards[0], leaf->peer.cid, STATUS_NOT_AUTHORIZED, check.user, NULL);
     cr_expect_eq(leaf->peer.status, STATUS_NOT_AUTHORIZED);
@@ -775,7 +775,7 @@ Test(leaf_session, subscriptions_are_limited)
     fixture.options.max_subscriptions = 2;
     fake_leaf_say(leaf, "LS+ a\r\nLS+ b\r\nLS+ c\r\nLS+ a\r\n");
     cr_expect_str_eq(fake_leaf_heard(leaf), "-ERR 'maximum subscriptions exceeded'\r\n");
-    cr_expect_eq(link_interest_count(&leaf->link), 2);
+    cr_expect_eq(leaf->link.interest_count, 2);
 }
 
 Test(leaf_session, invalid_subject_leaves_the_connection_open)

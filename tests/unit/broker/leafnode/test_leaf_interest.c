@@ -252,12 +252,12 @@ static void expect_no_messages_while_it_sheds(struct peer *gone)
     fake_leaf_heard(other);
 
     peer_close(gone, STATUS_PEER_CLOSED);
-    cr_expect_gt(link_interest_count(link_of(gone)), MANY / 2);
+    cr_expect_gt(link_of(gone)->interest_count, MANY / 2);
     say(a, REQUEST "PUB jobs 0\r\n\r\nPUB jobs 0\r\n\r\n");
     cr_expect_eq(count_of(heard(a), "NATS/1.0 503"), 1);
     cr_expect_eq(count_of(fake_leaf_heard(other), "LMSG jobs | w 0\r\n"), 2);
     cr_expect_gt(shed(gone), 2);
-    cr_expect_eq(link_interest_count(link_of(gone)), 0);
+    cr_expect_eq(link_of(gone)->interest_count, 0);
     turn_end(gone->shard);
     cr_expect_eq(follow(fake_leaf_heard(other), is_known), MANY);
 }
@@ -319,7 +319,7 @@ Test(leaf_interest, handover_waits_until_all_interest_is_withdrawn)
     text = fake_leaf_heard(leaf);
     cr_expect_eq(follow(text, is_known), MANY);
     cr_expect_null(strstr(text, "PING"));
-    cr_expect_eq(link_interest_count(&leaf->link), 0);
+    cr_expect_eq(leaf->link.interest_count, 0);
     pass(0.01);
     cr_expect_str_eq(fake_leaf_heard(leaf), "PING\r\n");
 }

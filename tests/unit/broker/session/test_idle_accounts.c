@@ -3,7 +3,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "node/broker/delivery/service_reply.h"
-#include "node/broker/link/link_interest.h"
 #include "node/broker/shard/traffic.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/beside_b.h"
@@ -211,7 +210,7 @@ Test(idle_accounts, inbox_of_a_lookup_daemon_goes_with_its_account)
     }
     b->route->is_lookupd = false;
     cr_expect_null(find("shop"));
-    cr_expect_eq(link_interest_count(&b->route->link), 0);
+    cr_expect_eq(b->route->link.interest_count, 0);
     fixture_check();
 }
 
