@@ -73,12 +73,10 @@ static struct worker *fullest_worker(struct node *node)
 
 static void schedule_next_step(struct lame_duck *duck, double seconds)
 {
-    struct ev_loop *loop = duck->node->workers[0].loop;
+    struct worker *home = &duck->node->workers[0];
 
-    ev_now_update(loop);
-    ev_timer_stop(loop, &duck->timer);
-    ev_timer_set(&duck->timer, seconds, 0);
-    ev_timer_start(loop, &duck->timer);
+    ev_now_update(home->loop);
+    worker_set_timer(home, &duck->timer, seconds);
 }
 
 /* A random time, at least half of a step. */

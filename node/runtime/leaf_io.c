@@ -146,11 +146,8 @@ static void log_failure(struct leaf_dial *dial, bool was_reached, const char *re
 
 static void connect_after(struct leaf_dial *dial, uint64_t pause_ns)
 {
-    struct ev_loop *loop = dial->leaf_io->home->loop;
-
-    ev_timer_stop(loop, &dial->timer);
-    ev_timer_set(&dial->timer, (double)pause_ns / (double)CLOCK_NS_PER_SEC, 0);
-    ev_timer_start(loop, &dial->timer);
+    worker_set_timer(dial->leaf_io->home, &dial->timer,
+                     (double)pause_ns / (double)CLOCK_NS_PER_SEC);
 }
 
 static void retry_after_failure(struct leaf_dial *dial, const char *reason)

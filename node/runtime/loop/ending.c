@@ -33,13 +33,8 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events);
 
 static void set_end_timer(struct connection *conn, double seconds)
 {
-    struct ev_loop *loop = conn->worker->loop;
-    ev_timer *timer = &conn->ending->timer;
-
-    ev_now_update(loop);
-    ev_timer_stop(loop, timer);
-    ev_timer_set(timer, seconds, 0);
-    ev_timer_start(loop, timer);
+    ev_now_update(conn->worker->loop);
+    worker_set_timer(conn->worker, &conn->ending->timer, seconds);
 }
 
 static void start_write_deadline(struct connection *conn)

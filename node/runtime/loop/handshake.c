@@ -102,9 +102,7 @@ static void set_timeout(struct connection *conn, double seconds)
     handshake->seconds = seconds;
     handshake->due_ns = clock_now_ns() + (uint64_t)(seconds * 1e9);
     ev_now_update(conn->worker->loop); /* the loop's time is old if the process was suspended */
-    ev_timer_stop(conn->worker->loop, &handshake->timer);
-    ev_timer_set(&handshake->timer, seconds, 0);
-    ev_timer_start(conn->worker->loop, &handshake->timer);
+    worker_set_timer(conn->worker, &handshake->timer, seconds);
 }
 
 /* Restarts the timeout with its full length. */

@@ -152,6 +152,13 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
         ev_async_send(loop, watcher); /* goes on in the next turn */
 }
 
+void worker_set_timer(struct worker *worker, ev_timer *timer, double seconds)
+{
+    ev_timer_stop(worker->loop, timer);
+    ev_timer_set(timer, seconds, 0);
+    ev_timer_start(worker->loop, timer);
+}
+
 /* --- returning memory to the system ---------------------------------------------------------- */
 
 /* To *trim* is to return free memory to the system. malloc_trim() blocks all shards, for up to 0.1 s after half a
@@ -163,13 +170,6 @@ static void run_posted_tasks(struct ev_loop *loop, ev_async *watcher, int events
 #define TRIM_SHARE_PRESSURE 0.05
 #define TRIM_SLICES 8192 /* in one turn: about a millisecond */
 
-static void trim_after(struct worker *worker, double seconds)
-{
-    ev_timer_stop(worker->loop, &worker->trimmer);
-    ev_timer_set(&worker->trimmer, seconds, 0);
-    ev_timer_start(worker->loop, &worker->trimmer);
-}
-
 static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
 {
     struct worker *worker = timer->data;
@@ -180,7 +180,7 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
     block_pool_trim(&worker->shard.blocks);
     slice_pool_trim(&worker->shard.slices, TRIM_SLICES);
     if (worker->shard.slices.spare != NULL) {
-        trim_after(worker, 0);
+        worker_set_timer(worker, &worker->trimmer, 0);
         return;
     }
     /* The node is about to refuse clients for lack of memory. Cached plans can be rebuilt, so free them. */
@@ -199,7 +199,8 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
 void worker_trim_soon(struct worker *worker)
 {
     if (!ev_is_active(&worker->trimmer))
-        trim_after(worker, TRIM_SECONDS + worker->trim_seconds / TRIM_SHARE);
+        worker_set_timer(worker, &worker->trimmer,
+                         TRIM_SECONDS + worker->trim_seconds / TRIM_SHARE);
 }
 
 /* Under memory pressure, free memory is urgently needed elsewhere in the control group. */
@@ -210,7 +211,7 @@ static void trim_under_pressure(struct worker *worker)
     if (pressure_wants_trim(&worker->pressure) &&
         (!ev_is_active(&worker->trimmer) ||
          ev_timer_remaining(worker->loop, &worker->trimmer) > seconds))
-        trim_after(worker, seconds);
+        worker_set_timer(worker, &worker->trimmer, seconds);
 }
 
 /* --- turns ----------------------------------------------------------------------------------- */

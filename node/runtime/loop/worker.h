@@ -135,6 +135,10 @@ void worker_stop(struct worker *worker);
 void worker_free_closing(struct worker *worker);
 void worker_free_peer(struct peer *p); /* the same for one of them */
 
+/* Makes <timer> fire once, <seconds> after the loop's time, whether or not it is running. That time is old after a long
+ * turn; ev_now_update() renews it. */
+void worker_set_timer(struct worker *worker, ev_timer *timer, double seconds);
+
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
