@@ -165,6 +165,12 @@ static inline bool bytes_take_u64(struct bytes *rest, uint64_t max, uint64_t *ou
 uint32_t bytes_hash(struct bytes b);
 void bytes_hash_set_secret(const void *secret);
 
+/* bytes_hash() of the eight bytes of <number>. */
+static inline uint32_t bytes_hash_number(uint64_t number)
+{
+    return bytes_hash(bytes_of((const char *)&number, sizeof number));
+}
+
 /* Hash that is the same in every process. Peers can produce collisions, so do not use it for tables. */
 uint64_t bytes_digest(struct bytes b, uint64_t seed);
 

@@ -25,14 +25,9 @@ static bool is_entry_of(const void *item, const void *key)
     return ((const struct entry *)item)->network == *(const uint64_t *)key;
 }
 
-static uint32_t network_hash(uint64_t network)
-{
-    return bytes_hash(bytes_of((const char *)&network, sizeof network));
-}
-
 static struct entry *find_entry(const struct address_limits *limits, uint64_t network)
 {
-    return table_find(&limits->entries, network_hash(network), is_entry_of, &network);
+    return table_find(&limits->entries, bytes_hash_number(network), is_entry_of, &network);
 }
 
 static void forget_failures(struct entry *entry, uint64_t now_ns)
@@ -54,7 +49,7 @@ static void drop_if_unused(struct address_limits *limits, struct entry *entry, u
     forget_failures(entry, now_ns);
     if (entry->connections > 0 || entry->failures > 0)
         return;
-    table_remove(&limits->entries, network_hash(entry->network), entry);
+    table_remove(&limits->entries, bytes_hash_number(entry->network), entry);
     free(entry);
 }
 
@@ -90,7 +85,7 @@ static struct entry *take_entry(struct address_limits *limits, uint64_t network,
     if (table_count(&limits->entries) >= ADDRESS_ENTRIES_MAX)
         return NULL;
     entry = calloc(1, sizeof *entry);
-    if (entry == NULL || !table_add(&limits->entries, network_hash(network), entry)) {
+    if (entry == NULL || !table_add(&limits->entries, bytes_hash_number(network), entry)) {
         free(entry);
         return NULL;
     }

@@ -27,7 +27,7 @@ static bool is_interest(const void *item, const void *key)
 static uint32_t hash_of(struct bytes pattern, struct bytes queue, uint64_t origin)
 {
     return interest_change_hash(pattern, queue) ^
-           (origin == 0 ? 0 : bytes_hash(bytes_of((const char *)&origin, sizeof origin)) * 17);
+           (origin == 0 ? 0 : bytes_hash_number(origin) * 17);
 }
 
 static uint32_t table_index(const struct link *link, const struct account *account)

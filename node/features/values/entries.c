@@ -213,15 +213,10 @@ static bool is_share_of(const void *item, const void *end_user)
     return ((const struct share *)item)->end_user == *(const uint64_t *)end_user;
 }
 
-static uint32_t hash_end_user(uint64_t end_user)
-{
-    return bytes_hash(bytes_of((const char *)&end_user, sizeof end_user));
-}
-
 struct entry_set *share_find(const struct table *shares, uint64_t end_user)
 {
     return end_user == 0 ? NULL
-                         : table_find(shares, hash_end_user(end_user), is_share_of, &end_user);
+                         : table_find(shares, bytes_hash_number(end_user), is_share_of, &end_user);
 }
 
 struct entry_set *share_get(struct table *shares, uint64_t end_user)
@@ -231,7 +226,7 @@ struct entry_set *share_get(struct table *shares, uint64_t end_user)
     if (share != NULL || end_user == 0)
         return (struct entry_set *)share;
     share = calloc(1, sizeof *share);
-    if (share == NULL || !table_add(shares, hash_end_user(end_user), share)) {
+    if (share == NULL || !table_add(shares, bytes_hash_number(end_user), share)) {
         free(share);
         return NULL;
     }
@@ -243,7 +238,7 @@ void share_release(struct table *shares, struct entry_set *share)
 {
     if (share->used.bytes > 0)
         return;
-    table_remove(shares, hash_end_user(((struct share *)share)->end_user), share);
+    table_remove(shares, bytes_hash_number(((struct share *)share)->end_user), share);
     free(share);
 }
 

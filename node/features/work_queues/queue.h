@@ -279,9 +279,7 @@ static inline uint64_t queue_now_ns(const struct work_queue *q)
  * node. */
 static inline uint32_t queue_hash(uint64_t number, uint64_t link_cid)
 {
-    uint64_t key = number + (link_cid << 32);
-
-    return bytes_hash(bytes_of((const char *)&key, sizeof key));
+    return bytes_hash_number(number + (link_cid << 32));
 }
 
 /* Makes the home shard serve the queue at the end of its turn. Any shard may call it. */

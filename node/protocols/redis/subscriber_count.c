@@ -77,11 +77,6 @@ static struct redis_node *node_of(const struct shard *shard)
     return module_state(shard, redis_slot);
 }
 
-static uint32_t hash_id(uint64_t id)
-{
-    return bytes_hash(bytes_of((const char *)&id, sizeof id));
-}
-
 static void free_question(struct task *task)
 {
     free(task);
@@ -102,7 +97,7 @@ static void finish(struct count_question *q)
 {
     if (q->back != NULL) {
         timers_cancel(shard_view(q->home).timers, &q->deadline.timer);
-        table_remove(&node_of(q->home)->questions_by_id, hash_id(q->id), q);
+        table_remove(&node_of(q->home)->questions_by_id, bytes_hash_number(q->id), q);
         LIST_REMOVE(q);
     }
     q->count += q->route_count;
@@ -152,7 +147,7 @@ static void ask_routes(struct task *task, struct shard *home)
             q->routes[q->route_count++] = q->routes[i];
     }
     if (q->route_count == 0 || !timers_reserve(view.timers) ||
-        !table_add(&node->questions_by_id, hash_id(q->id), q)) {
+        !table_add(&node->questions_by_id, bytes_hash_number(q->id), q)) {
         finish(q);
         return;
     }
@@ -249,7 +244,7 @@ enum status subscriber_count_on_line(struct link *link, struct bytes words)
     if (!bytes_to_u64(word, UINT32_MAX, &count))
         return STATUS_BAD_ARGUMENTS;
     other.states[redis_slot] = NULL;
-    q = table_find(&node_of(other.shard)->questions_by_id, hash_id(id), has_id, &id);
+    q = table_find(&node_of(other.shard)->questions_by_id, bytes_hash_number(id), has_id, &id);
     if (q != NULL)
         take_answer(q, other.cid, count);
     return STATUS_OK;
