@@ -15,6 +15,8 @@
 
 #include "lib/login/password_thread.h"
 
+#include <stdlib.h>
+
 struct shard;
 
 struct task {
@@ -38,6 +40,12 @@ struct slow_task {
     struct shard *shard;
     struct password_check check;
 };
+
+/* A discard() for a task that is the first member of a struct on the heap, which owns nothing else. */
+static inline void task_free(struct task *task)
+{
+    free(task);
+}
 
 /* Call them on the thread of shard <from>. <to> is the index of a shard, and may be its own. They cannot fail. */
 void task_send(struct shard *from, struct task *task, unsigned to);

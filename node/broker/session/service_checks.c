@@ -189,11 +189,6 @@ struct deregistration {
     char memory[];
 };
 
-static void free_deregistration(struct task *task)
-{
-    free(task);
-}
-
 static void send_deregistration(struct task *task, struct shard *home)
 {
     const struct cluster *cluster = home->broker->cluster;
@@ -218,8 +213,7 @@ static void deregister(struct client *c, const struct subscription *sub, int sec
         !subject_matches(bytes_of_str(MICRO_PING_PREFIX "*.*"), subject) ||
         (deregistration = malloc(sizeof *deregistration + size)) == NULL)
         return;
-    deregistration->task =
-        (struct task){.done = send_deregistration, .discard = free_deregistration};
+    deregistration->task = (struct task){.done = send_deregistration, .discard = task_free};
     snprintf(deregistration->account, sizeof deregistration->account, "%s", c->account->name);
     deregistration->payload = buffer_over(deregistration->memory, size);
     buffer_printf(&deregistration->payload, "%d ", seconds);

@@ -78,11 +78,6 @@ static bool has_key(const void *claim, const void *key)
 
 /* --- closing the previous owner -------------------------------------------------------------- */
 
-static void free_task(struct task *task)
-{
-    free(task);
-}
-
 static void close_here(struct shard *shard, const struct client_id_claim *claim)
 {
     if (claim->will_timer != NULL)
@@ -118,7 +113,7 @@ static struct client_id_task *new_task(void (*done)(struct task *task, struct sh
     struct client_id_task *t = malloc(sizeof *t);
 
     if (t != NULL)
-        *t = (struct client_id_task){.task = {.done = done, .discard = free_task}};
+        *t = (struct client_id_task){.task = {.done = done, .discard = task_free}};
     return t;
 }
 

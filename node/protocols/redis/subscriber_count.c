@@ -77,11 +77,6 @@ static struct redis_node *node_of(const struct shard *shard)
     return module_state(shard, redis_slot);
 }
 
-static void free_question(struct task *task)
-{
-    free(task);
-}
-
 static void report(struct task *task, struct shard *shard)
 {
     struct count_question *q = (struct count_question *)task;
@@ -173,7 +168,7 @@ const struct count_question *subscriber_count_ask(struct client *c, char kind, s
     *count += tally.route_count - (q == NULL ? 0 : asked);
     if (q == NULL)
         return NULL;
-    *q = (struct count_question){.task = {.done = ask_routes, .discard = free_question},
+    *q = (struct count_question){.task = {.done = ask_routes, .discard = task_free},
                                  .deadline.act = on_question_due,
                                  .done = done,
                                  .cid = client.cid,
