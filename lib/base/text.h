@@ -48,7 +48,19 @@ static inline int text_compare(struct bytes a, struct bytes b)
     return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
 }
 
-/* Whether <wanted> is one of the <words>, ignoring case. Blanks separate the words; NULL has none. */
+/* Whether <wanted> is one of the <words>. Blanks separate the words; NULL has none. */
+static inline bool text_has_word(const char *words, struct bytes wanted)
+{
+    struct bytes rest = bytes_of_str(text_or_empty(words));
+
+    for (struct bytes word; bytes_take_word(&rest, &word);) {
+        if (bytes_equal(word, wanted))
+            return true;
+    }
+    return false;
+}
+
+/* The same, ignoring case. */
 static inline bool text_has_word_nocase(const char *words, const char *wanted)
 {
     struct bytes rest = bytes_of_str(text_or_empty(words));

@@ -22,17 +22,6 @@ bool next_word(const char **list, struct bytes *name)
     return true;
 }
 
-bool has_word(const char *list, struct bytes word)
-{
-    struct bytes name;
-
-    while (next_word(&list, &name)) {
-        if (bytes_equal(name, word))
-            return true;
-    }
-    return false;
-}
-
 /* --- names with dots --- */
 
 /* The offset of the key in a full name: 8 in "cluster.name". */
@@ -186,7 +175,7 @@ bool block_by_key(const struct settings_program *program, struct bytes block, co
 const struct option *option_by_flag(const struct settings_program *program, struct bytes flag)
 {
     for (size_t i = 0; i < program->option_count; i++) {
-        if (has_word(program->options[i].flags, flag))
+        if (text_has_word(program->options[i].flags, flag))
             return &program->options[i];
     }
     return NULL;
@@ -234,7 +223,7 @@ const struct unsupported_option *unsupported_by_flag(const struct settings_progr
                                                      struct bytes flag)
 {
     for (size_t i = 0; i < program->unsupported_count; i++) {
-        if (has_word(program->unsupported[i].flags, flag))
+        if (text_has_word(program->unsupported[i].flags, flag))
             return &program->unsupported[i];
     }
     return NULL;
@@ -244,7 +233,7 @@ const struct command_flag *command_by_flag(const struct settings_program *progra
                                            struct bytes flag)
 {
     for (size_t i = 0; i < program->command_count; i++) {
-        if (has_word(program->commands[i].flags, flag))
+        if (text_has_word(program->commands[i].flags, flag))
             return &program->commands[i];
     }
     return NULL;

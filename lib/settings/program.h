@@ -240,7 +240,4 @@ const struct command_flag *command_by_flag(const struct settings_program *progra
 /* Removes the first word of a list separated by single spaces. False at the end. A NULL list is empty. */
 bool next_word(const char **list, struct bytes *word);
 
-/* Whether such a list contains <word>. Upper and lower case differ. */
-bool has_word(const char *list, struct bytes word);
-
 #endif

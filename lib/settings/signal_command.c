@@ -1,6 +1,7 @@
 #include "lib/settings/signal_command.h"
 
 #include "lib/base/system_file.h"
+#include "lib/base/text.h"
 #include "lib/settings/settings_show.h"
 
 #include <dirent.h>
@@ -37,7 +38,7 @@ static bool read_signal(const struct settings_program *program, struct bytes nam
                    {"reopen", SIGUSR1}, {"reload", SIGHUP}, {"ldm", SIGUSR2}};
 
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
-        if (bytes_equal_str(name, signals[i].name) && has_word(program->signals, name)) {
+        if (bytes_equal_str(name, signals[i].name) && text_has_word(program->signals, name)) {
             *out = signals[i].signal;
             return true;
         }

@@ -1,5 +1,6 @@
 #include "lookupd/http/call.h"
 
+#include "lib/base/text.h"
 #include "lib/json/put.h"
 #include "lib/nats/nkey.h"
 #include "lookupd/registry/members/member.h"
@@ -128,15 +129,6 @@ static void reject_argument(struct api_call *call, const char *what, const char 
     call_refuse(call, 400, text);
 }
 
-static bool has_word(const char *words, struct bytes word)
-{
-    for (struct bytes rest = bytes_of_str(words); rest.len > 0;) {
-        if (bytes_equal(bytes_take_until(&rest, ' '), word))
-            return true;
-    }
-    return false;
-}
-
 bool call_check_names(struct api_call *call, const char *known)
 {
     for (struct bytes rest = call->request->query; known != NULL && rest.len > 0;) {
@@ -144,7 +136,7 @@ bool call_check_names(struct api_call *call, const char *known)
         struct bytes name = bytes_take_until(&pair, '=');
         char text[512];
 
-        if (name.len == 0 || has_word(known, name))
+        if (name.len == 0 || text_has_word(known, name))
             continue;
         snprintf(text, sizeof text, "The parameter '%.*s' is unknown. This path takes %s%s.",
                  name.len < 64 ? (int)name.len : 64, name.data,

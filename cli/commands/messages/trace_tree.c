@@ -8,6 +8,7 @@
 #include "cli/print/rows.h"
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/json/read.h"
 #include "lib/nats/loss.h"
 
@@ -328,18 +329,6 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
 
 /* --- queue groups ----------------------------------------------------------------------------- */
 
-static bool has_word(const char *words, const char *wanted)
-{
-    struct bytes rest = bytes_of_str(words);
-    struct bytes word;
-
-    while (bytes_take_word(&rest, &word)) {
-        if (bytes_equal_str(word, wanted))
-            return true;
-    }
-    return false;
-}
-
 /* Whether the tree shows this member elsewhere: it was chosen, or the server before has listed it. */
 static bool is_shown(const struct visit *v, const json_t *member)
 {
@@ -354,7 +343,8 @@ static bool is_shown(const struct visit *v, const json_t *member)
 
         if ((has(entry, "outcome") || /* a work queue stands in for all members */
              (json_read_signed(entry, "cid") == cid && json_read_signed(entry, "kind") == kind)) &&
-            has_word(json_read_text(entry, "queue"), json_read_text(member, "queue")))
+            text_has_word(json_read_text(entry, "queue"),
+                          bytes_of_str(json_read_text(member, "queue"))))
             return true;
     }
     return false;
