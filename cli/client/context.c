@@ -223,11 +223,10 @@ json_t *context_names(void)
     const struct dirent *entry;
 
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        size_t len = strlen(entry->d_name);
+        struct bytes file = bytes_of_str(entry->d_name);
 
-        if (len > strlen(SUFFIX) && *entry->d_name != '.' &&
-            strcmp(entry->d_name + len - strlen(SUFFIX), SUFFIX) == 0)
-            json_array_append_new(names, json_stringn(entry->d_name, len - strlen(SUFFIX)));
+        if (file.data[0] != '.' && bytes_end_with(file, SUFFIX))
+            json_array_append_new(names, json_stringn(file.data, file.len - strlen(SUFFIX)));
     }
     if (dir != NULL)
         closedir(dir);

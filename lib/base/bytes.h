@@ -58,6 +58,13 @@ static inline struct bytes bytes_after(struct bytes b, size_t n)
     return (struct bytes){.data = b.data + n, .len = b.len - n};
 }
 
+static inline bool bytes_end_with(struct bytes b, const char *suffix)
+{
+    size_t len = strlen(suffix);
+
+    return b.len >= len && bytes_equal(bytes_after(b, b.len - len), bytes_of(suffix, len));
+}
+
 /* Removes <prefix> from *rest. Returns false and changes nothing if *rest does not start with it. */
 static inline bool bytes_skip(struct bytes *rest, const char *prefix)
 {

@@ -89,13 +89,6 @@ bool websocket_upgrade_is_plain_http(const struct http_request *request)
             bytes_skip(&path, "/request/"));
 }
 
-static bool ends_with(struct bytes text, const char *end)
-{
-    size_t len = strlen(end);
-
-    return text.len >= len && bytes_equal(bytes_after(text, text.len - len), bytes_of(end, len));
-}
-
 /* Returns the line of the response that agrees to the sub-protocol, or "". Clients of MQTT 3.1 have another name. */
 static const char *mqtt_header(const struct http_request *request)
 {
@@ -109,7 +102,7 @@ static const char *mqtt_header(const struct http_request *request)
 bool websocket_upgrade_is_mqtt(const struct http_request *request)
 {
     return !websocket_upgrade_is_plain_http(request) &&
-           (ends_with(request->path, "/mqtt") || mqtt_header(request)[0] != '\0');
+           (bytes_end_with(request->path, "/mqtt") || mqtt_header(request)[0] != '\0');
 }
 
 /* An event of its own: the callers' lines about other refusals would often suppress it. */
@@ -210,7 +203,8 @@ static enum websocket_upgrade_result reject_upgrade(struct websocket_upgrade *up
 /* Old nats-servers put the path of the URL behind it ("/leafnodesome/path"), newer ones before it. */
 static bool is_leafnode_path(struct bytes path)
 {
-    return ends_with(path, LEAFNODE_PATH) || bytes_start_with(path, bytes_of_str(LEAFNODE_PATH));
+    return bytes_end_with(path, LEAFNODE_PATH) ||
+           bytes_start_with(path, bytes_of_str(LEAFNODE_PATH));
 }
 
 /* --- starting and ending ----------------------------------------------------------------------- */

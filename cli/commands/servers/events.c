@@ -197,32 +197,25 @@ static void on_client(struct watcher *w, const struct event *event, json_t *data
     print_event(w, event, data);
 }
 
-static bool has_ending(const char *subject, const char *ending)
-{
-    size_t len = strlen(subject);
-
-    return len > strlen(ending) && strcmp(subject + len - strlen(ending), ending) == 0;
-}
-
 static void on_message(struct watcher *w, natsMsg *msg)
 {
-    const char *subject = natsMsg_GetSubject(msg);
+    struct bytes subject = bytes_of_str(natsMsg_GetSubject(msg));
     json_auto_t *data = json_read(payload_of(msg));
-    bool is_of_server = strncmp(subject, "$SYS.SERVER.", strlen("$SYS.SERVER.")) == 0;
+    bool is_of_server = bytes_start_with(subject, bytes_of_str("$SYS.SERVER."));
 
-    if (!json_is_object(data) || strncmp(subject, "$SYS.REQ.", strlen("$SYS.REQ.")) == 0)
+    if (!json_is_object(data) || bytes_start_with(subject, bytes_of_str("$SYS.REQ.")))
         return;
-    if (is_of_server && has_ending(subject, ".STATSZ"))
+    if (is_of_server && bytes_end_with(subject, ".STATSZ"))
         on_report(w, data);
-    else if (is_of_server && has_ending(subject, ".SHUTDOWN"))
+    else if (is_of_server && bytes_end_with(subject, ".SHUTDOWN"))
         on_departure(w, &left, data);
-    else if (is_of_server && has_ending(subject, ".LAMEDUCK"))
+    else if (is_of_server && bytes_end_with(subject, ".LAMEDUCK"))
         on_departure(w, &draining, data);
-    else if (is_of_server && has_ending(subject, ".CLIENT.AUTH.ERR"))
+    else if (is_of_server && bytes_end_with(subject, ".CLIENT.AUTH.ERR"))
         on_client(w, &refused, data);
-    else if (has_ending(subject, ".DISCONNECT"))
+    else if (bytes_end_with(subject, ".DISCONNECT"))
         on_client(w, &disconnected, data);
-    else if (has_ending(subject, ".CONNECT"))
+    else if (bytes_end_with(subject, ".CONNECT"))
         on_client(w, &connected, data);
 }
 

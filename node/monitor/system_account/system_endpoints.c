@@ -106,9 +106,7 @@ static void refuse(struct system_answer *answer, int error, struct bytes text)
 /* Like nats-server, sends no answer about accounts without clients here. */
 static bool is_without_accounts(struct bytes body)
 {
-    struct bytes end = bytes_of_str("\"account_statz\":[]}");
-
-    return body.len >= end.len && bytes_equal(bytes_after(body, body.len - end.len), end);
+    return bytes_end_with(body, "\"account_statz\":[]}");
 }
 
 /* Converts the request's JSON to the query string of an HTTP request. Returns NULL, or the name of a member with the
