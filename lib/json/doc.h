@@ -54,12 +54,6 @@ void doc_wall_time(struct doc *doc, const char *name, uint64_t wall_ns);
 void doc_uptime(struct doc *doc, const char *name, uint64_t ns);
 void doc_duration(struct doc *doc, const char *name, uint64_t ns);
 
-/* The time since <since_ns>, or 0 if that is later: the clocks of two shards may differ a little. */
-static inline uint64_t doc_age(uint64_t now_ns, uint64_t since_ns)
-{
-    return now_ns > since_ns ? now_ns - since_ns : 0;
-}
-
 /* Write a value through a pointer. Functions that end in _if skip empty values. */
 typedef void doc_value(struct doc *doc, const char *name, const void *value);
 doc_value doc_u64_at, doc_i64_at, doc_u16_at;

@@ -7,6 +7,7 @@
  *
  * This file also has some helpers that other endpoints share. handlers.h describes them. */
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -117,11 +118,6 @@ void account_traffic_add(void *context, struct shard *shard)
     }
 }
 
-static uint64_t subtract(uint64_t sum, uint64_t part)
-{
-    return sum > part ? sum - part : 0;
-}
-
 struct shard_stats traffic_of_clients(const struct broker *broker, const struct shard_stats *sum)
 {
     struct shard_stats others = {.in_msgs = sum->leaf_in_msgs,
@@ -134,10 +130,10 @@ struct shard_stats traffic_of_clients(const struct broker *broker, const struct 
 
         usage_sum(&others, &routes);
     }
-    return (struct shard_stats){.in_msgs = subtract(sum->in_msgs, others.in_msgs),
-                                .in_bytes = subtract(sum->in_bytes, others.in_bytes),
-                                .out_msgs = subtract(sum->out_msgs, others.out_msgs),
-                                .out_bytes = subtract(sum->out_bytes, others.out_bytes)};
+    return (struct shard_stats){.in_msgs = subtract_or_zero(sum->in_msgs, others.in_msgs),
+                                .in_bytes = subtract_or_zero(sum->in_bytes, others.in_bytes),
+                                .out_msgs = subtract_or_zero(sum->out_msgs, others.out_msgs),
+                                .out_bytes = subtract_or_zero(sum->out_bytes, others.out_bytes)};
 }
 
 static void open_traffic(struct doc *doc, const char *name, uint64_t msgs, uint64_t bytes)
@@ -190,7 +186,8 @@ void put_outages(struct doc *doc, const struct broker *broker)
         doc_open(doc, NULL, '{');
         doc_str(doc, "node", outage->name);
         doc_time_at(doc, "start", &outage->since_ns);
-        doc_number(doc, "duration_ms", doc_age(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
+        doc_number(doc, "duration_ms",
+                   subtract_or_zero(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
         doc_flag(doc, "is_back", outage->until_ns != 0);
         doc_str(doc, "cause", status_reason(outage->why));
         doc_close(doc, '}');

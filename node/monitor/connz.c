@@ -13,6 +13,7 @@
  *     write_details()    write_shown()    each shard: writes the JSON of its connections to <texts>
  *     begin_doc()       put_shown()      home shard: copies these texts to the document, in sorted order */
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -178,8 +179,8 @@ static void put_times(struct doc *doc, const struct client_facts *facts)
     uint64_t end_ns = facts->stopped_ns != 0 ? facts->stopped_ns : doc->now_ns;
 
     doc_duration(doc, "rtt", facts->rtt_ns);
-    doc_uptime(doc, "uptime", doc_age(end_ns, facts->started_ns));
-    doc_uptime(doc, "idle", doc_age(doc->now_ns, facts->active_ns));
+    doc_uptime(doc, "uptime", subtract_or_zero(end_ns, facts->started_ns));
+    doc_uptime(doc, "idle", subtract_or_zero(doc->now_ns, facts->active_ns));
     if (facts->stopped_ns != 0) {
         doc_time_at(doc, "stop", &facts->stopped_ns);
         doc_str(doc, "reason", status_reason(facts->status));

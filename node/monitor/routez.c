@@ -2,6 +2,7 @@
  *
  * put_links() (put_subscriptions.h) writes the list in steps. It calls find_route() for the next route, and
  * begin_route() for its fields. The counters of a route include its lanes. */
+#include "lib/base/minmax.h"
 #include "lib/net/address.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/lanes.h"
@@ -33,8 +34,8 @@ static void begin_route(struct doc *doc, struct peer *peer)
              dial_targets_has_seed_for(&route->cluster->dial_targets, route->info.server_id));
     doc_duration(doc, "rtt", peer->rtt_ns);
     doc_str(doc, "compression", "off");
-    doc_uptime(doc, "uptime", doc_age(doc->now_ns, peer->started_ns));
-    doc_uptime(doc, "idle", doc_age(doc->now_ns, peer->active_ns));
+    doc_uptime(doc, "uptime", subtract_or_zero(doc->now_ns, peer->started_ns));
+    doc_uptime(doc, "idle", subtract_or_zero(doc->now_ns, peer->active_ns));
     doc_number(doc, "pending_size",
                peer->outbox.pending + route->queue.pending + route->queue.lines_pending +
                    lanes_count(route, LANE_PENDING));

@@ -36,30 +36,26 @@ static struct load_listed read_listed(const json_t *routes, const struct load_li
     return listed;
 }
 
-static uint64_t growth(uint64_t before, uint64_t now)
-{
-    return now > before ? now - before : 0;
-}
-
 /* Divides the traffic since the last report between clients and routes. Their counters never go back. */
 static void divide_traffic(struct load *load, const struct load *last, const json_t *statsz)
 {
     bool has_clients = json_object_get(statsz, "sent_to_clients") != NULL;
     bool has_closed = load->listed.old_rid_sum != last->listed.rid_sum;
-    double seconds = (double)growth(last->at_wall_ns, load->at_wall_ns) / 1e9;
+    double seconds = (double)subtract_or_zero(load->at_wall_ns, last->at_wall_ns) / 1e9;
     uint64_t of_clients[LOAD_COUNTERS] = {0};
 
     add_traffic(of_clients, statsz, "received_from_clients", "sent_to_clients");
     for (unsigned i = 0; i < LOAD_COUNTERS; i++) {
-        uint64_t clients = growth(last->of_clients[i], of_clients[i]);
-        uint64_t others = growth(clients, growth(last->all[i], load->all[i]));
-        uint64_t routes = growth(last->listed.counters[i], load->listed.counters[i]);
+        uint64_t all = subtract_or_zero(load->all[i], last->all[i]);
+        uint64_t clients = subtract_or_zero(of_clients[i], last->of_clients[i]);
+        uint64_t others = subtract_or_zero(all, clients);
+        uint64_t routes = subtract_or_zero(load->listed.counters[i], last->listed.counters[i]);
         double expected = last->unlisted_rates[i] * seconds;
         uint64_t unlisted;
 
         if (has_closed)
-            routes = expected < (double)others ? growth((uint64_t)expected, others) : 0;
-        unlisted = growth(routes, others);
+            routes = expected < (double)others ? subtract_or_zero(others, (uint64_t)expected) : 0;
+        unlisted = subtract_or_zero(others, routes);
         load->of_routes[i] = last->of_routes[i] + routes;
         load->of_clients[i] = last->of_clients[i] + (has_clients ? clients : unlisted);
         load->unlisted_rates[i] = last->at_wall_ns != 0 && seconds >= 1 ? (double)unlisted / seconds
