@@ -80,11 +80,6 @@ static uint32_t probe_distance(const struct table *t, uint32_t from, uint32_t to
     return to >= from ? to - from : to + t->capacity - from;
 }
 
-void table_init(struct table *t)
-{
-    *t = (struct table){0};
-}
-
 static bool is_moving(const struct table *t)
 {
     return t->moves != NULL && t->moves->old.items != NULL;
@@ -102,7 +97,7 @@ void table_fini(struct table *t)
         free_old(t->moves);
     free(t->moves);
     free(t->items);
-    table_init(t);
+    *t = (struct table){0};
 }
 
 uint32_t table_count(const struct table *t)

@@ -23,6 +23,7 @@
 /* Limit of items in one table: 12 GiB of slots. table_add() fails beyond it. */
 #define TABLE_ITEMS_MAX (UINT32_C(3) << 28)
 
+/* A zeroed struct is an empty table. */
 struct table {
     void **items;              /* followed by the hashes; NULL while the table is empty */
     uint32_t capacity;         /* slots */
@@ -36,9 +37,6 @@ typedef bool table_equal_fn(const void *item, const void *key);
 /* How often table_find() has met another item with the same hash, on this thread. That hardly ever happens by chance.
  * Tests read it to see that searches would be slow. */
 extern _Thread_local uint32_t table_collisions;
-
-/* Same as zeroing the struct. */
-void table_init(struct table *t);
 
 /* Removes all items and frees the arrays. The table can be used again. */
 void table_fini(struct table *t);

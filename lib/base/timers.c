@@ -85,17 +85,12 @@ static void shrink_if_sparse(struct timers *ts)
         (void)resize_heap(ts, ts->capacity / 2); /* if memory is out, the heap stays large */
 }
 
-void timers_init(struct timers *ts)
-{
-    *ts = (struct timers){0};
-}
-
 void timers_fini(struct timers *ts)
 {
     for (uint32_t i = 0; i < ts->count; i++)
         ts->heap[i]->index = 0;
     free(ts->heap);
-    timers_init(ts);
+    *ts = (struct timers){0};
 }
 
 bool timers_reserve(struct timers *ts)

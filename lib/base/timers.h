@@ -28,14 +28,12 @@ struct timer {
     uint32_t index;  /* position in the heap, from 1; 0 while idle */
 };
 
+/* A zeroed struct is an empty heap. */
 struct timers {
     struct timer **heap;
     uint32_t count;
     uint32_t capacity;
 };
-
-/* Same as zeroing the struct. */
-void timers_init(struct timers *ts);
 
 /* Cancels all timers and frees the array. The heap can be used again. */
 void timers_fini(struct timers *ts);

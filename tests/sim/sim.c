@@ -226,7 +226,6 @@ struct sim *sim_new(const struct sim_options *options)
     sim->trace.is_live = options->is_live;
     sim->trace.replay = options->replay;
     random_init(&sim->random, options->seed);
-    timers_init(&sim->timers);
     sim_network_init(&sim->network);
     if (options->latency_ns > 0)
         sim->network.latency_ns = options->latency_ns;

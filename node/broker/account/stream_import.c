@@ -300,7 +300,7 @@ enum status stream_import_rebuild(const struct importer *importer, const struct 
 
     if (!importer->account->has_new_streams)
         return STATUS_OK;
-    table_init(importer->imported);
+    *importer->imported = (struct table){0};
     /* No plan may find both the old and the new ones. */
     accounts_lock_several(importer->accounts);
     lock_exporters(importer->accounts, &before);

@@ -53,7 +53,7 @@ static struct table *ensure_table(struct link *link, const struct account *accou
                     sizeof *link->interest))
         return NULL;
     while (known < link->interest_cap)
-        table_init(&link->interest[known++]);
+        link->interest[known++] = (struct table){0};
     return &link->interest[index];
 }
 

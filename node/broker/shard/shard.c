@@ -12,7 +12,6 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
     *shard = (struct shard){.index = index, .broker = broker, .refills.bytes_max = SIZE_MAX};
     shard->step.visits_left = STEP_VISITS_PER_CLOCK_CHECK;
     shard->writer.pool = &shard->blocks;
-    timers_init(&shard->timers);
     random_init(&shard->random, seed + index);
     shard->info_broadcast.shard = shard;
     if (shard_messages_init(&shard->shard_messages, shard_count))

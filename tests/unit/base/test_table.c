@@ -23,9 +23,8 @@ static struct city *find_city(const struct table *t, uint32_t hash, uint32_t num
 
 Test(table, empty_table_has_no_memory)
 {
-    struct table t;
+    struct table t = {0};
 
-    table_init(&t);
     table_check(&t);
     cr_expect_null(find_city(&t, 0, 0));
     cr_expect_not(table_remove(&t, 0, &t));

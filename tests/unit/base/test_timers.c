@@ -6,9 +6,8 @@
 
 Test(timers, empty_heap_has_no_memory_and_is_never_due)
 {
-    struct timers ts;
+    struct timers ts = {0};
 
-    timers_init(&ts);
     timers_check(&ts);
     cr_expect_eq(timers_next_due(&ts), TIMERS_NEVER);
     cr_expect_null(timers_take_due(&ts, UINT64_MAX));
