@@ -2,16 +2,10 @@
 
 #include "lib/base/ip_network.h"
 #include <assert.h>
+#include <ctype.h>
 #include <string.h>
 
 #define PORT_MAX 65535
-
-/* Letters, digits and the other characters of host names and IPv4 addresses. */
-static bool is_host_character(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' ||
-           c == '-' || c == '_';
-}
 
 /* "[::1]", a host name or an IPv4 address. */
 static bool is_host(struct bytes host)
@@ -21,8 +15,9 @@ static bool is_host(struct bytes host)
     if (is_v6)
         host = bytes_of(host.data + 1, host.len - 2);
     for (size_t i = 0; i < host.len; i++) {
-        if (!is_host_character(host.data[i]) &&
-            !(is_v6 && (host.data[i] == ':' || host.data[i] == '%')))
+        unsigned char c = (unsigned char)host.data[i];
+
+        if (!isalnum(c) && c != '.' && c != '-' && c != '_' && !(is_v6 && (c == ':' || c == '%')))
             return false;
     }
     return host.len > 0;
