@@ -101,8 +101,9 @@ static void find_recent_losses(struct problems *problems)
             continue;
         if (lost_nodes_is_crash(problems->registry, i)) {
             problems_add(problems, problem,
-                         "The node stopped unexpectedly, and was restarted or replaced. Messages "
-                         "that only this node held are lost. Check its previous log.");
+                         "The node stopped unexpectedly or is cut off, and another has joined in "
+                         "its place. If it has stopped, messages that only this node held are "
+                         "lost. Check its previous log.");
         }
         report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
         json_object_del(left, problem.node_id);
