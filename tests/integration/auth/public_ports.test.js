@@ -6,7 +6,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const http = require('node:http');
 const { logIn } = require('../../support/js/callout.js');
-const { dial, listen, startMember, startServer, until, withCluster } = require('../../support/harness');
+const { dial, listen, startMember, startNode, startServer, until, withCluster } = require('../../support/harness');
 const { guideConfig, tokenOf } = require('../../support/js/tokens.js');
 const { join } = require('../../support/js/memory.js');
 const mqtt = require('../../support/js/mqtt.js');
@@ -51,6 +51,17 @@ it('lets a slow login finish while newer ones exceed the bound', { skip }, async
     assert.ok(!slow.isClosed);
     slow.write('}\r\nPING\r\n');
     await slow.hears(/PONG/);
+});
+
+it('keeps the newest logins while older ones fill the bound', { skip }, async (t) => {
+    const node = await startNode(NODE, 'no_tls: true', { killAfter: t, args: ['--shards', '1'] });
+    const sockets = [];
+    t.after(() => sockets.forEach((socket) => socket.destroy()));
+    for (let i = 0; i < 2000; i++) await new Promise((resolve) => (sockets[i] = listen(dial(node.port))).write(CONNECT, resolve));
+    await logIn(node.port, { auth_token: tokenOf('ann') });
+    await until(() => sockets.filter(({ isClosed }) => isClosed).length >= 1000, 'half of them are closed');
+    // About 290 fit into their half, and the node checks the bound after every 190.
+    assert.ok(sockets.slice(-250).every(({ isClosed }) => !isClosed));
 });
 
 const UPGRADE = 'GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: x\r\nSec-WebSocket-Version: 13';
