@@ -1,5 +1,6 @@
 #include "node/broker/cluster/route_queue.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
 #include "node/broker/account/accounts.h"
@@ -20,7 +21,8 @@ struct account_queue {
     size_t before_pong; /* bytes of its messages that must precede the next PONG */
     /* The bytes of interest that must precede those messages. SIZE_MAX: all interest. */
     size_t lines_before_pong;
-    unsigned length; /* index into by_length */
+    uint64_t compacted_s; /* when compacting its messages last began at their front */
+    unsigned length;      /* index into by_length */
 };
 
 /* --- queues by length ------------------------------------------------------------------------- */
@@ -123,10 +125,16 @@ static struct account_queue *queue_of(struct outbox *messages)
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes)
 {
+    uint64_t second = peer->shard->now_ns / CLOCK_NS_PER_SEC;
+
     if (outbox == &peer->outbox || outbox->last == NULL)
         return;
     queue->pending += bytes;
     outbox->last->is_end = true;
+    if (queue_of(outbox)->compacted_s != second) {
+        queue_of(outbox)->compacted_s = second;
+        outbox->compacted = NULL; /* faster receivers no longer share the older blocks */
+    }
     outbox_compact(outbox, &peer->shard->slices, &peer->shard->blocks);
     update_length(queue, queue_of(outbox));
 }

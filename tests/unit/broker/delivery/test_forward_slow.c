@@ -1,3 +1,4 @@
+#include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
 #include "tests/unit/broker/beside_b.h"
 
@@ -138,6 +139,33 @@ Test(forward_shared, account_that_floods_a_route_hardly_delays_others)
     say(other, "PUB bar 6\r\nsecond\r\n");
     cr_expect_lt(bytes_before("RMSG OTHER bar 5\r\nfirst\r\nRMSG OTHER bar 6\r\nsecond\r\n"),
                  LINK_READY_BYTES + 2 * ROUTE_QUANTUM_BYTES);
+}
+
+/* The route must not go on holding a whole block for each message when the local subscribers have been written. */
+Test(forward_shared, backlog_frees_the_blocks_that_it_has_shared_with_subscribers)
+{
+    struct client *from = join(0);
+    struct client *local[8];
+    struct route_queue *queue = &b->route->queue;
+
+    for (int i = 0; i < 8; i++)
+        local[i] = subscriber(0, "SUB foo 1\r\n");
+    fake_route_say(b, "RS+ $G foo\r\n");
+    for (int sent = 0; sent < 200; sent++) {
+        struct block *input = block_take(&from->peer.shard->blocks);
+        int len =
+            snprintf(input->data, input->capacity, "PUB foo 20000\r\n%s\r\n", large('x', 20000));
+
+        turn_input(&from->peer, bytes_of(input->data, (size_t)len), input,
+                   from->peer.shard->now_ns);
+        block_unref(input);
+        for (int i = 0; i < 8; i++)
+            heard(local[i]);
+    }
+    pass(1);
+    say(from, "PUB foo 0\r\n\r\n");
+    cr_expect_gt(queue->pending, 3000000);
+    cr_expect_lt(from->peer.shard->blocks.bytes_in_use, 2 * queue->pending);
 }
 
 Test(forward_shared, full_route_has_room_for_other_accounts)
