@@ -152,13 +152,14 @@ class Subscribers extends Group {
     #isLimited = false;
 
     async connect() {
-        const frameBytes = `MSG ${this.subject} 1 ${this.messageBytes}\r\n`.length + this.messageBytes + 2;
+        const sid = (i) => (this.hasOwnSid ? 10_000 + i : 1); // all have the same length
+        const frameBytes = `MSG ${this.subject} ${sid(0)} ${this.messageBytes}\r\n`.length + this.messageBytes + 2;
         this.connections = times(this.count, () => {
             if (this.bytesPerSec) return this.#connectSlowly(frameBytes);
             return new Connection(this.address, { frameBytes });
         });
-        const sub = `SUB ${this.subject} ${this.queue ? `${this.queue} ` : ''}1\r\n`;
-        await Promise.all(this.connections.map((connection) => connection.flush(sub)));
+        const sub = (i) => `SUB ${this.subject} ${this.queue ? `${this.queue} ` : ''}${sid(i)}\r\n`;
+        await Promise.all(this.connections.map((connection, i) => connection.flush(sub(i))));
     }
 
     #connectSlowly(frameBytes) {

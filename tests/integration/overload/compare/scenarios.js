@@ -15,7 +15,7 @@ const DEFAULTS = {
     messageBytes: KB,
     seconds: 4,         // the load ends after this time at the latest
     publishers: [],     // { node, count, bytes, bytesPerSec, confirmsEach }; the amounts are for the whole group
-    subscribers: [],    // { node, count, queue } and at most one of bytesPerSec (of each), pauseMs and isStalled
+    subscribers: [],    // { node, count, queue, hasOwnSid }, and one of bytesPerSec (of each), pauseMs, isStalled
     services: [],       // { node, requester, replyBytes, eventBytes, everyMs }; <requester> is the requester's node
     hung: null,         // { node, forMs }; without forMs, the node stays stopped
 };
@@ -86,6 +86,11 @@ const NAMED = {
         subscribers: [queued(fast(1)), queued(slow(2, 10 * MB))], services: [bystander(0, 2)] },
     slow_workers_fill_a_node: { ...cluster(), maxMemoryMib: 256, seconds: 8, publishers: [feed(0, 80 * MB)],
         subscribers: [queued(slow(1, MB, 6))], services: [bystander(0, 1)] },
+    backlog_of_20_kb_messages: { ...cluster(20), maxMemoryMib: 384, messageBytes: 20 * KB, seconds: 20,
+        publishers: [feed(0, 6 * MB, 4)], subscribers: [fast(0, 2), fast(2)], services: [bystander(0, 2)] },
+    burst_to_many_sids: { ...cluster(), maxMemoryMib: 384, messageBytes: 100, seconds: 8,
+        publishers: [burst(0, 500 * KB)], subscribers: [{ ...fast(1, 1200), hasOwnSid: true }],
+        services: [bystander(0, 1)] },
 
     // Two hubs and a leaf node
     service_events_over_leaf: { ...leaf(20), subscribers: [fast(1)], services: [emitter(2, 2, 6.5 * MB, 500)] },
