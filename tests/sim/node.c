@@ -275,11 +275,10 @@ static void route_send(struct sim_socket *s, struct bytes text)
 
 static bool route_has_write_progress(struct peer *p)
 {
-    struct route_socket *s;
+    struct route_socket *s = p->owner;
 
-    if (p->type == PEER_CLIENT)
-        return false; /* clients accept all output at once, or none */
-    s = p->owner;
+    if (((struct sim_socket *)p->owner)->kind->send != route_send)
+        return false; /* sockets without a wire accept all output at once, or none */
     return sim_end_is_reading(s->end, &s->acknowledged);
 }
 
