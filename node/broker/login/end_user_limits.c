@@ -11,7 +11,8 @@
 #define BUSY_DEBT_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */
 
 /* Delivering one message cannot be interrupted, and takes 50 ms in a room of about 15,000. For the time beyond
- * LONG_WORK_NS, an end user gets only a hundredth of a CPU. So such work cannot raise the 99th percentile of others. */
+ * LONG_WORK_NS, an end user gets only a hundredth of a CPU. So in the long run, it stalls others for more than 50 ms
+ * during less than 1% of the time. */
 #define LONG_WORK_NS (20 * CLOCK_NS_PER_MS)
 #define LONG_WORK_SHARE 100
 
