@@ -129,7 +129,12 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
-#define MANY_FORMS 256 /* see <is_one_of_many> */
+/* Whether the batch is rendered in so many forms that these should share its tails: see <is_one_of_many>. */
+#define MANY_FORMS 256
+static inline bool has_many_forms(const struct plan *p)
+{
+    return p->group_count + p->queue_count > MANY_FORMS;
+}
 
 /* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
  * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
@@ -147,7 +152,7 @@ static inline bool set_form(struct delivery *d, const struct subscription *sub,
         subject = d->source.stored_subject;
     if (name.len > 0 && delivery_has_ordinary_reply(d))
         form->reply_cut = BATCH_WHOLE_REPLY;
-    form->is_one_of_many = d->current.plan->group_count + d->current.plan->queue_count > MANY_FORMS;
+    form->is_one_of_many = has_many_forms(d->current.plan);
     message->subject = subject;
     if (format != NULL) {
         message->is_stored = (d->source.flags & MESSAGE_STORED) != 0;
@@ -916,6 +921,41 @@ __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
     return reached;
 }
 
+/* Forms can only share tails that are in a block, and those from another shard are not. So this delivers a copy of the
+ * batch that is in one. */
+__attribute__((noinline)) static uint32_t deliver_from_block(struct shard *shard)
+{
+    struct batch *batch = &shard->delivery->batch;
+    struct message *originals = batch->messages;
+    struct message copies[BATCH_MAX];
+    struct block *block = block_take_sized(
+        &shard->blocks, batch->tail_bytes + (size_t)batch->count * (batch->subject_max + 1));
+    uint32_t reached;
+    char *end;
+
+    if (block == NULL) {
+        delivery_lose(shard, LOSS_OUT_OF_MEMORY, batch->count, NULL);
+        return 1; /* there are subscribers */
+    }
+    end = block->data;
+    for (uint32_t i = 0; i < batch->count; i++) {
+        const struct message *m = &originals[i];
+        size_t before = m->subject_len == 0 ? 0 : m->subject_len + 1U;
+
+        assert(m->subject_len <= batch->subject_max);
+        end = mempcpy(end, m->tail - before, before + m->tail_len);
+        copies[i] = *m;
+        copies[i].tail = end - m->tail_len;
+    }
+    batch->messages = copies;
+    batch->input_block = block;
+    reached = deliver_batch(shard);
+    batch->messages = originals;
+    batch->input_block = NULL;
+    block_unref(block);
+    return reached;
+}
+
 uint32_t deliver_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -932,6 +972,8 @@ uint32_t deliver_batch(struct shard *shard)
         apply_backpressure(shard);
         return tally.reached;
     }
+    if (has_many_forms(p) && d->batch.input_block == NULL)
+        return deliver_from_block(shard);
     if ((p->is_stored || p->has_stream_imports) &&
         count_alike(d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);

@@ -97,8 +97,9 @@ static bool clean_message(struct shard *shard, struct message *m, char *out)
     return true;
 }
 
-/* Removes the headers that only the store may set, and adds the header of a deletion. Changed messages get new tails
- * in d->scratch.cleaned. The batch is filled again, so that its sums are right. */
+/* Removes the headers that only the store may set, and adds the header of a deletion. If any message changes, all get
+ * new tails in d->scratch.cleaned, so that they stay in one block. The batch is filled again, so that its sums are
+ * right. */
 static void clean_batch(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
@@ -110,6 +111,7 @@ static void clean_batch(struct shard *shard)
         room += cleaning_room(d, &d->batch.messages[i]);
     if (room == 0)
         return;
+    room += d->batch.tail_bytes;
     at = writer_reserve(&d->scratch.cleaned, room);
     if (at == NULL)
         return;
@@ -119,10 +121,9 @@ static void clean_batch(struct shard *shard)
     for (uint32_t i = 0; i < count; i++) {
         struct message m = d->batch.messages[i];
 
-        if (cleaning_room(d, &m) > 0 && clean_message(shard, &m, at))
-            at += m.tail_len;
-        else
-            d->batch.input_block = NULL; /* this tail is in another block */
+        if (cleaning_room(d, &m) == 0 || !clean_message(shard, &m, at))
+            m.tail = memcpy(at, m.tail, m.tail_len);
+        at += m.tail_len;
         batch_add(&d->batch, &m);
     }
 }

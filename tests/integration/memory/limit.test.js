@@ -239,18 +239,23 @@ it('keeps to its limit when short messages go to thousands of clients with diffe
     closeAll(readers);
 });
 
-async function keepsReaders(t, memory, burst) {
-    const node = await startMember(t, `max_memory: ${memory}`);
+async function keepsReaders(t, options, burst) {
+    const node = await startMember(t, options);
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
     await say(await join(node), `${burst}PUB flood 3\r\nend\r\n`);
-    await until(() => readers.filter(({ tail }) => tail.includes('end')).length === 3000);
+    await until(() => readers.every(({ tail, destroyed }) => tail.includes('end') || destroyed));
+    assert.equal(readers.filter(({ destroyed }) => !destroyed).length, 3000);
     assert.doesNotMatch(node.log, /memory.closed|message.lost/);
     closeAll(readers);
 }
 
-it('closes no reader when a burst to thousands of sids takes half of its memory', (t) => keepsReaders(t, '192mb', pub('flood', 200).repeat(140)));
+it('closes no reader when a burst to thousands of sids takes half of its memory', (t) => keepsReaders(t, 'max_memory: 192mb', pub('flood', 200).repeat(140)));
 
-it('shares long payloads between thousands of sids', (t) => keepsReaders(t, '64mb', pub('flood', 4000).repeat(20)));
+it('shares long payloads between thousands of sids', (t) => keepsReaders(t, 'max_memory: 64mb', pub('flood', 4000).repeat(20)));
+
+// The node adds a header to the empty message, which deletes the stored value.
+it('shares long payloads in a batch with a deletion', (t) =>
+    keepsReaders(t, 'max_memory: 64mb, last_value: [flood]', (pub('flood', 0) + pub('flood', 4000).repeat(4)).repeat(5)));
 
 // --- clients that grow after their login
 
