@@ -5,7 +5,6 @@
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 

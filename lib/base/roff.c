@@ -1,7 +1,5 @@
 #include "lib/base/roff.h"
 
-#include <string.h>
-
 void roff_put(FILE *page, struct bytes text)
 {
     /* Characters that roff changes or interprets, and what shows them. */

@@ -14,7 +14,6 @@
 #include "lib/json/read.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 #define CLIENTS_MAX 5000

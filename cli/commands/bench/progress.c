@@ -6,7 +6,6 @@
 #include "lib/base/clock.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #define WIDTH_MAX 100

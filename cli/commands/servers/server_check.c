@@ -7,7 +7,6 @@
 #include "lib/json/read.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 /* --- check connection ------------------------------------------------------------------------- */
 

@@ -17,7 +17,6 @@
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/protocol_log.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 /* --- start and end ---------------------------------------------------------------------------- */

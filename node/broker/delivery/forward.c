@@ -19,7 +19,6 @@
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 /* Room for sizes and separators in a line. */

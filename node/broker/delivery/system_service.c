@@ -7,8 +7,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
-#include <stdio.h>
-
 #define USER_INFO "$SYS.REQ.USER.INFO"
 
 static bool is_about_own_account(struct bytes subject)
