@@ -3,9 +3,9 @@
  *     soak [--minutes N | --seconds N] [--seed N]
  *
  * In each round, many clients connect, subscribe, publish, stop reading, break off and leave, while a
- * well-behaved pair keeps exchanging messages. After each round all clients are gone, and the node's memory is
- * measured. It must not grow after the warm-up. Exit status 0: memory is flat, the pair was never disturbed, and the
- * node ended without errors or sanitizer reports. */
+ * well-behaved pair keeps exchanging messages. After each round all clients are gone. In the end, the idle node must
+ * not have more memory than after the first third of the rounds, which is the warm-up. Exit status 0: memory is flat,
+ * the pair was never disturbed, and the node ended without errors or sanitizer reports. */
 #include "tests/support/c/node.h"
 #include "tests/support/c/pair.h"
 #include "tests/support/c/wire.h"
@@ -25,6 +25,7 @@ enum {
     ROUNDS_MIN = 12,
     WARM_UP_MS = 6000, /* the first round: rings, pools and caches need that long to fill */
     ROUND_MS_MAX = 10000,
+    TRIM_MS = 15000, /* the node returns free memory after ten seconds, or a little later */
     SETTLE_DEADLINE_MS = 45000,
     TIMEOUT_MS = 45000, /* publishers may be held back while others are slow */
     FILES_SLACK = 8,
@@ -255,44 +256,32 @@ static bool wait_for_closed_files(const struct node *node, int files)
     return true;
 }
 
-static int compare_samples(const void *a, const void *b)
+/* A node keeps freed memory for some seconds, and how much depends on the last peak of the load. Returns its resident
+ * memory once that has gone back to the system. */
+static int64_t idle_kib(const struct node *node)
 {
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    int64_t lowest = node_resident_kib(node);
 
-    return (x > y) - (x < y);
+    for (int64_t end = now_ms() + TRIM_MS; now_ms() < end; sleep_ms(100)) {
+        int64_t kib = node_resident_kib(node);
+
+        lowest = kib < lowest ? kib : lowest;
+    }
+    return lowest;
 }
 
-static int64_t median(const int64_t *samples, size_t count)
+/* Waits until the node's memory is back at about <early_kib>. */
+static bool is_flat(const struct node *node, int64_t early_kib)
 {
-    int64_t sorted[64];
+    int64_t limit = early_kib + GROWTH_KIB_MAX + early_kib * GROWTH_PERCENT_MAX / 100;
+    int64_t end = now_ms() + SETTLE_DEADLINE_MS;
+    int64_t late;
 
-    count = count < 64 ? count : 64;
-    memcpy(sorted, samples, count * sizeof *sorted);
-    qsort(sorted, count, sizeof *sorted, compare_samples);
-    return sorted[count / 2];
-}
-
-static int64_t highest(const int64_t *samples, size_t count)
-{
-    int64_t most = 0;
-
-    for (size_t i = 0; i < count; i++)
-        most = samples[i] > most ? samples[i] : most;
-    return most;
-}
-
-/* Compares the last quarter of the samples with the highest of the first half. A lower one only shows that the node had
- * just returned its free buffers, which it soon takes again. */
-static bool is_flat(const int64_t *kib, size_t count)
-{
-    size_t quarter = count / 4;
-    int64_t early = highest(kib, count / 2);
-    int64_t late = median(kib + count - quarter, quarter);
-    int64_t limit = early + GROWTH_KIB_MAX + early * GROWTH_PERCENT_MAX / 100;
-
+    while ((late = node_resident_kib(node)) > limit && now_ms() < end)
+        sleep_ms(100);
     printf("memory: %" PRId64 " KiB after the warm-up, %" PRId64 " KiB at the end, %" PRId64
            " KiB allowed\n",
-           early, late, limit);
+           early_kib, late, limit);
     return late <= limit || node_is_reference(); /* its garbage collector runs at any time */
 }
 
@@ -322,17 +311,18 @@ static bool soak(int64_t total_ms, uint64_t seed)
         node_start("max_pending: 256kb\nmax_payload: 65536\nping_interval: \"1s\"\n");
     int64_t round_ms = total_ms / ROUNDS_MIN < ROUND_MS_MAX ? total_ms / ROUNDS_MIN : ROUND_MS_MAX;
     size_t rounds = (size_t)(total_ms / round_ms);
-    int64_t *kib = calloc(rounds, sizeof *kib);
+    int64_t early_kib = 0;
     struct totals totals = {0};
     struct pair *pair = pair_start(node);
     int files = node_open_files(node);
-    bool good = kib != NULL;
+    bool good = true;
 
     for (size_t i = 0; good && i < rounds; i++) {
         play_round(node, &totals, seed + i * CROWDS, i == 0 ? WARM_UP_MS : round_ms);
         good = wait_for_closed_files(node, files);
-        kib[i] = node_resident_kib(node);
-        report_round(i + 1, rounds, &totals, kib[i]);
+        report_round(i + 1, rounds, &totals, node_resident_kib(node));
+        if (i + 1 == rounds / 3)
+            early_kib = idle_kib(node);
     }
     struct pair_report report = pair_stop(pair);
     printf("the pair exchanged %d messages, the slowest in %" PRId64 " ms\n", report.exchanged,
@@ -340,9 +330,8 @@ static bool soak(int64_t total_ms, uint64_t seed)
     good = report.undisturbed && is_in_time(report.slowest_ms, PAIR_LATENCY_MAX_MS) && good;
     if (totals.late > 0)
         printf("%ld clients got no PONG\n", totals.late);
-    good = good && totals.late == 0 && is_flat(kib, rounds);
+    good = good && totals.late == 0 && is_flat(node, early_kib);
     good = node_stop(node) && good;
-    free(kib);
     printf("%s\n", good ? "passed" : "FAILED");
     return good;
 }
