@@ -45,7 +45,7 @@ test('the late joiner gets stored prices, also the rare one, and then live ones'
 
 test('picture', { skip: !process.env.NATTER_PICTURE }, async () => {
     const file = path.resolve(ROOT, process.env.NATTER_PICTURE);
-    await page.resize(1280, 'light', 610);
+    await page.resize(1280, 'light', 630);
     await until(async () => await liveCount('#normal') > 500);
     await page.press('Join again');
     await until(async () => await liveCount('#late') > 150);
