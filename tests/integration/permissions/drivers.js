@@ -7,13 +7,15 @@
 //     sync()                                           waits until the node has processed all of the above
 //     close(), isClosed
 //
-// It calls onMessage({ subject, reply, payload, isStored }) for each delivery, and onRefusal() for each denial.
+// It calls onMessage({ subject, reply, payload, isStored, pattern, queue }) for each delivery, and onRefusal() for each
+// denial. <pattern> and <queue> are those of the subscription. A leaf node does not learn the pattern.
 
 const http = require('node:http');
 const net = require('node:net');
 const mqtt = require('../../support/js/mqtt.js');
 const resp = require('../../support/js/resp.js');
 const { tokenOf } = require('../../support/js/tokens.js');
+const { GROUPS } = require('./generate.js');
 
 class Driver {
     isClosed = false;
@@ -27,6 +29,7 @@ class Driver {
 // incomplete.
 class SocketDriver extends Driver {
     pongs = []; // a function for each unanswered ping
+    subscriptions = []; // { pattern, queue } for each subscription ID, which starts at 1
 
     dial(port) {
         let input = '';
@@ -54,8 +57,6 @@ class SocketDriver extends Driver {
 }
 
 class Nats extends SocketDriver {
-    sid = 0;
-
     open(node) {
         this.dial(node.port);
         this.login();
@@ -71,14 +72,15 @@ class Nats extends SocketDriver {
     send(line) { this.write(`${line}\r\n`); }
     ping() { this.send('PING'); }
 
-    subscribe({ pattern, queue = '', wantsHistory }) {
-        this.send(`SUB ${wantsHistory ? '$SYS.READ.ALL.' : ''}${pattern} ${queue} ${++this.sid}`);
+    subscribe({ pattern, queue, wantsHistory }) {
+        const sid = this.subscriptions.push({ pattern, queue });
+        this.send(`SUB ${wantsHistory ? '$SYS.READ.ALL.' : ''}${pattern} ${queue ?? ''} ${sid}`);
     }
 
     publish({ subject, reply = '', payload }) { this.send(`PUB ${subject} ${reply} ${payload.length}\r\n${payload}`); }
 
-    // <words> are those between the subject and the sizes.
-    replyOf(words) { return words[1]; }
+    // The words are those between the subject and the sizes.
+    deliver(message, [sid, reply]) { this.onMessage({ ...message, reply, ...this.subscriptions[sid - 1] }); }
 
     read(text) {
         const start = text.indexOf('\r\n') + 2;
@@ -92,7 +94,7 @@ class Nats extends SocketDriver {
         if (text.length < end + 2) return 0;
         const headerEnd = start + (verb === 'HMSG' ? Number(words.pop()) : 0);
         const isStored = text.slice(start, headerEnd).includes('Nats-Last-Value-Age');
-        this.onMessage({ subject, reply: this.replyOf(words), payload: text.slice(headerEnd, end), isStored });
+        this.deliver({ subject, payload: text.slice(headerEnd, end), isStored }, words);
         return end + 2;
     }
 }
@@ -142,12 +144,15 @@ class Leaf extends Nats {
 
     // A leaf node names the queue groups that shall receive a message.
     publish({ subject, reply, payload }) {
-        this.send(`LMSG ${subject} ${reply ? `+ ${reply}` : '|'} workers absent ${payload.length}\r\n${payload}`);
+        const queues = [...GROUPS, 'absent'].join(' ');
+        this.send(`LMSG ${subject} ${reply ? `+ ${reply}` : '|'} ${queues} ${payload.length}\r\n${payload}`);
     }
 
-    replyOf([first, second]) {
-        if (first === '|') return undefined;
-        return first === '+' ? second : first;
+    // The words are "[REPLY]", "+ REPLY QUEUE..." or "| QUEUE...". Each queue group counts as a delivery.
+    deliver(message, [first, ...queues]) {
+        if (queues.length === 0) return this.onMessage({ ...message, reply: first });
+        const reply = first === '+' ? queues.shift() : undefined;
+        for (const queue of queues) this.onMessage({ ...message, reply, queue });
     }
 }
 
@@ -166,7 +171,8 @@ class Mqtt extends SocketDriver {
 
     subscribe({ pattern, queue }) {
         const filter = (queue ? `$share/${queue}/` : '') + Mqtt.topicOf(pattern);
-        this.write(mqtt.encode.subscribe(filter, { level: 5, id: ++this.packetId }));
+        const subscriptionId = this.subscriptions.push({ pattern, queue });
+        this.write(mqtt.encode.subscribe(filter, { level: 5, id: ++this.packetId, subscriptionId }));
     }
 
     publish({ subject, reply, payload, isRetained }) {
@@ -185,7 +191,8 @@ class Mqtt extends SocketDriver {
             const [, length, topic] = /\x08\0([^])([!-~]+)/.exec(rest) ?? [];
             const reply = topic && Mqtt.subjectOf(topic.slice(0, length.charCodeAt(0)));
             const { payload, retain: isStored } = packet;
-            this.onMessage({ subject: Mqtt.subjectOf(packet.topic), reply, payload, isStored });
+            const { pattern, queue } = this.subscriptions[packet.subscriptionId - 1];
+            this.onMessage({ subject: Mqtt.subjectOf(packet.topic), reply, payload, isStored, pattern, queue });
         }
         return end;
     }
@@ -243,7 +250,7 @@ class Http extends Driver {
         const query = new URLSearchParams({ subject: pattern, ...(queue && { queue }) });
         this.call('GET', `/subscribe?${query}`, '', (line) => {
             const { event, subject, reply, data } = JSON.parse(line);
-            if (!event) this.onMessage({ subject, reply, payload: data ?? '' });
+            if (!event) this.onMessage({ subject, reply, payload: data ?? '', pattern, queue });
         });
     }
 

@@ -10,10 +10,15 @@ const PROTOCOLS = ['nats', 'websocket', 'leaf', 'mqtt', 'redis', 'http'];
 const EPOCHS = 4; // each reload starts an epoch
 const OPERATIONS_PER_EPOCH = 1000;
 
-const TOPICS = ['admin', 'news', 'state', 'chat', 'jobs', 'late', 'old', 'ext', 'ask', 'svc'];
+const TOPICS = ['admin', 'news', 'state', 'chat', 'jobs', 'tasks', 'late', 'old', 'ext', 'ask', 'svc'];
 const INBOXES = ['_INBOX', '_INBOX', '_INBOX', '_REPLY'];
 const SPECIAL = ['_R_', '_INBOXES', '_other', '$JS.ACK', '$JS.FC', '$JS.SNAPSHOT.ACK', '$JSC.R', '$JS.OTHER'];
+const CLIENT_GROUPS = ['workers', 'mine', 'team.a', 'team.b'];
+const GROUPS = [...CLIENT_GROUPS, 'edge']; // only leaf nodes join "edge", so clients cannot take all their messages
+const GROUP_PATTERNS = [...GROUPS, 'mine', 'team.*', '*', '*.a', '>'];
 const GATEWAY_PREFIX = '_GR_.aaaaaa.bbbbbb.';
+
+const subjectOf = (entry) => entry.split(' ')[0]; // an entry for subscriptions may also name a queue group
 
 function newRandom(seed) { // mulberry32
     const next = () => {
@@ -44,9 +49,21 @@ function generate(seed) {
         return rules;
     }
 
+    // Adds entries with queue groups. Many of them repeat the subject of a plain entry, and so restrict its groups.
+    function withGroups({ allow, deny }) {
+        const entry = () => `${chance(0.7) ? pick(allow ?? ['>']) : pattern()} ${pick(GROUP_PATTERNS)}`;
+        const jobs = ['jobs.>', 'tasks.>'].filter(() => chance(0.5))
+            .flatMap((subject) => [subject, `${subject} ${pick(GROUP_PATTERNS)}`]);
+        return {
+            allow: allow && [...(chance(0.05) ? [] : [...allow, ...jobs]), ...some(1, 4, entry)],
+            deny: chance(0.4) ? [...deny ?? [], ...some(1, 2, entry)] : deny,
+        };
+    }
+
     function newPermissions() {
         const publish = chance(0.15) ? { deny: ['>'] } : newRules();
-        return { publish, subscribe: newRules(), allow_responses: chance(0.4) };
+        const subscribe = chance(0.8) ? withGroups(newRules()) : newRules();
+        return { publish, subscribe, allow_responses: chance(0.4) };
     }
 
     function newAccount(name, _, names) {
@@ -65,7 +82,8 @@ function generate(seed) {
     const users = [];
     for (const { name: account } of accounts) {
         // The first user may do almost everything, so that every seed has enough traffic.
-        const broad = { publish: { deny: ['admin.>'] }, subscribe: { deny: ['admin.b.>'] }, allow_responses: false };
+        const subscribe = { deny: ['admin.b.>', 'chat.a.> team.*'] };
+        const broad = { publish: { deny: ['admin.>'] }, subscribe, allow_responses: false };
         for (const isEndUser of [false, false, chance(0.3), chance(0.7)]) {
             const isFirst = users.at(-1)?.account !== account;
             const permissions = [isFirst ? broad : newPermissions()];
@@ -80,7 +98,7 @@ function generate(seed) {
 
     // Returns a subject or a pattern that ends with <last>. Half of them follow an entry of <rules>.
     function newSubject(rules, last) {
-        const entry = rules.allow && chance(0.5) ? pick(rules.allow) : '>';
+        const entry = rules.allow && chance(0.5) ? subjectOf(pick(rules.allow)) : '>';
         const start = /^[^*>]+(?=\.)/.exec(entry)?.[0] ?? prefix();
         return /\.[ab]$/.test(start) ? `${start}.${last}` : `${start}.${pick(['a', 'b'])}.${last}`;
     }
@@ -92,9 +110,18 @@ function generate(seed) {
         const gateway = () => (chance(client.protocol === 'leaf' ? 0.15 : 0.03) ? GATEWAY_PREFIX : '');
         const isEarly = id % OPERATIONS_PER_EPOCH < 200;
         if (chance(isEarly ? 0.6 : 0.05)) {
-            if (chance(0.05)) return { id, client, type: 'subscribe', pattern: 'jobs.>', queue: 'workers' };
+            // A work queue serves leaf nodes and MQTT clients only while it has no other worker, so "tasks" is theirs.
+            const jobs = ['leaf', 'mqtt'].includes(client.protocol) && chance(0.7) ? 'tasks.>' : 'jobs.>';
+            if (chance(0.1)) return { id, client, type: 'subscribe', pattern: jobs, queue: 'workers' };
             const narrow = newSubject(subscribe, pick(['*', '>']));
-            const chosen = pick([narrow, narrow, pattern(), pick(subscribe.allow ?? ['>']), `${privateInbox()}.>`]);
+            const listed = subjectOf(pick(subscribe.allow ?? ['>']));
+            if (client.protocol !== 'redis' && chance(0.35)) {
+                const isLeaf = client.protocol === 'leaf';
+                const chosen = pick([narrow, listed, listed, pattern(), isLeaf ? '>' : listed]);
+                const queue = isLeaf && chance(0.4) ? 'edge' : pick(CLIENT_GROUPS);
+                return { id, client, type: 'subscribe', pattern: chosen, queue };
+            }
+            const chosen = pick([narrow, narrow, pattern(), listed, `${privateInbox()}.>`]);
             return { id, client, type: 'subscribe', pattern: chosen, wantsHistory: chance(0.3) };
         }
 
@@ -133,6 +160,7 @@ function configOf({ accounts, users }, epoch) {
                    { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
         last_value: [ "state.>", { subject: "chat.>", keep: 5 } ]
         work_queues: [ { subject: "jobs.>", group: workers, max_wait: 100ms, max_work: 1s }
+                       { subject: "tasks.>", group: workers, max_wait: 100ms, max_work: 1s }
                        { subject: "late.>", group: absent, max_wait: 100ms, dead_letter: "dead.late" } ]
     }`;
     const tokens = users.filter((user) => user.isEndUser).map((user) => tokenEntry(
@@ -142,4 +170,4 @@ function configOf({ accounts, users }, epoch) {
 authorization { timeout: 45${tokens.length > 0 ? `, tokens: [\n${tokens.join('\n')}\n]` : ''} }`;
 }
 
-module.exports = { PROTOCOLS, configOf, generate };
+module.exports = { GROUPS, PROTOCOLS, configOf, generate };

@@ -34,6 +34,7 @@ function readArguments() {
 function countTraffic(deliveries, refusals) {
     const isRestricted = ({ client }) => client.user.permissions !== undefined;
     const received = deliveries.filter(isRestricted);
+    const inGroups = received.filter(({ queue }) => queue);
     const sent = [...new Set(deliveries.map(({ message }) => message))].filter(Boolean);
     const counts = {
         refusals,
@@ -41,6 +42,8 @@ function countTraffic(deliveries, refusals) {
         'answers of users': sent.filter(({ type }) => type === 'answer').length,
         'answers of nodes': deliveries.filter(({ message }) => !message).length,
         'stored messages': received.filter(({ isStored }) => isStored).length,
+        'to groups of clients': inGroups.filter(({ client }) => client.protocol !== 'leaf').length,
+        'to groups of leaf nodes': inGroups.filter(({ client }) => client.protocol === 'leaf').length,
     };
     for (const protocol of PROTOCOLS) {
         const hasProtocol = ({ client }) => client.protocol === protocol;
@@ -53,9 +56,10 @@ function countTraffic(deliveries, refusals) {
 function describeFinding({ delivery, request }, accounts) {
     const permissionsOf = ({ client: { user }, epochs }) => (user.permissions ? epochs : []).map((epoch) =>
         `        ${user.isEndUser ? 'end ' : ''}user in epoch ${epoch}: ${JSON.stringify(user.permissions[epoch])}`);
-    const { client, subject = 'its HTTP inbox', message } = delivery;
+    const { client, subject = 'its HTTP inbox', message, pattern, queue } = delivery;
     return [
         `    received  ${client.name} in ${client.user.account}: ${message?.payload ?? '(empty)'} on ${subject}`,
+        ...(queue ? [`        in the queue group ${queue}${pattern ? ` of ${pattern}` : ''}`] : []),
         ...permissionsOf(delivery),
         ...(message ? [`    sent      ${describeMessage(message)}`, ...permissionsOf(message)] : []),
         ...(request ? [`    cause     ${describeMessage(request)}`, ...permissionsOf(request)] : []),

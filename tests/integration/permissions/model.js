@@ -3,6 +3,7 @@
 //
 //     message    { id, client, subject, reply, epochs }      the epochs whose permissions may have applied to it
 //     delivery   { client, subject, reply, message, epochs }   without a message if the node has generated it
+//                and { pattern, queue } of its subscription, if known
 //     place      { account, subject }
 
 const isInbox = (subject) => /^(_INBOX|_REPLY\.|_R_\.)/.test(subject);
@@ -11,6 +12,7 @@ const isHttpInbox = (subject) => /^_INBOX\.[^.]+\._http$/.test(subject);
 const withoutGateway = (subject) => subject.replace(/^_GR_\.[^.]{6}\.[^.]{6}\./, '');
 const lastToken = (subject) => subject.slice(subject.lastIndexOf('.') + 1);
 const messagesOf = (deliveries) => [...new Set(deliveries.map(({ message }) => message))];
+const senderOf = (request) => `${request?.client.protocol}${request?.client.user.isEndUser ? ' (end user)' : ''}`;
 const rename = (subject, from, to) => (subject.startsWith(`${from}.`) ? to + subject.slice(from.length) : undefined);
 
 function matches(pattern, subject) {
@@ -20,13 +22,33 @@ function matches(pattern, subject) {
     return hasLength && wanted.every((token, i) => token === '>' || token === '*' || token === tokens[i]);
 }
 
+// Returns whether <wide> matches every subject that <pattern> matches.
+function covers(wide, pattern) {
+    const isTooShort = pattern.endsWith('>') && !wide.endsWith('>');
+    return matches(wide, pattern) && !isTooShort;
+}
+
 // --- Permissions. A backend has none, and may do everything.
 
-function passes({ allow, deny = [] }, subject, { isEndUser }) {
-    if (deny.some((entry) => matches(entry, subject))) return false;
+function parseEntry(entry) {
+    const [subjects, groups] = entry.split(' ');
+    return { subjects, groups };
+}
+
+// The last argument describes the subscription of a delivery to a queue group.
+function passes({ allow, deny = [] }, subject, { isEndUser }, { queue, pattern = subject } = {}) {
+    const matching = (list) => list.map(parseEntry).filter(({ subjects }) => matches(subjects, subject));
+    const isPlain = ({ groups }) => groups === undefined;
+    const namesQueue = ({ groups }) => groups !== undefined && queue !== undefined && matches(groups, queue);
+    if (matching(deny).some((entry) => isPlain(entry) || namesQueue(entry))) return false;
     if (!allow) return !isEndUser;
+
     const needsExplicitEntry = isEndUser && /^[$_]/.test(subject);
-    return allow.some((entry) => matches(entry, subject) && !(needsExplicitEntry && /^[*>]/.test(entry)));
+    const entries = matching(allow).filter(({ subjects }) => !(needsExplicitEntry && /^[*>]/.test(subjects)));
+    if (queue === undefined) return entries.some(isPlain);
+    if (entries.some(namesQueue)) return true;
+    const hasOtherGroups = entries.some((entry) => !isPlain(entry) && covers(entry.subjects, pattern));
+    return entries.some(isPlain) && !hasOtherGroups && !isEndUser;
 }
 
 // Returns whether isAllowed(permissions, subject) is true in one of the epochs. A gateway prefix is ignored.
@@ -44,8 +66,9 @@ const mayRespond = (message, wanted) => message.client.protocol !== 'leaf' &&
 
 const mayRead = (event, wanted) => inSomeEpoch(event, wanted, ({ subscribe }, subject, user) => {
     if (user.isEndUser && isHttpInbox(subject)) return event.type === 'request' || event.request !== undefined;
-    if (user.isEndUser && subject.startsWith('_INBOX._user.')) return subject.startsWith(`_INBOX._user.${user.name}.`);
-    return passes(subscribe, subject, user);
+    if (user.isEndUser && subject.startsWith('_INBOX._user.'))
+        return subject.startsWith(`_INBOX._user.${user.name}.`) && event.queue === undefined;
+    return passes(subscribe, subject, user, event);
 });
 
 // --- The paths of messages
@@ -125,8 +148,9 @@ class Model {
     mayCause(request, subject, visited = []) {
         const isLeaf = request.client.protocol === 'leaf';
         const plain = isLeaf ? withoutGateway(subject) : subject;
-        return (isInbox(plain) && mayRead(request, subject)) || (isLeaf && isJetStreamReply(plain)) ||
-            this.mayWrite(request, request.reply, subject, visited);
+        if (isInbox(plain) && mayRead(request, subject)) return true;
+        if (request.client.user.isEndUser) return false;
+        return (isLeaf && isJetStreamReply(plain)) || this.mayWrite(request, request.reply, subject, visited);
     }
 
     // Returns the places that a message reaches from one place, including the way back through a service import.
@@ -157,7 +181,8 @@ class Model {
         const { client, message } = delivery;
         const subject = delivery.subject ?? delivery.request.reply;
         if (subject === undefined) return undefined; // no subscriber has seen the inbox of this HTTP request
-        if (!mayRead(delivery, subject)) return { kind: `read by ${client.protocol}`, delivery };
+        if (!mayRead(delivery, subject))
+            return { kind: `read by ${client.protocol}${delivery.queue ? ' in a queue group' : ''}`, delivery };
         const isHere = (place) => place.account === client.user.account && place.subject === subject;
 
         if (!message) {
@@ -166,7 +191,7 @@ class Model {
             const requests = this.requests.get(lastToken(subject)) ?? [];
             if (requests.some((request) => this.placesOfAnswer(request).some(isHere))) return undefined;
             const [request] = requests;
-            return { kind: `reply from ${request?.client.protocol}, answered by the node`, delivery, request };
+            return { kind: `reply from ${senderOf(request)}, answered by the node`, delivery, request };
         }
         if ((message.places ??= this.placesOf(message)).some(isHere)) return undefined;
         return { delivery, ...this.classify(message) };
@@ -179,14 +204,14 @@ class Model {
         const isToService = this.requestsBehind(message.subject).length > 0;
         if (isToService && message.places.length > 0) {
             const [first] = this.requestsBehind(message.subject);
-            return { kind: `reply from ${first.client.protocol}, answered through a service import`, request: first };
+            return { kind: `reply from ${senderOf(first)}, answered through a service import`, request: first };
         }
         if (!request || !mayRespond(message, message.subject))
             return { kind: `publish by ${protocol}${isToService ? ' to the reply of a service import' : ''}` };
         let responder = user.permissions ? 'another user' : 'a backend';
         if (user === request.client.user) responder = 'the same user';
         if (user.account !== request.client.user.account) responder = 'the importer of a stream';
-        return { kind: `reply from ${request.client.protocol}, answered by ${responder}`, request };
+        return { kind: `reply from ${senderOf(request)}, answered by ${responder}`, request };
     }
 }
 
