@@ -121,6 +121,25 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
     return has_plain && (queue.len == 0 || (!has_queue && !p->is_strict));
 }
 
+/* Whether entries of "allow" name queue groups for subjects of <pattern>, and none of them certainly lets <queue> in.
+ * With [">", "jobs.> mine"], a client may subscribe to ">" in the group "workers", but must not get jobs that way. */
+static bool names_other_groups(const struct permissions *p, struct bytes pattern,
+                               struct bytes queue)
+{
+    bool has_other = false;
+
+    for (size_t i = 0; queue.len > 0 && i < p->subscribe_allow.count; i++) {
+        const struct permission_entry *entry = &p->subscribe_allow.entries[i];
+
+        if (entry->queue.len == 0 || !subject_overlap(entry->subject, pattern))
+            continue;
+        if (matches_queue(entry, queue) && subject_covers(entry->subject, pattern))
+            return false;
+        has_other |= !matches_queue(entry, queue);
+    }
+    return has_other;
+}
+
 /* An entry without a queue group applies to all groups. Queue names with an empty token match no
  * pattern, so every entry applies to them. */
 static bool denial_applies_to(const struct permission_entry *entry, struct bytes queue)
@@ -188,10 +207,15 @@ struct bytes permissions_reply_prefix(const struct permissions *p)
 enum subscribe_verdict permissions_may_subscribe(const struct permissions *p, struct bytes pattern,
                                                  struct bytes queue)
 {
+    enum subscribe_verdict verdict;
+
     if (p->is_strict ? !is_allowed_for_end_user(p, pattern, queue)
                      : p->subscribe_allow.count > 0 && !is_allowed(p, pattern, queue))
         return SUBSCRIBE_DENIED;
-    return check_denied(&p->subscribe_deny, pattern, queue);
+    verdict = check_denied(&p->subscribe_deny, pattern, queue);
+    return verdict == SUBSCRIBE_ALLOWED && names_other_groups(p, pattern, queue)
+               ? SUBSCRIBE_FILTERED
+               : verdict;
 }
 
 const struct permission_entry *permissions_find_receive_denial(const struct permissions *p,
@@ -210,6 +234,7 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
     return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
+           !names_other_groups(p, subject_without_gateway(subject), queue) &&
            (!p->is_strict || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
 }
 
@@ -226,6 +251,8 @@ bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, 
 {
     if (p == NULL)
         return true;
+    if (names_other_groups(p, pattern, queue))
+        return false;
     if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>')
         return !p->is_strict && p->subscribe_deny.count == 0;
     return check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED;

@@ -5,7 +5,8 @@
  * workers", with wildcards if needed). It then applies only to subscriptions in such a group.
  *
  * A subscription is allowed if one entry covers every subject that it matches. If only some of these subjects
- * are denied, the subscription is accepted, and the denied messages are not delivered to it.
+ * are denied, or reserved for other queue groups, the subscription is accepted, and these messages are not delivered
+ * to it.
  *
  * A message whose subject has the prefix of a gateway is judged without it: see subject_without_gateway().
  *

@@ -7,8 +7,8 @@
 //     sync()                                           waits until the node has processed all of the above
 //     close(), isClosed
 //
-// It calls onMessage({ subject, reply, payload, isStored, pattern, queue }) for each delivery, and onRefusal() for each
-// denial. <pattern> and <queue> are those of the subscription. A leaf node does not learn the pattern.
+// It calls onMessage({ subject, reply, payload, isStored, queue }) for each delivery, and onRefusal() for each
+// denial. <queue> is the group of the subscription.
 
 const http = require('node:http');
 const net = require('node:net');
@@ -29,7 +29,7 @@ class Driver {
 // incomplete.
 class SocketDriver extends Driver {
     pongs = []; // a function for each unanswered ping
-    subscriptions = []; // { pattern, queue } for each subscription ID, which starts at 1
+    subscriptions = []; // { queue } for each subscription ID, which starts at 1
 
     dial(port) {
         let input = '';
@@ -73,7 +73,7 @@ class Nats extends SocketDriver {
     ping() { this.send('PING'); }
 
     subscribe({ pattern, queue, wantsHistory }) {
-        const sid = this.subscriptions.push({ pattern, queue });
+        const sid = this.subscriptions.push({ queue });
         this.send(`SUB ${wantsHistory ? '$SYS.READ.ALL.' : ''}${pattern} ${queue ?? ''} ${sid}`);
     }
 
@@ -171,7 +171,7 @@ class Mqtt extends SocketDriver {
 
     subscribe({ pattern, queue }) {
         const filter = (queue ? `$share/${queue}/` : '') + Mqtt.topicOf(pattern);
-        const subscriptionId = this.subscriptions.push({ pattern, queue });
+        const subscriptionId = this.subscriptions.push({ queue });
         this.write(mqtt.encode.subscribe(filter, { level: 5, id: ++this.packetId, subscriptionId }));
     }
 
@@ -191,8 +191,8 @@ class Mqtt extends SocketDriver {
             const [, length, topic] = /\x08\0([^])([!-~]+)/.exec(rest) ?? [];
             const reply = topic && Mqtt.subjectOf(topic.slice(0, length.charCodeAt(0)));
             const { payload, retain: isStored } = packet;
-            const { pattern, queue } = this.subscriptions[packet.subscriptionId - 1];
-            this.onMessage({ subject: Mqtt.subjectOf(packet.topic), reply, payload, isStored, pattern, queue });
+            const { queue } = this.subscriptions[packet.subscriptionId - 1];
+            this.onMessage({ subject: Mqtt.subjectOf(packet.topic), reply, payload, isStored, queue });
         }
         return end;
     }
@@ -250,7 +250,7 @@ class Http extends Driver {
         const query = new URLSearchParams({ subject: pattern, ...(queue && { queue }) });
         this.call('GET', `/subscribe?${query}`, '', (line) => {
             const { event, subject, reply, data } = JSON.parse(line);
-            if (!event) this.onMessage({ subject, reply, payload: data ?? '', pattern, queue });
+            if (!event) this.onMessage({ subject, reply, payload: data ?? '', queue });
         });
     }
 

@@ -3,7 +3,7 @@
 //
 //     message    { id, client, subject, reply, epochs }      the epochs whose permissions may have applied to it
 //     delivery   { client, subject, reply, message, epochs }   without a message if the node has generated it
-//                and { pattern, queue } of its subscription, if known
+//                and the <queue> group of its subscription
 //     place      { account, subject }
 
 const isInbox = (subject) => /^(_INBOX|_REPLY\.|_R_\.)/.test(subject);
@@ -22,12 +22,6 @@ function matches(pattern, subject) {
     return hasLength && wanted.every((token, i) => token === '>' || token === '*' || token === tokens[i]);
 }
 
-// Returns whether <wide> matches every subject that <pattern> matches.
-function covers(wide, pattern) {
-    const isTooShort = pattern.endsWith('>') && !wide.endsWith('>');
-    return matches(wide, pattern) && !isTooShort;
-}
-
 // --- Permissions. A backend has none, and may do everything.
 
 function parseEntry(entry) {
@@ -36,7 +30,7 @@ function parseEntry(entry) {
 }
 
 // The last argument describes the subscription of a delivery to a queue group.
-function passes({ allow, deny = [] }, subject, { isEndUser }, { queue, pattern = subject } = {}) {
+function passes({ allow, deny = [] }, subject, { isEndUser }, { queue } = {}) {
     const matching = (list) => list.map(parseEntry).filter(({ subjects }) => matches(subjects, subject));
     const isPlain = ({ groups }) => groups === undefined;
     const namesQueue = ({ groups }) => groups !== undefined && queue !== undefined && matches(groups, queue);
@@ -47,8 +41,7 @@ function passes({ allow, deny = [] }, subject, { isEndUser }, { queue, pattern =
     const entries = matching(allow).filter(({ subjects }) => !(needsExplicitEntry && /^[*>]/.test(subjects)));
     if (queue === undefined) return entries.some(isPlain);
     if (entries.some(namesQueue)) return true;
-    const hasOtherGroups = entries.some((entry) => !isPlain(entry) && covers(entry.subjects, pattern));
-    return entries.some(isPlain) && !hasOtherGroups && !isEndUser;
+    return entries.length > 0 && entries.every(isPlain) && !isEndUser;
 }
 
 // Returns whether isAllowed(permissions, subject) is true in one of the epochs. A gateway prefix is ignored.

@@ -134,6 +134,17 @@ Test(permissions, entry_with_queue_group_allows_only_that_group)
     cr_expect_eq(may_subscribe(p, "foo", "v"), SUBSCRIBE_DENIED, "another entry names the groups");
 }
 
+Test(permissions, wider_subscription_does_not_get_around_the_queue_groups_of_an_entry)
+{
+    const struct permissions *p = read_user_permissions("{ subscribe: [\">\", \"jobs.> mine\"] }");
+
+    cr_expect_eq(may_subscribe(p, ">", "workers"), SUBSCRIBE_FILTERED);
+    cr_expect_not(permissions_deliver_all(p, bytes_of_str(">"), bytes_of_str("workers")));
+    cr_expect_not(may_receive(p, "jobs.a", "workers"));
+    cr_expect(may_receive(p, "news", "workers"));
+    cr_expect(may_receive(p, "jobs.a", "mine") && may_receive(p, "jobs.a", ""));
+}
+
 Test(permissions, denied_queue_group_does_not_affect_others)
 {
     const struct permissions *p = read_user_permissions("{ subscribe: { deny: [\"foo w\"] } }");
