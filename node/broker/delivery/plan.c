@@ -257,25 +257,32 @@ static bool collect_without_sid(struct builder *builder, struct subscription *su
     return true;
 }
 
-/* Whether the leaf accepts the subject. It may have very many subscriptions, so its permissions are checked once. */
-static enum leaf_crossing check_leaf(struct builder *builder, const struct leaf *leaf,
+/* Whether the leaf of <sub> accepts the subject. It may have very many subscriptions, so its permissions are checked
+ * only once for all of them, unless they distinguish queue groups. */
+static enum leaf_crossing check_leaf(struct builder *builder, const struct subscription *sub,
                                      struct plan_name name)
 {
+    const struct leaf *leaf = leaf_of(sub->peer);
+    bool is_common = !leaf->rules.names_groups || subscription_is_plain(sub);
     uint32_t known = builder->leaf_count < RECENT_LEAFS ? builder->leaf_count : RECENT_LEAFS;
-    uint32_t at = builder->leaf_count % RECENT_LEAFS;
+    enum leaf_crossing crossing;
 
-    for (uint32_t i = 0; i < known; i++) {
+    for (uint32_t i = 0; is_common && i < known; i++) {
         if (builder->leafs[i].leaf == leaf && builder->leafs[i].name.end == name.end)
             return builder->leafs[i].crossing;
     }
-    builder->leaf_count++;
+    crossing =
+        leaf_rules_check_out(leaf, plan_subject_for(builder->plan, name), subscription_queue(sub));
     builder->listed_bytes += leaf->rules.listed_bytes[LEAF_OUTWARD];
-    builder->leafs[at].leaf = leaf;
-    builder->leafs[at].name = name;
-    builder->leafs[at].crossing =
-        leaf_rules_check(leaf, LEAF_OUTWARD, plan_subject_for(builder->plan, name));
-    builder->plan->is_js_blocked |= builder->leafs[at].crossing == LEAF_JS_BLOCKED;
-    return builder->leafs[at].crossing;
+    builder->plan->is_js_blocked |= crossing == LEAF_JS_BLOCKED;
+    if (is_common) {
+        uint32_t at = builder->leaf_count++ % RECENT_LEAFS;
+
+        builder->leafs[at].leaf = leaf;
+        builder->leafs[at].name = name;
+        builder->leafs[at].crossing = crossing;
+    }
+    return crossing;
 }
 
 static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
@@ -291,7 +298,7 @@ static bool collect_of_leaf(struct builder *builder, struct subscription *sub)
         return false;
     if ((imported != NULL && name.len == 0) ||
         !leaf_rules_reach(sub, plan_subject_for(builder->plan, name),
-                          check_leaf(builder, leaf, name)))
+                          check_leaf(builder, sub, name)))
         return true;
     match = add_match(builder, sub);
     if (match == NULL)

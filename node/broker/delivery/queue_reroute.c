@@ -205,7 +205,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
 
     if (leaf->peer.is_closing || leaf->link.is_gone || subject.len == 0 ||
-        !leaf_rules_reach(sub, subject, leaf_rules_check(leaf, LEAF_OUTWARD, subject)) ||
+        !leaf_rules_reach(sub, subject, leaf_rules_check_out(leaf, subject, search->queue)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;
     if (returns && !may_return(d))

@@ -330,7 +330,7 @@ static bool is_denied_to_client(const struct source *from, const struct service_
 
     if (leaf != NULL)
         return leaf->link.account == target->account &&
-               permissions_find_publish_denial(&leaf->rules.permissions, target->subject) != NULL;
+               permissions_deny_by_name(&leaf->rules.permissions, target->subject);
     return c != NULL && c->account == target->account && c->login.permissions != NULL &&
            permissions_deny_by_name(c->login.permissions, target->subject);
 }

@@ -142,7 +142,7 @@ static const char *find_obstacle(struct peer *from, const struct event *e,
     if (from->type == PEER_ROUTE && !is_tracing_server(from))
         return "it comes from a server that does not trace";
     if (from->type == PEER_LEAF &&
-        leaf_rules_check(leaf_of(from), LEAF_INWARD, headers->dest) != LEAF_CROSSES)
+        leaf_rules_check_in(leaf_of(from), headers->dest) != LEAF_CROSSES)
         return "the leaf node may not publish to its destination";
     return NULL;
 }
@@ -373,16 +373,18 @@ static void note_other_importer(struct others *others, const struct stream_impor
         note_other_client(others, imported->original, subject);
 }
 
-/* Returns the option that keeps the message from another server, or NULL. */
-static const char *find_server_denial(struct others *others, struct peer *to)
+/* Returns the option that keeps the message from the subscription of another server, or NULL. */
+static const char *find_server_denial(struct others *others, const struct subscription *sub)
 {
+    struct peer *to = sub->peer;
     const struct account *account = others->from->account;
 
     if (to->type == PEER_LEAF) {
         others->listed_bytes += leaf_of(to)->rules.listed_bytes[LEAF_OUTWARD];
         if (leaf_view_blocks_js(&leaf_of(to)->view, others->subject))
             return "requests for JetStream cross leaf connections only with a domain";
-        return leaf_rules_check(leaf_of(to), LEAF_OUTWARD, others->subject) == LEAF_CROSSES
+        return leaf_rules_check_out(leaf_of(to), others->subject, subscription_queue(sub)) ==
+                       LEAF_CROSSES
                    ? NULL
                    : "deny_exports, deny_imports, or the permissions of the leaf node's user";
     }
@@ -396,7 +398,8 @@ static const char *find_server_denial(struct others *others, struct peer *to)
 static void note_other_server(struct others *others, const struct subscription *sub)
 {
     struct trace_entry entry = entry_for_subscriber(others->shard, TRACE_MEMBER, sub);
-    bool is_checked = sub->peer->cid == others->checked_cid;
+    bool is_checked = sub->peer->cid == others->checked_cid &&
+                      (sub->peer->type != PEER_LEAF || !leaf_of(sub->peer)->rules.names_groups);
 
     if (sub->peer->type == PEER_LEAF && sub->stream_import != NULL)
         return; /* it belongs to another account */
@@ -405,7 +408,7 @@ static void note_other_server(struct others *others, const struct subscription *
         (sub->peer->type == PEER_ROUTE && (source_rule_of(others->from)->members & TO_NODES) == 0))
         return;
     if (!is_checked)
-        others->denial = find_server_denial(others, sub->peer);
+        others->denial = find_server_denial(others, sub);
     others->checked_cid = sub->peer->cid;
     if (others->denial != NULL) {
         entry = entry_for(TRACE_EGRESS, sub->peer);

@@ -29,41 +29,36 @@ static bool add_entry(struct permission_list *list, struct bytes subject, struct
     return true;
 }
 
-static bool add_subject(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
-                        struct bytes subject)
+static bool add_rule(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
+                     struct bytes subject, struct bytes queue)
 {
     struct permissions *p = &rules->permissions;
     struct permission_list *lists[2][2] = {
         [LEAF_INWARD] = {&p->publish_allow, &p->publish_deny},
         [LEAF_OUTWARD] = {&p->subscribe_allow, &p->subscribe_deny}};
 
-    rules->listed_bytes[direction] += subject.len + 1;
-    return add_entry(lists[direction][is_denied], subject, bytes_of("", 0));
+    rules->listed_bytes[direction] += subject.len + queue.len + 1;
+    rules->names_groups |= queue.len > 0;
+    return add_entry(lists[direction][is_denied], subject, queue);
 }
 
 static bool deny_all(struct leaf_rules *rules, enum leaf_direction direction)
 {
-    return add_subject(rules, direction, true, bytes_of_str(">"));
+    return add_rule(rules, direction, true, bytes_of_str(">"), bytes_of("", 0));
 }
 
 static bool add_list(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
                      const struct permission_list *list)
 {
-    bool is_done = true;
-
-    for (uint32_t i = 0; i < list->count && is_done; i++) {
-        const struct permission_entry *entry = &list->entries[i];
-
-        if (entry->queue.len == 0)
-            is_done = add_subject(rules, direction, is_denied, entry->subject);
-        else if (is_denied)
-            is_done = add_entry(&rules->denied_groups, entry->subject, entry->queue);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (!add_rule(rules, direction, is_denied, list->entries[i].subject,
+                      list->entries[i].queue))
+            return false;
     }
-    return is_done;
+    return true;
 }
 
-/* An empty allow list means "allow all". So two cases need an explicit denial of ">": a user who may only send
- * responses, and one whose allowed subscriptions all name queue groups, which add_list() leaves out. */
+/* An empty allow list means "allow all", so a user who may only send responses needs an explicit denial of ">". */
 bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *p)
 {
     if (p == NULL)
@@ -72,9 +67,7 @@ bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *p)
            add_list(rules, LEAF_INWARD, true, &p->publish_deny) &&
            add_list(rules, LEAF_OUTWARD, false, &p->subscribe_allow) &&
            add_list(rules, LEAF_OUTWARD, true, &p->subscribe_deny) &&
-           (!p->answers_only || deny_all(rules, LEAF_INWARD)) &&
-           (p->subscribe_allow.count == 0 || rules->permissions.subscribe_allow.count > 0 ||
-            deny_all(rules, LEAF_OUTWARD));
+           (!p->answers_only || deny_all(rules, LEAF_INWARD));
 }
 
 static bool add_words(struct leaf_rules *rules, enum leaf_direction direction, bool is_denied,
@@ -84,7 +77,7 @@ static bool add_words(struct leaf_rules *rules, enum leaf_direction direction, b
     struct bytes subject;
 
     while (bytes_take_word(&rest, &subject)) {
-        if (!add_subject(rules, direction, is_denied, subject))
+        if (!add_rule(rules, direction, is_denied, subject, bytes_of("", 0)))
             return false;
     }
     return true;
@@ -111,18 +104,21 @@ void leaf_rules_fini(struct leaf_rules *rules)
     free_list(&rules->permissions.publish_deny);
     free_list(&rules->permissions.subscribe_allow);
     free_list(&rules->permissions.subscribe_deny);
-    free_list(&rules->denied_groups);
     *rules = (struct leaf_rules){0};
 }
 
-/* NULL if the list is empty, or memory is out. */
-static char *words_of(const struct permission_list *list)
+/* Returns the subjects of a list, or NULL if there are none or memory is out. INFO cannot name queue groups, and the
+ * other side must accept every message that it may get. So a subject that is allowed for one group is listed, and one
+ * that is denied to one group is not. */
+static char *subjects_of(const struct permission_list *list, bool is_denied)
 {
     struct buffer text = {.max = SIZE_MAX};
 
-    for (uint32_t i = 0; i < list->count; i++)
-        BUFFER_FORMAT(&text, "% ", list->entries[i].subject);
-    return list->count == 0 ? NULL : buffer_finish(&text);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (!is_denied || list->entries[i].queue.len == 0)
+            BUFFER_FORMAT(&text, "% ", list->entries[i].subject);
+    }
+    return text.len == 0 ? NULL : buffer_finish(&text);
 }
 
 char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direction)
@@ -130,8 +126,8 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
     const struct permissions *p = &rules->permissions;
     bool is_inward = direction == LEAF_INWARD;
     struct leaf_permissions lists = {
-        .allowed = words_of(is_inward ? &p->publish_allow : &p->subscribe_allow),
-        .denied = words_of(is_inward ? &p->publish_deny : &p->subscribe_deny)};
+        .allowed = subjects_of(is_inward ? &p->publish_allow : &p->subscribe_allow, false),
+        .denied = subjects_of(is_inward ? &p->publish_deny : &p->subscribe_deny, true)};
     char *json = leaf_permissions_write(&lists);
 
     leaf_permissions_fini(&lists);
@@ -140,22 +136,25 @@ char *leaf_rules_write(const struct leaf_rules *rules, enum leaf_direction direc
 
 /* --- decisions -------------------------------------------------------------------------------- */
 
-static bool is_permitted(const struct leaf_rules *rules, enum leaf_direction direction,
-                         struct bytes subject)
-{
-    if (direction == LEAF_INWARD)
-        return permissions_may_publish(&rules->permissions, subject);
-    return permissions_may_subscribe(&rules->permissions, subject_without_gateway(subject),
-                                     bytes_of("", 0)) == SUBSCRIBE_ALLOWED;
-}
-
-enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
-                                    struct bytes subject)
+enum leaf_crossing leaf_rules_check_in(const struct leaf *leaf, struct bytes subject)
 {
     /* A hub accepts these subjects: the leaf node decides whether it sends them. */
-    if ((direction == LEAF_OUTWARD || leaf->is_hub) && leaf_view_blocks_js(&leaf->view, subject))
+    if (leaf->is_hub && leaf_view_blocks_js(&leaf->view, subject))
         return LEAF_JS_BLOCKED;
-    if (leaf->rules.listed_bytes[direction] == 0 || is_permitted(&leaf->rules, direction, subject))
+    if (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
+        permissions_may_publish(&leaf->rules.permissions, subject))
+        return LEAF_CROSSES;
+    return LEAF_DENIED;
+}
+
+enum leaf_crossing leaf_rules_check_out(const struct leaf *leaf, struct bytes subject,
+                                        struct bytes queue)
+{
+    if (leaf_view_blocks_js(&leaf->view, subject))
+        return LEAF_JS_BLOCKED;
+    if (leaf_rules_allow_all(&leaf->rules) ||
+        permissions_may_subscribe(&leaf->rules.permissions, subject_without_gateway(subject),
+                                  queue) == SUBSCRIBE_ALLOWED)
         return LEAF_CROSSES;
     return LEAF_DENIED;
 }
@@ -173,20 +172,13 @@ bool leaf_rules_accept_stored_subject(const struct leaf *leaf, struct bytes repl
                               : permissions_find_publish_denial(p, stored) == NULL;
 }
 
-static bool group_may_receive(const struct leaf_rules *rules, struct bytes subject,
-                              struct bytes queue)
-{
-    return permissions_may_receive(&(struct permissions){.subscribe_deny = rules->denied_groups},
-                                   subject, queue);
-}
-
 bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes subject,
                                     struct bytes queues)
 {
     struct bytes queue;
 
     while (bytes_take_word(&queues, &queue)) {
-        if (!group_may_receive(rules, subject, queue))
+        if (!permissions_may_receive(&rules->permissions, subject, queue))
             return false;
     }
     return permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
@@ -206,11 +198,9 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
 {
     const struct leaf_rules *rules = &leaf_of(sub->peer)->rules;
 
-    if (crossing != LEAF_CROSSES)
-        return hub_awaits_answers(sub) &&
-               permissions_may_receive(&rules->permissions, subject, bytes_of("", 0));
-    return rules->denied_groups.count == 0 || subscription_is_plain(sub) ||
-           group_may_receive(rules, subject, subscription_queue(sub));
+    return crossing == LEAF_CROSSES ||
+           (hub_awaits_answers(sub) &&
+            permissions_may_receive(&rules->permissions, subject, bytes_of("", 0)));
 }
 
 bool leaf_rules_concern(const struct leaf_rules *rules, struct bytes pattern)

@@ -22,19 +22,17 @@ struct subscription;
 
 enum leaf_direction { LEAF_INWARD, LEAF_OUTWARD };
 
-/* Zeroed: everything is allowed. */
 #define LEAF_RULES_BYTES_PER_VISIT 50 /* of the lists, when a subject is checked: see step.h */
 
+/* Zeroed: everything is allowed. */
 struct leaf_rules {
-    struct permissions permissions; /* only the four lists, without queue groups */
-    /* The entries of subscribe.deny that name a queue group. */
-    struct permission_list denied_groups;
-    size_t listed_bytes[2]; /* by direction; 0: there are no lists */
+    struct permissions permissions; /* only the four lists */
+    size_t listed_bytes[2];         /* by direction; 0: there are no lists */
+    bool names_groups; /* false: leaf_rules_check_out() has the same result for all queue groups */
 };
 
 /* Add the permissions of a user, which may be NULL, or lists for one direction. Only one call may bring allowed
- * subjects for a direction. As in nats-server, an entry that allows only a queue group allows nothing. False when out
- * of memory; call leaf_rules_fini() in any case. */
+ * subjects for a direction. False when out of memory; call leaf_rules_fini() in any case. */
 bool leaf_rules_add_user(struct leaf_rules *rules, const struct permissions *permissions);
 bool leaf_rules_add(struct leaf_rules *rules, enum leaf_direction direction,
                     const struct leaf_permissions *lists);
@@ -49,9 +47,13 @@ enum leaf_crossing {
     LEAF_JS_BLOCKED /* it is one of JetStream's subjects, and names no domain */
 };
 
-/* Whether a message to <subject> may cross the connection. <subject> is the one on the wire. */
-enum leaf_crossing leaf_rules_check(const struct leaf *leaf, enum leaf_direction direction,
-                                    struct bytes subject);
+/* Whether the other side may send a message to <subject>, which is the one on the wire. */
+enum leaf_crossing leaf_rules_check_in(const struct leaf *leaf, struct bytes subject);
+
+/* Whether the other side may receive a message to <subject>, for its members of <queue>, or for its plain subscriptions
+ * if <queue> is empty. It may if a client with its permissions could subscribe to that subject in that group. */
+enum leaf_crossing leaf_rules_check_out(const struct leaf *leaf, struct bytes subject,
+                                        struct bytes queue);
 
 /* Whether the other side may send a message with this <reply>, which can name the subject that subscribers see
  * (jetstream_stored_subject()). A connection that this node has accepted needs permission to publish to that subject.
@@ -66,13 +68,12 @@ bool leaf_rules_send_stored_subject(const struct leaf_rules *rules, struct bytes
 /* Whether every message may go to the other side, unless its subject begins with '$'. */
 static inline bool leaf_rules_allow_all(const struct leaf_rules *rules)
 {
-    return rules->listed_bytes[LEAF_OUTWARD] == 0 && rules->denied_groups.count == 0;
+    return rules->listed_bytes[LEAF_OUTWARD] == 0;
 }
 
 /* Whether <sub>, of a leaf node or hub, receives a message to <subject>, which matches it. <crossing> is the result of
- * leaf_rules_check(), which callers may keep for all subscriptions of the connection. Only two kinds of subscription
- * differ from it: one in a denied queue group, and the one for the answers to a hub's service imports.
- * The account must be locked. */
+ * leaf_rules_check_out() for its queue group. The only subscription that gets more is the one for the answers to a
+ * hub's service imports. The account must be locked. */
 bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
                       enum leaf_crossing crossing);
 

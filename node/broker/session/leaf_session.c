@@ -526,7 +526,7 @@ static bool is_needless(const struct leaf *leaf, const struct interest_change *c
     }
     return leaf->dial == NULL && !subject_has_wildcard(change->pattern) &&
            !interest_is_for_retained(change->pattern) &&
-           leaf_rules_check(leaf, LEAF_OUTWARD, change->pattern) != LEAF_CROSSES;
+           leaf_rules_check_out(leaf, change->pattern, change->queue) != LEAF_CROSSES;
 }
 
 static enum status set_interest(struct link *link, const struct route_event *e, uint32_t weight)
@@ -589,7 +589,7 @@ static enum status on_message(struct link *link, const struct route_event *e,
                               struct block *input_block)
 {
     struct leaf *leaf = (struct leaf *)link;
-    enum leaf_crossing crossing = leaf_rules_check(leaf, LEAF_INWARD, e->message.subject);
+    enum leaf_crossing crossing = leaf_rules_check_in(leaf, e->message.subject);
     enum source_kind kind = leaf->is_hub ? SOURCE_HUB : SOURCE_LEAF;
     struct bytes reply = subject_without_gateway(e->message.reply);
     struct route_event plain;

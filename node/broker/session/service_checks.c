@@ -59,9 +59,9 @@ static bool may_answer(struct peer *instance, const struct event *request)
     const struct permissions *p = c == NULL ? NULL : c->login.permissions;
 
     if (c == NULL) {
-        return leaf_rules_check(leaf_of(instance), LEAF_OUTWARD, request->subject) ==
+        return leaf_rules_check_out(leaf_of(instance), request->subject, bytes_of("", 0)) ==
                    LEAF_CROSSES &&
-               leaf_rules_check(leaf_of(instance), LEAF_INWARD, request->reply) == LEAF_CROSSES;
+               leaf_rules_check_in(leaf_of(instance), request->reply) == LEAF_CROSSES;
     }
     return p == NULL ||
            (permissions_may_subscribe(p, request->subject, bytes_of("", 0)) != SUBSCRIBE_DENIED &&

@@ -231,6 +231,32 @@ describe('waiting and new jobs reach a member without credit, and no plain subsc
         });
     }
 
+    for (const [hub, name] of ['the owner', 'another node'].entries()) {
+        for (const pattern of ['jobs', '>']) {
+            it(`but not for "${pattern}" behind a leaf node of ${name} whose user may not join the group`, async (t) => {
+                const options = `no_auth_user: app, authorization { timeout: 45, users: [ { user: app, password: x }
+                    { user: site, password: x, permissions { subscribe: [ jobs, "jobs mine", "_INBOX.>" ] } } ] }`;
+                const nodes = await startNodes(t, 2, { options });
+                const config = `leafnodes { remotes: [ { url: "nats-leaf://site:x@127.0.0.1:${nodes[hub].leafPort}" } ] }`;
+                const atLeaf = await connectTo(t, await startServer({ config, killAfter: t }));
+                const clients = [...nodes.map(({ nc }) => nc), atLeaf];
+                for (const job of numbers(25)) nodes[0].nc.publish('jobs', job);
+                await until(async () => (await queueAt(nodes[0])).depth === 25);
+
+                const [stolen, own] = [receive(atLeaf, pattern, 'workers'), receive(atLeaf, 'jobs', 'mine')];
+                await settle(clients);
+                for (const job of numbers(50).slice(25)) nodes[1].nc.publish('jobs', job);
+                await until(() => own.length === 25, 'the permitted group gets the new jobs');
+                await settle(clients);
+                assert.deepEqual(stolen.filter((text) => /^\d+$/.test(text)), []);
+
+                const done = [];
+                await startWorker(nodes[0].nc, 'jobs', (job) => { done.push(job); });
+                await until(() => done.length === 50, 'no job is lost');
+            });
+        }
+    }
+
     it('with $share at another node', async (t) => {
         const [owner, other] = await startNodes(t, 2);
         const device = await mqtt.connect(other.mqttPort);

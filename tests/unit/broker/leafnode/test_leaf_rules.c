@@ -506,6 +506,50 @@ Test(leaf_rules, denied_queue_group_does_not_keep_messages_from_others)
     cr_expect_str_eq(fake_leaf_heard(leaf), "LMSG a | r 0\r\n\r\n");
 }
 
+/* Returns what a leaf node with <interest> receives of two messages, from another shard. */
+static const char *jobs_for(const char *permissions, const char *interest)
+{
+    struct leaf *leaf;
+
+    configure(text_of(SHOP("subscribe: %s", "") "}", permissions));
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(leaf, interest);
+    say(join_as(1, "ali"), "PUB jobs.a 0\r\n\r\nPUB jobs.b 0\r\n\r\n");
+    return fake_leaf_heard(leaf);
+}
+
+Test(leaf_rules, leaf_node_joins_only_the_queue_groups_that_its_user_may_join)
+{
+    cr_expect_str_eq(jobs_for("[\"jobs.>\", \"jobs.> mine\"]",
+                              "LS+ jobs.> workers 1\r\nLS+ > all 1\r\nLS+ jobs.b workers 1\r\n"
+                              "LS+ jobs.a mine 1\r\n"),
+                     "LMSG jobs.a | mine 0\r\n\r\n");
+}
+
+Test(leaf_rules, queue_group_is_checked_for_each_subject_of_a_batch)
+{
+    cr_expect_str_eq(jobs_for("[\"jobs.>\", \"jobs.b mine\"]", "LS+ jobs.* workers 1\r\n"),
+                     "LMSG jobs.a | workers 0\r\n\r\n");
+}
+
+Test(leaf_rules, entry_for_a_queue_group_allows_that_group_and_no_plain_subscription)
+{
+    cr_expect_str_eq(jobs_for("\"jobs.> mine\"", "LS+ jobs.>\r\nLS+ jobs.a mine 1\r\n"),
+                     "LMSG jobs.a | mine 0\r\n\r\n");
+    cr_expect_eq(count_of(greeting, "{\"allow\":[\"jobs.>\"]}"), 1, "%s", greeting);
+}
+
+Test(leaf_rules, message_is_not_rerouted_to_a_queue_group_that_the_user_may_not_join)
+{
+    struct leaf *leaf;
+
+    configure(SHOP("subscribe: [\"jobs.>\", \"jobs.> mine\"]", "") "}");
+    leaf = leaf_joins_as("site", "west", "");
+    fake_leaf_say(leaf, "LS+ jobs.> workers 1\r\n");
+    fake_route_say(node_joins(), "RMSG SHOP jobs.a | workers 0\r\n\r\n");
+    cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG"), 0);
+}
+
 /* --- loop subjects ---------------------------------------------------------------------------- */
 
 #define NATTER ",\"natter_proto\":1"
