@@ -44,13 +44,12 @@ static const char *find_fault(struct peer *sender, struct bytes whole)
     struct bytes reply = subject_without_gateway(whole);
     bool is_inbox = subject_is_inbox(reply);
 
-    /* The response would be stored as the responder's message, outside the end user's quota. */
-    if (sender->is_end_user && account->has_last_values && !storable_excludes(reply) &&
-        store_callbacks->overlaps(account, reply))
-        return "; a last_value rule stores this subject, so use an inbox";
+    /* An answer to any other subject could reach a whole room, beyond the end user's limits and without its name. */
+    if (sender->is_end_user && !is_inbox)
+        return "; an end user must use its inbox";
     if (permissions_may_publish_all(p) || (c == NULL && jetstream_is_reply(reply)))
         return NULL;
-    if (c != NULL && p->has_responses &&
+    if (c != NULL && !sender->is_end_user && p->has_responses &&
         permission_cache_pass_on(c->permission_cache, reply, sender->shard->now_ns))
         return NULL;
     /* In these cases, the response would reach another subject than the one that is checked below. */
@@ -59,7 +58,8 @@ static const char *find_fault(struct peer *sender, struct bytes whole)
         return "; use an inbox";
     if (mappings != NULL && is_mapped(sender->shard, mappings, reply))
         return "; a mapping changes this subject";
-    if ((is_inbox && may_read(c, p, reply)) || permissions_may_publish(p, reply))
+    if ((is_inbox && may_read(c, p, reply)) ||
+        (!sender->is_end_user && permissions_may_publish(p, reply)))
         return NULL;
     return is_inbox ? "; the user needs a subscribe permission for this inbox"
                     : "; the user needs a publish permission for this subject, which is no inbox";

@@ -4,7 +4,7 @@
  * are checked when the request enters, for every protocol and for leaf nodes that have logged in here:
  *
  *     A reply subject must be an inbox that the sender may subscribe to, a subject that it may publish to, or one that
- *     it may currently answer.
+ *     it may currently answer. An end user may only name such an inbox.
  *
  * subject_is_inbox() defines inboxes. Leaf nodes may also name JetStream's reply subjects. A sender has no permissions
  * in the accounts that import its message as a stream, so there the message keeps only these two kinds of reply

@@ -292,11 +292,12 @@ it('keeps a limited number of ended connections for their output, and stops with
     assert.doesNotMatch(node.log, /stop_timeout/);
 });
 
-it("refuses a reply subject that would store a response outside the end user's quota", async (t) => {
+it('refuses a reply subject that would let a service publish for an end user', async (t) => {
     const node = await startMember(t, `last_value: ["room.>"]
         authorization { timeout: 45, tokens: [${tokenEntry('permissions { publish: [api, answer, "room.eve"] }')}] }`);
-    const eve = await person(node, 'eve', 'PUB api answer 0\r\n\r\nPUB api _INBOX._user.eve.1 0\r\n\r\n');
-    assert.match(await say(eve, 'PUB api room.eve 0\r\n\r\n'), /Permissions Violation .* use an inbox/);
+    const eve = await person(node, 'eve', 'PUB api _INBOX._user.eve.1 0\r\n\r\n');
+    for (const reply of ['answer', 'room.eve'])
+        assert.match(await say(eve, `PUB api ${reply} 0\r\n\r\n`), /Permissions Violation .* must use its inbox/);
 });
 
 const cpuMs = (node) => fs.readdirSync(`/proc/${node.pid}/task`)

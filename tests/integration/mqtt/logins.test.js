@@ -6,12 +6,15 @@ const assert = require('node:assert/strict');
 const { createHmac } = require('node:crypto');
 const { once } = require('node:events');
 const fs = require('node:fs');
+const path = require('node:path');
 const tls = require('node:tls');
+const { connect } = require('@nats-io/transport-node');
 const mqtt = require('../../support/js/mqtt.js');
-const { file, freePort, startNode, tlsBlock, until } = require('../../support/harness');
+const { file, freePort, startNode, startProcess, tlsBlock, until } = require('../../support/harness');
 const { admit, startService } = require('../../support/js/callout.js');
 const { Key, Operator } = require('../../support/js/operator.js');
 const { login, operatorServer } = require('../../support/js/resolvers.js');
+const { tokenOf } = require('../../support/js/tokens.js');
 
 const HASH_OF_SECRET = '$2a$04$zVHmKQtGGQob.b/Nc7l9NOk4HbPMyPVpyJheR4LCaMZgl/Y71rZDK';
 
@@ -57,6 +60,27 @@ it('the password may be a JWT', async (t) => {
     assert.equal(await logIn(node, 'any', token(600)), 0);
     assert.equal(await logIn(node, 'any', token(-600)), 5);
     assert.equal(await logIn(node, 'eve', 'secret'), 0);
+});
+
+it('a device with a token works as the guide says', async (t) => {
+    const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/mqtt.md'), 'utf8');
+    const config = guide.match(/```conf\n.*\n([^`]*jwks_url[^`]*)/)[1]
+        .replace('authorization {', '$& timeout: 45').replace(/jwks_url: \S+/, `secret_file: "${file('token.secret')}"`);
+    const node = await mqttNode(t, config);
+    const backend = await connect({ servers: node.address, user: 'backend', pass: 'change-me', timeout: 45_000 });
+    t.after(() => backend.close());
+    const [replies, sizes] = [[], []];
+    backend.subscribe('api.time', { callback: (_, request) => replies.push(request.reply) && request.respond('noon') });
+    backend.subscribe('device.>', { callback: (_, message) => sizes.push(message.data.length) });
+    await backend.flush();
+    const run = (program, ...args) => startProcess(t, program, ['-p', `${node.mqttPort}`, '-u', 'lamp', '-P', tokenOf('lamp'), ...args]);
+
+    await run('mosquitto_pub', '-t', 'api/time', '-m', 'Rome', '-q', '1', '-D', 'publish', 'response-topic', 'device/lamp/1').logs('Not authorized');
+    await run('mosquitto_rr', '-t', 'api/time', '-e', '_INBOX/_user/lamp/1', '-m', 'Rome').logs('noon');
+    assert.deepEqual(replies, ['_INBOX._user.lamp.1']);
+    fs.writeFileSync(file('list'), 'x'.repeat(2_000_000));
+    run('mosquitto_pub', '-t', 'device/lamp/list', '-q', '1', '-f', file('list'));
+    await until(() => sizes.includes(2_000_000), 'a large message arrives');
 });
 
 it('an auth callout decides', async (t) => {

@@ -337,7 +337,8 @@ Test(tokens, reply_subject_cannot_make_a_service_publish_elsewhere)
 
     trust(OWN);
     bob = end_user("bob", "");
-    cr_expect(may_publish(bob, "ask _INBOX._user.bob.1") && may_publish(bob, "ask chat"));
+    cr_expect(may_publish(bob, "ask _INBOX._user.bob.1"));
+    cr_expect_not(may_publish(bob, "ask chat"));
     cr_expect_not(may_publish(bob, "ask user.ann.mail") || may_publish(bob, "ask $SYS.x"));
 }
 

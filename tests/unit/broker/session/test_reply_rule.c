@@ -215,16 +215,35 @@ Test(reply_rule, log_names_the_sender_and_the_missing_permission)
         1, "%s", log);
 }
 
-Test(reply_rule_of_end_users, stored_subject_is_refused_even_with_a_publish_permission)
+Test(reply_rule_of_end_users, only_an_inbox_that_the_user_may_subscribe_to_is_accepted)
 {
     struct client *user;
 
-    trust("permissions { publish: [ask, own, own.kept] }");
+    trust("permissions { publish: [ask, room, own.kept, \"_INBOX.other.>\"], subscribe: room }");
     user = end_user("ann", "");
-    cr_expect(may_publish(user, "ask own"));
-    say(user, "PUB ask own.kept 0\r\n\r\n");
-    cr_expect_str_eq(heard(user), VIOLATION("own.kept", "; a last_value rule stores this subject, "
-                                                        "so use an inbox"));
+    cr_expect(may_publish(user, "ask _INBOX._user.ann.1"));
+    cr_expect_not(may_publish(user, "ask own.kept"));
+    cr_expect_not(may_publish(user, "ask _INBOX.other.1"));
+    say(user, "PUB ask room 0\r\n\r\n");
+    cr_expect_str_eq(heard(user), VIOLATION("room", "; an end user must use its inbox"));
+}
+
+Test(reply_rule_of_end_users, request_cannot_be_passed_on)
+{
+    struct client *user;
+
+    trust("permissions { publish: ask, subscribe: work, allow_responses: true }");
+    say(user = end_user("ann", ""), "SUB work 1\r\n");
+    say(join_as(0, "backend"), "PUB work room 0\r\n\r\nPUB work _INBOX.1 0\r\n\r\n");
+    cr_expect_not(may_publish(user, "ask room"));
+    cr_expect_not(may_publish(user, "ask _INBOX.1"));
+    cr_expect(may_publish(user, "_INBOX.1"));
+}
+
+Test(reply_rule_of_end_users, backend_with_a_token_may_name_a_subject_that_it_may_publish_to)
+{
+    trust("backends: true, permissions { publish: [ask, room] }");
+    cr_expect(may_publish(end_user("search", ""), "ask room"));
 }
 
 /* --- attempts to publish beyond a permission -------------------------------------------------- */
