@@ -333,7 +333,9 @@ struct publish_error {
     char text[200];
 };
 
-/* The errors for the <loss> of struct published, and for a job that has reached no worker. Both accept LOSS_NONE. */
+/* The errors for the <loss> of struct published, and for a job that has reached no worker. Both accept LOSS_NONE. A
+ * reason without a status of its own gives 503. Every protocol derives its answer from these, so that none can report
+ * success for a reason that it does not know. */
 struct publish_error publish_error_of_refusal(enum loss loss);
 struct publish_error publish_error_of_lost_job(enum loss loss);
 

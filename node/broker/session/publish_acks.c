@@ -16,15 +16,23 @@
 
 struct publish_error publish_error_of_refusal(enum loss loss)
 {
-    if (loss == LOSS_PUBLISH_DENIED)
+    struct publish_error error = {.status = 503};
+
+    switch (loss) {
+    case LOSS_NONE:
+    case LOSS_MAPPING: /* as configured, so it is like a message without subscribers */
+        return (struct publish_error){0};
+    case LOSS_PUBLISH_DENIED:
         return (struct publish_error){403, "Permissions Violation"};
-    if (loss == LOSS_TOO_LARGE)
+    case LOSS_TOO_LARGE:
         return (struct publish_error){413, "the message is too large"};
-    if (loss == LOSS_RATE_LIMIT)
+    case LOSS_RATE_LIMIT:
         return (struct publish_error){429, "a rate limit has dropped a message"};
-    if (loss == LOSS_OUT_OF_MEMORY)
-        return (struct publish_error){503, "out of memory"};
-    return (struct publish_error){0};
+    default:
+        snprintf(error.text, sizeof error.text, "a message is lost (%s): %s", loss_name(loss),
+                 loss_text(loss));
+        return error;
+    }
 }
 
 struct publish_error publish_error_of_lost_job(enum loss loss)

@@ -187,13 +187,19 @@ static enum mqtt_code code_of_result(struct published result)
         return MQTT_QUOTA_EXCEEDED;
     if (result.loss == LOSS_NONE)
         return MQTT_OK;
-    if (result.loss == LOSS_PUBLISH_DENIED)
-        return MQTT_NOT_AUTHORIZED;
     if (result.status == STATUS_LINE_TOO_LONG)
         return MQTT_BAD_TOPIC;
-    return result.loss == LOSS_RATE_LIMIT || result.loss == LOSS_TOO_LARGE
-               ? MQTT_QUOTA_EXCEEDED
-               : MQTT_IMPLEMENTATION_ERROR;
+    switch (publish_error_of_refusal(result.loss).status) {
+    case 0:
+        return MQTT_OK;
+    case 403:
+        return MQTT_NOT_AUTHORIZED;
+    case 413:
+    case 429:
+        return MQTT_QUOTA_EXCEEDED;
+    default:
+        return MQTT_IMPLEMENTATION_ERROR;
+    }
 }
 
 /* Acknowledges a message. At QoS 2, the id is remembered only after success, because a device sends no PUBREL after an

@@ -79,17 +79,19 @@ void redis_set_charge(struct redis_client *r, uint64_t *charge, uint64_t bytes)
  * therefore answered with 0 receivers. */
 static void put_refusal(const struct input *in, struct published result, struct buffer *out)
 {
-    if (result.status == STATUS_PAYLOAD_TOO_LARGE) {
+    struct publish_error error = publish_error_of_refusal(result.loss);
+
+    if (error.status == 0 || result.status == STATUS_LINE_TOO_LONG) {
+        resp_put_integer(out, 0);
+    } else if (error.status == 403) {
+        resp_put_error(out, "NOPERM No permissions to access a channel");
+    } else if (error.status == 413) {
         resp_put_error(out, "ERR message is larger than max_payload (%u bytes)",
                        in->session.payload_max);
-    } else if (result.loss == LOSS_PUBLISH_DENIED) {
-        resp_put_error(out, "NOPERM No permissions to access a channel");
-    } else if (result.loss == LOSS_RATE_LIMIT) {
+    } else if (error.status == 429) {
         resp_put_error(out, "ERR rate limit exceeded");
-    } else if (result.loss == LOSS_OUT_OF_MEMORY) {
-        resp_put_error(out, "ERR out of memory");
     } else {
-        resp_put_integer(out, 0);
+        resp_put_error(out, "ERR message is lost (%s)", loss_name(result.loss));
     }
 }
 

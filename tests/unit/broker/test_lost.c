@@ -409,6 +409,14 @@ static void check_reason(enum loss reason)
 
 LOSS_TABLE(TEST_OF_REASON)
 
+Test(lost, publisher_gets_an_error_for_every_refusal_except_a_mapping)
+{
+    for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
+        cr_expect_eq(publish_error_of_refusal(reason).status >= 400, reason != LOSS_MAPPING, "%s",
+                     loss_name(reason));
+    }
+}
+
 Test(lost, alert_leaves_out_the_routine_reasons)
 {
     const char *left_out = "slow_consumer";
