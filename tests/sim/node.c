@@ -147,6 +147,7 @@ static void start_node(struct sim_host *host)
     is_done =
         broker_init(&node->broker, &node->options, node->shard_count > 1 ? &account_lock : NULL) &&
         broker_set_urls(&node->broker.own_urls[PORT_NATS], &url, 1);
+    node->broker.audits_fast_path = true;
     account_lock_allow_several(&node->broker.accounts);
     if (node->options.auth != NULL)
         is_done = is_done && accounts_configure(&node->broker.accounts, node->options.auth);

@@ -732,7 +732,8 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
 
-    c->has_ended = c->is_checked = true;
+    c->has_ended = true;
+    c->checks = CHECKS_NEEDED;
     last(c);
     delivery_flush(shard);
     end_copies(shard);
@@ -783,7 +784,7 @@ void client_end_lingering(struct client *c, void (*last)(struct client *c))
     struct account *account = c->account;
 
     c->peer.flow = &c->peer.shard->ready.unauthenticated;
-    client_set_checked(c); /* a reload may have changed its account */
+    client_set_checks(c); /* a reload may have changed its account */
     run_after_end(c, last);
     timers_cancel(&c->peer.shard->timers, &c->peer.deadline.timer);
     peer_unmark(&c->peer); /* a slow receiver may have paused it */
@@ -833,7 +834,7 @@ struct client *protocol_begin_client(const struct peer_setup *setup)
         c->connect.headers =
             protocol_of(c)->format != NULL && protocol_of(c)->format->write != NULL;
         client_options_changed(&c->peer);
-        client_set_checked(c);
+        client_set_checks(c);
         expect_login(c);
     }
     return c;

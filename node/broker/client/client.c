@@ -477,14 +477,16 @@ void client_regroup(struct peer *p)
         store_callbacks->moved(c);
 }
 
-void client_set_checked(struct client *c)
+void client_set_checks(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    c->is_checked =
-        c->pedantic || c->peer.is_worker || c->login.has_dropping_limit ||
+    if (c->pedantic || c->peer.is_worker || c->has_ended || c->login.has_dropping_limit ||
         atomic_load(&c->account->mappings) != NULL ||
         (c->permission_cache != NULL &&
-         (!permission_cache_is_steady(c->permission_cache) || c->login.permissions->is_strict));
+         (!permission_cache_is_steady(c->permission_cache) || c->login.permissions->is_strict)))
+        c->checks = CHECKS_NEEDED;
+    else
+        c->checks = c->peer.shard->broker->audits_fast_path ? CHECKS_AUDITED : CHECKS_SKIPPED;
 }
 
 void client_keep_on_home_shard(struct client *c)
@@ -571,7 +573,7 @@ struct client *client_new(const struct peer_setup *setup)
     c->peer.echo = c->connect.echo;
     c->verbose = c->connect.verbose;
     c->pedantic = c->connect.pedantic;
-    client_set_checked(c);
+    client_set_checks(c);
     client_options_changed(&c->peer);
     atomic_fetch_add(&setup->shard->broker->connections, 1);
     atomic_fetch_add(&setup->shard->broker->total_connections, 1);
@@ -621,7 +623,7 @@ enum status client_join(struct client *c, struct account *account)
     c->account = account;
     peer_set_flow(&c->peer, FLOW_ACCOUNTS + account->index);
     note_account_change(c);
-    client_set_checked(c);
+    client_set_checks(c);
     client_options_changed(&c->peer);
     return STATUS_OK;
 }
@@ -745,7 +747,7 @@ void client_check(const struct peer *p)
     if (c->waiting != NULL)
         waiting_check(c);
     stream_import_check(&c->stream_imports, p);
-    assert(c->is_checked || !c->pedantic);
+    assert(c->checks == CHECKS_NEEDED || !c->pedantic);
     assert((c->permission_cache != NULL) == (c->login.permissions != NULL));
     assert(((p->waits & WAIT_LOGIN) != 0) == (c->login.verification != NULL));
     assert(((p->waits & WAIT_TIMED) != 0) == (p->resume_due_ns != 0));

@@ -28,13 +28,20 @@ struct stream_import;
 struct subscription_request;
 struct waiting;
 
+/* Whether check_publish() in session/client_session.c sees the ordinary messages of a client. */
+enum __attribute__((packed)) publish_checks {
+    CHECKS_SKIPPED, /* no check could refuse or change one: the fast path */
+    CHECKS_NEEDED,
+    CHECKS_AUDITED /* like CHECKS_SKIPPED, but the checks run, and the node aborts if one has an effect */
+};
+
 struct client {
     struct peer peer;        /* first */
     struct account *account; /* the global account until client_join() */
     uint8_t port_kind;       /* enum port_kind: the port it connected to */
     struct tls_offer tls;
     bool verbose;
-    bool is_checked; /* check every single publish: see client_set_checked() */
+    enum publish_checks checks; /* see client_set_checks() */
     /* See silent_member.h. Other shards read it while the account is locked. Keep it apart from other bit-fields:
      * writing a neighbour in the same byte would be a data race. */
     bool is_silent : 1;
@@ -165,17 +172,16 @@ uint64_t client_expired(struct peer *p);
 /* Sends a changed INFO, but not before the client's first PONG. Clients with protocol 0 do not get it. */
 void client_update_info(struct peer *p);
 
-/* Updates <is_checked>, which takes the client's messages off the fast path. Call it when one of its conditions may
- * have changed. Each message must be checked in these cases:
+/* Updates <checks>, which takes the client's messages off the fast path. Call it when one of its conditions may have
+ * changed. Each message must be checked in these cases:
  *
- * - The client is pedantic, is a worker of a work queue, or has a rate limit that drops messages.
+ * - The client is pedantic, is a worker of a work queue, publishes its will, or has a rate limit that drops messages.
  * - Its account has mappings.
  * - It has allow_responses, so a permission can end with any message.
- * - Its reply subjects need a check: it has the permissions of a token, or has permissions in an account with last
- *   values.
+ * - It has logged in with a token.
  *
  * The permissions of other clients are checked once for consecutive messages to one subject. */
-void client_set_checked(struct client *c);
+void client_set_checks(struct client *c);
 
 /* Asks the runtime to move the client to the home shard soon, and to leave it there. */
 void client_keep_on_home_shard(struct client *c);

@@ -84,7 +84,7 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
         client_subscription_count(c) > 0)
         client_regroup(&c->peer); /* touches all its subscriptions */
     /* Decide again whether each message of the client needs a check, or may take the fast path. */
-    client_set_checked(c);
+    client_set_checks(c);
 }
 
 static bool is_other_user(const struct client *c, const struct user *user)
@@ -298,7 +298,7 @@ void client_auth_options_changed(struct client *c)
     const struct user *user;
     enum status st;
 
-    client_set_checked(c);
+    client_set_checks(c);
     /* Such a client is above a limit of connections, and has only stayed to get the refusal in its own protocol. */
     if (c->login.is_turned_away)
         peer_close(p, STATUS_TOO_MANY_CONNECTIONS);

@@ -30,6 +30,7 @@
 #include "node/broker/shard/traffic.h"
 #include "node/config/permissions.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 /* Proxies close a connection after 30 to 60 s of silence. */
@@ -319,8 +320,10 @@ static bool is_taken_by_module(struct client *c, const struct event *e)
 }
 
 /* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
- * be delivered; the client has been answered. Not inlined, to keep on_publish() small. */
-__attribute__((noinline)) static bool check_publish(struct client *c, struct event *e)
+ * be delivered; the client has been answered, and the loss is counted.
+ *
+ * Most clients skip this function: a new check needs its condition in client_set_checks(). */
+static bool check_publish(struct client *c, struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
 
@@ -428,15 +431,45 @@ __attribute__((noinline)) static bool take_hold_request(struct client *c, struct
     return true;
 }
 
+/* Whether a message needs check_publish() whichever client has sent it. */
+static inline bool is_special_message(const struct client *c, const struct event *e)
+{
+    return may_be_reserved(e->subject) ||
+           (e->reply.len > 0 && (may_be_reserved(e->reply) || c->permission_cache != NULL));
+}
+
+/* Aborts if check_publish() would refuse or change a message that the fast path lets through. Such a check would do
+ * nothing for ordinary clients, which for a permission is a bypass. */
+__attribute__((cold, noinline)) static void audit_fast_path(struct client *c, const struct event *e)
+{
+    struct event checked = *e;
+    bool is_accepted, is_unchanged;
+
+    if (c->login.permissions != NULL && !permissions_may_publish(c->login.permissions, e->subject))
+        return; /* the fast path refuses it too, in may_publish() */
+    is_accepted = check_publish(c, &checked);
+    is_unchanged = bytes_equal(checked.subject, e->subject) &&
+                   bytes_equal(checked.reply, e->reply) && bytes_equal(checked.payload, e->payload);
+    assert(is_accepted && is_unchanged && "add the condition of this check to client_set_checks()");
+}
+
+/* False if the message must not be delivered. Not inlined, to keep on_publish() small. */
+__attribute__((noinline)) static bool take_slow_path(struct client *c, struct event *e)
+{
+    if (c->checks == CHECKS_AUDITED && !is_special_message(c, e)) {
+        audit_fast_path(c, e);
+        return true;
+    }
+    return !(e->subject.data[0] == '$' && take_hold_request(c, *e)) && check_publish(c, e);
+}
+
 /* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
  * it is refused or lost. */
 static inline __attribute__((always_inline)) bool
 admit_message(struct client *c, const struct delivery *d, struct event *e,
               struct block *input_block, bool *is_new_subject)
 {
-    if ((c->is_checked || may_be_reserved(e->subject) ||
-         (e->reply.len > 0 && (may_be_reserved(e->reply) || c->permission_cache != NULL))) &&
-        ((e->subject.data[0] == '$' && take_hold_request(c, *e)) || !check_publish(c, e)))
+    if ((c->checks != CHECKS_SKIPPED || is_special_message(c, e)) && !take_slow_path(c, e))
         return false;
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
     if (*is_new_subject && !may_publish(c, e->subject))
@@ -580,7 +613,7 @@ static enum status apply_connect_options(struct client *c)
     c->peer.echo = c->connect.echo;
     c->verbose = c->connect.verbose;
     c->pedantic = c->connect.pedantic;
-    client_set_checked(c);
+    client_set_checks(c);
     c->no_responders = c->connect.no_responders;
     if (c->no_responders && !c->peer.headers)
         return STATUS_NO_RESPONDERS_NEEDS_HEADERS;

@@ -55,6 +55,7 @@ struct broker {
     bool has_system;           /* false: there is none, and <system> is an ordinary account */
     uint64_t (*wall_ns)(void); /* the time since 1970; NULL: use <wall_offset_ns> */
     struct accounts accounts;  /* all accounts, including these two */
+    bool audits_fast_path;     /* set by tests: see CHECKS_AUDITED in client/client.h */
 
     struct account_lock lock;                /* for the next fields */
     const char *cluster_name;                /* NULL: no cluster, and no name configured */

@@ -14,7 +14,7 @@
 enum { NAME_BYTES = 16, PROBE_INTERVAL_MS = 5, POLL_INTERVAL_MS = 20 };
 
 /* Without "protocol":1 a client gets no further INFO. */
-static const char connect_line[] = "CONNECT {\"verbose\":false}\r\n";
+static const char connect_line[] = "CONNECT {\"verbose\":false,\"pedantic\":false}\r\n";
 
 struct server {
     struct cluster_place place;

@@ -23,7 +23,7 @@ struct pair {
 
 static bool join_both(struct pair *pair)
 {
-    static const char connect[] = "CONNECT {\"verbose\":false}\r\n";
+    static const char connect[] = "CONNECT {\"verbose\":false,\"pedantic\":false}\r\n";
 
     if (!wire_join(&pair->from, pair->port, connect) || !wire_join(&pair->to, pair->port, connect))
         return false;

@@ -16,7 +16,7 @@ enum { TIMEOUT_MS = 45000 };
 
 #define OK(call) cr_assert_eq((call), NATS_OK, "%s: %s", #call, nats_GetLastError(NULL))
 
-#define CONNECT "CONNECT {\"verbose\":false,\"protocol\":1}\r\nPING\r\n"
+#define CONNECT "CONNECT {\"verbose\":false,\"pedantic\":false,\"protocol\":1}\r\nPING\r\n"
 
 extern struct node *node; /* the test's node; NULL before it starts */
 

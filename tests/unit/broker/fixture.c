@@ -279,6 +279,7 @@ bool fixture_try_open(unsigned shards)
     random_init(&chance, fixture.seed);
     if (!broker_init(&fixture.broker, &fixture.options, shards > 1 ? &account_lock : NULL))
         return false;
+    fixture.broker.audits_fast_path = true;
     account_lock_allow_several(&fixture.broker.accounts);
     for (unsigned i = 0; i < shards; i++) {
         if (open_shard(i))
@@ -399,7 +400,11 @@ struct client *join_saying(unsigned shard, const char *connect)
     }
     if (connect != NULL) {
         char line[LINE_SIZE];
-        int len = snprintf(line, sizeof line, "CONNECT %s\r\n", connect);
+        /* Like real clients, it turns "pedantic" off, which would keep it from the fast path. */
+        int len =
+            connect[1] == '"' && strstr(connect, "\"pedantic\"") == NULL
+                ? snprintf(line, sizeof line, "CONNECT {\"pedantic\":false,%s\r\n", connect + 1)
+                : snprintf(line, sizeof line, "CONNECT %s\r\n", connect);
 
         assert(len > 0 && len < LINE_SIZE);
         say(c, line);

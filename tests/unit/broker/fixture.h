@@ -92,8 +92,8 @@ bool fixture_try_open(unsigned shards);
 /* Adds a client with default options: not verbose, with headers. It has read its INFO. */
 struct client *join(unsigned shard);
 
-/* Adds a client that sends CONNECT with this JSON; NULL: no CONNECT yet. Its INFO has not been
- * read. NULL when out of memory. */
+/* Adds a client that sends CONNECT with this JSON, and with "pedantic": false unless the JSON is empty or sets it;
+ * NULL: no CONNECT yet. Its INFO has not been read. NULL when out of memory. */
 struct client *join_saying(unsigned shard, const char *connect);
 
 void leave(struct client *c);

@@ -211,8 +211,9 @@ static struct peer *open_with(const char *credentials)
                                         .is_v5 = *member_of(credentials, "jwt") != '\0',
                                         .keep_alive_s = 60});
     else if (!is_redis())
-        send_text(p, text_of("CONNECT {\"verbose\":false,\"name\":\"n%u\"%s}\r\n", ++opened,
-                             credentials));
+        send_text(p,
+                  text_of("CONNECT {\"verbose\":false,\"pedantic\":false,\"name\":\"n%u\"%s}\r\n",
+                          ++opened, credentials));
     else if (*member_of(credentials, "jwt") != '\0')
         send_command(p, "AUTH", "default", member_of(credentials, "jwt"));
     else if (*credentials != '\0')

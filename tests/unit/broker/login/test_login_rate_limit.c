@@ -134,7 +134,7 @@ Test(login_rate_limit, message_dropped_by_the_user_limit_does_not_use_the_accoun
     limit_shop(&(struct rate_limit_limits){.messages_per_second = 5, .drops = true});
     from = join_shop(0);
     from->login.user = &ali;
-    client_set_checked(from);
+    client_set_checks(from);
     publish(from, 10);
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 6);
     publish(join_shop(0), 10);
@@ -168,7 +168,7 @@ Test(login_rate_limit, removing_the_limit_ends_the_wait)
     publish(from, 3);
     cr_expect(peer_is_waiting(&from->peer));
     atomic_store(&shop->rate_limit, NULL);
-    client_set_checked(from);
+    client_set_checks(from);
     cr_expect_not(peer_is_waiting(&from->peer));
     pass(0);
     cr_expect_eq(from->peer.in_msgs, 3);

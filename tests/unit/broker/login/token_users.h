@@ -62,9 +62,10 @@ static inline const char *sign(const char *header, const char *members, const ch
 
 static inline const char *connect_with(const char *token)
 {
-    return text_of(
-        "CONNECT {\"verbose\":false,\"headers\":true,\"name\":\"n\",\"auth_token\":\"%s\"}\r\n",
-        token);
+    return text_of("CONNECT "
+                   "{\"verbose\":false,\"pedantic\":false,\"headers\":true,\"name\":\"n\",\"auth_"
+                   "token\":\"%s\"}\r\n",
+                   token);
 }
 
 static inline struct client *show(const char *token)

@@ -311,7 +311,7 @@ Test(client, reserved_subjects_and_replies_are_denied)
 
 Test(client, pedantic_reports_invalid_subjects_but_delivers)
 {
-    struct client *c = join_saying(0, "{\"verbose\":false}");
+    struct client *c = join_saying(0, "{\"verbose\":false,\"pedantic\":true}");
 
     heard(c);
     say(c, "SUB foo.> 1\r\nPUB foo.* 0\r\n\r\nPUB foo..x 0\r\n\r\n");

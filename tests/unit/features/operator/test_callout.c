@@ -99,7 +99,7 @@ static struct client *asks_with(unsigned shard, const char *members)
     struct client *c = join_saying(shard, NULL);
 
     heard(c);
-    say(c, test_json("CONNECT {'verbose':false%s}\r\nPING\r\n", members));
+    say(c, test_json("CONNECT {'verbose':false,'pedantic':false%s}\r\nPING\r\n", members));
     run_tasks();
     return c;
 }
