@@ -10,12 +10,6 @@
 #define CPU_SHARE 10                         /* an end user gets a tenth */
 #define BUSY_DEBT_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */
 
-/* Delivering one message cannot be interrupted, and takes 50 ms in a room of about 15,000. For the time beyond
- * LONG_WORK_NS, an end user gets only a hundredth of a CPU. So in the long run, it stalls others for more than 50 ms
- * during less than 1% of the time. */
-#define LONG_WORK_NS (20 * CLOCK_NS_PER_MS)
-#define LONG_WORK_SHARE 100
-
 static struct end_user_usage *usage_of(struct peer *p)
 {
     const struct user *user = p->is_end_user ? login_of(p)->user : NULL;
@@ -72,10 +66,8 @@ void end_user_end_work(struct peer *p)
     shard->is_measuring = false;
     if (usage != NULL) {
         uint64_t used_ns = shard->step.clock.thread_ns(shard) - shard->measured_since_ns;
-        uint64_t short_ns = min_of(used_ns, LONG_WORK_NS);
 
-        charge(p, &usage->cpu, short_ns * CPU_SHARE + (used_ns - short_ns) * LONG_WORK_SHARE,
-               END_USER_CPU);
+        charge(p, &usage->cpu, used_ns * CPU_SHARE, END_USER_CPU);
     }
 }
 

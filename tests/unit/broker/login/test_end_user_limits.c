@@ -53,15 +53,7 @@ static void expect_reported(enum end_user_limit limit, const char *name)
 
 /* --- CPU time -------------------------------------------------------------------------------- */
 
-/* Lets one input of the client take <ms> of CPU time. */
-static void use_cpu_at_once(struct client *c, unsigned ms)
-{
-    fixture.work_ns_a_reading = ms * CLOCK_NS_PER_MS;
-    say(c, "");
-    fixture.work_ns_a_reading = 0;
-}
-
-/* The same in short steps. The user's allowance may run out meanwhile, so this bypasses the session. */
+/* Lets the client use <ms> of CPU time. The user's allowance may run out meanwhile, so this bypasses the session. */
 static void use_cpu(struct client *c, unsigned ms)
 {
     for (; ms > 0; ms--) {
@@ -74,25 +66,15 @@ static void use_cpu(struct client *c, unsigned ms)
 }
 
 /* One message to a very large room cannot be interrupted. */
-Test(end_user_limits, others_wait_over_50_ms_for_less_than_one_percent_of_the_time)
-{
-    trust(OWN);
-    for (unsigned ms = 60; ms <= 480; ms *= 2) {
-        struct client *eve = end_user(text_of("eve%u", ms), "");
-
-        use_cpu_at_once(eve, ms);
-        cr_expect_lt((ms - 50) * 100, wait_ms(eve), "after %u ms", ms);
-    }
-}
-
-Test(end_user_limits, work_of_20_ms_at_once_costs_nothing_extra)
+Test(end_user_limits, long_work_costs_no_more_than_its_time)
 {
     struct client *ann;
 
     trust(OWN);
     ann = end_user("ann", "");
-    for (int i = 0; i < 5; i++)
-        use_cpu_at_once(ann, 19);
+    fixture.work_ns_a_reading = 90 * CLOCK_NS_PER_MS;
+    say(ann, "");
+    fixture.work_ns_a_reading = 0;
     cr_expect(gets_pong(ann));
 }
 
