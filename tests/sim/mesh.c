@@ -393,14 +393,11 @@ static const char *node_residue_flaw(struct sim_node *node)
     for (unsigned i = 0; i < node->shard_count; i++) {
         const struct shard *shard = node->shards[i];
         uint32_t due = i == 0 ? node->cluster.route_count : 0;
-        const struct block *fanout = shard->delivery->scratch.fanout.block;
-        size_t in_use = (shard->writer.block == NULL ? 0 : shard->writer.block->capacity) +
-                        (fanout == NULL ? 0 : fanout->capacity);
 
         if (table_count(&shard->by_cid) != due)
             return sim_flaw("%s has %u connections left on shard %u, expected %u", node->host.name,
                             table_count(&shard->by_cid), i, due);
-        if (shard->blocks.bytes_in_use > in_use)
+        if (shard->blocks.bytes_in_use > 0)
             return sim_flaw("%s has %zu bytes of blocks in use on shard %u", node->host.name,
                             shard->blocks.bytes_in_use, i);
     }

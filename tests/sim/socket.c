@@ -67,7 +67,7 @@ static void pass_input(struct sim_socket *s, struct bytes more, bool is_shared)
     size_t taken;
 
     allocations_begin_safe();
-    block = block_take_sized(&s->peer->shard->blocks, len);
+    block = block_take(&s->peer->shard->blocks, len);
     allocations_end_safe();
     assert(block != NULL);
     if (s->kept_len > 0)

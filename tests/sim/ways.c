@@ -82,7 +82,8 @@ static void deliver_record(struct ways *ways, unsigned from, unsigned to)
     if (way->first == NULL)
         way->last = &way->first;
     ways->waiting--;
-    delivery_receive(ways->shards[to], from, bytes_of(record->data, record->len));
+    while (!delivery_receive(ways->shards[to], from, bytes_of(record->data, record->len)))
+        continue;
     step_end(ways->shards[to]);
     free(record->data);
     free(record);

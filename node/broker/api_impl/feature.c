@@ -235,12 +235,12 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
                                   bytes_of_str(modules[slot].name), words};
     size_t room = batch_tail_room(message);
     struct peer *p = &link->peer;
-    struct writer *writer = &p->shard->writer;
     struct route *route = route_of(p);
     struct event e = *message;
     struct outbox *outbox;
     struct buffer line;
-    struct piece piece;
+    struct piece piece = {0};
+    bool has_memory;
     char *text;
 
     /* Send pending interest first, since the response may come back at once. */
@@ -259,19 +259,22 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
         return STATUS_DENIED;
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         room += parts[i].len + 1;
-    if ((text = writer_reserve(writer, room)) == NULL)
+    piece.block = outbox_reserve(outbox, &p->shard->blocks, room);
+    if (piece.block == NULL)
         return STATUS_OUT_OF_MEMORY;
+    piece.data = text = piece.block->data + piece.block->used;
     line = buffer_over(text, room);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         BUFFER_FORMAT(&line, "% ", parts[i]);
     e.has_headers = true; /* always two sizes */
-    piece = (struct piece){.block = writer->block,
-                           .data = text,
-                           .len = line.len + batch_write_tail(&e, text + line.len)};
-    if (!peer_append_messages(p, outbox, &(struct batch){.pieces = &piece, .piece_count = 1},
-                              &(struct selection){.count = 1, .payload_bytes = e.payload.len}))
+    piece.len = (uint32_t)(line.len + batch_write_tail(&e, text + line.len));
+    piece.block->used += piece.len;
+    has_memory =
+        peer_append_messages(p, outbox, &(struct batch){.pieces = &piece, .piece_count = 1},
+                             &(struct selection){.count = 1, .payload_bytes = e.payload.len});
+    block_unref(piece.block);
+    if (!has_memory)
         return STATUS_OUT_OF_MEMORY;
-    writer_commit(writer, piece.len);
     route_queue_added(&route->queue, p, outbox, piece.len);
     peer_mark_dirty(p);
     return STATUS_OK;

@@ -14,6 +14,7 @@
 #include "node/broker/api_impl/protocol.h"
 
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/api/history.h"
@@ -539,8 +540,7 @@ char *client_reserve_subject(struct client *c, const struct event *message, size
     if (input->room_bytes >= len)
         return input->room;
     end_copies(shard);
-    input->copies =
-        len <= BLOCK_BYTES ? block_take(&shard->blocks) : block_take_sized(&shard->blocks, len);
+    input->copies = block_take(&shard->blocks, max_of(len, BLOCK_BYTES));
     if (input->copies == NULL) {
         client_lose(c, LOSS_OUT_OF_MEMORY);
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

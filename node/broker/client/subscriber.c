@@ -68,6 +68,7 @@ static bool send_batch_of_one(struct subscription *sub, const struct outgoing *m
     struct peer *p = sub->peer;
     struct form form = {.headers = p->headers};
     struct selection one = batch_select_all(batch, &form);
+    struct destination to = destination_of(p);
 
     p->shard->renderer.message = *message;
     if (!subscriber_set_form(&p->shard->renderer, sub, &form))
@@ -76,7 +77,7 @@ static bool send_batch_of_one(struct subscription *sub, const struct outgoing *m
         lost_count_one(p, LOSS_TOO_LARGE, client_of(p)->account, message->subject);
         return true;
     }
-    return batch_render(batch, &p->shard->writer, &form, &one) &&
+    return batch_render(batch, &form, &one, &to) &&
            subscriber_append(sub, &message->subject, batch, &one);
 }
 
@@ -86,26 +87,24 @@ bool subscriber_send(struct subscription *sub, const struct outgoing *message,
     size_t room =
         line_room(message) + message->payload.len +
         (added == NULL ? message->headers.len : headers_prepend_room(message->headers, added));
-    struct writer *writer = &sub->peer->shard->writer;
     char small[BATCH_SHARE_BYTES];
-    char *tail = room <= sizeof small ? small : writer_reserve(writer, room);
     struct message m;
     struct piece pieces[2];
-    struct batch batch = {.messages = &m, .pieces = pieces};
+    struct block *payload = NULL;
+    struct batch batch = {.messages = &m, .pieces = pieces, .payloads = &payload};
     bool is_sent;
 
-    if (tail == NULL)
-        return false;
-    m = write_tail(message, added, tail);
-    batch_add(&batch, &m);
-    /* A large tail is already in a block, so the outbox can refer to it without another copy. */
-    if (tail != small) {
-        writer_commit(writer, m.tail_len);
-        batch.input_block = writer->block;
-        block_ref(batch.input_block);
+    /* A large tail is written to a block, so that the outbox can refer to it without another copy. */
+    if (room > sizeof small) {
+        batch.input_block = block_take(&sub->peer->shard->blocks, room);
+        if (batch.input_block == NULL)
+            return false;
     }
+    m = write_tail(message, added, room > sizeof small ? batch.input_block->data : small);
+    batch_add(&batch, &m);
     is_sent = send_batch_of_one(sub, message, &batch);
     batch_drop_pieces(&batch);
+    batch_drop_shared(&batch);
     if (batch.input_block != NULL)
         block_unref(batch.input_block);
     return is_sent;

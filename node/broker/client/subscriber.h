@@ -47,6 +47,12 @@ static inline bool subscriber_set_form(struct renderer *r, const struct subscrip
     return true;
 }
 
+/* Returns the destination of a text that only <p> gets. */
+static inline struct destination destination_of(struct peer *p)
+{
+    return (struct destination){.blocks = &p->shard->blocks, .outbox = &p->outbox, .receivers = 1};
+}
+
 /* Appends the pieces of <batch>, which contain the messages in <what>, to an outbox of <to>, and counts them. False
  * when out of memory: the outbox may end with a part of them. */
 static inline bool peer_append_messages(struct peer *to, struct outbox *outbox,
@@ -55,9 +61,7 @@ static inline bool peer_append_messages(struct peer *to, struct outbox *outbox,
     struct shard *shard = to->shard;
 
     for (uint32_t i = 0; i < batch->piece_count; i++) {
-        const struct piece *piece = &batch->pieces[i];
-
-        if (!outbox_append(outbox, &shard->slices, piece->block, piece->data, piece->len))
+        if (!outbox_append(outbox, &shard->slices, &batch->pieces[i], i + 1 == batch->piece_count))
             return false;
         if (i == 0)
             outbox_mark(outbox, to->out_msgs);

@@ -293,7 +293,7 @@ static void set_shared(struct waiting_queue *q, struct waiting_entry *e, struct 
 /* NULL when out of memory. */
 static struct block *copy_to_block(struct shard *shard, const char *data, size_t len)
 {
-    struct block *block = block_take_sized(&shard->blocks, len);
+    struct block *block = block_take(&shard->blocks, len);
 
     if (block != NULL)
         memcpy(block->data, data, len);
@@ -562,30 +562,37 @@ static struct piece shared_piece(const struct message_format *format, const stru
 {
     size_t len = e->len == 0 ? e->shared->capacity : e->payload_bytes + 2;
 
-    return (struct piece){e->shared, e->shared->data + e->shared->capacity - len,
-                          format != NULL && format->write_head != NULL ? len - 2 : len};
+    return (struct piece){
+        .block = e->shared,
+        .data = e->shared->data + e->shared->capacity - len,
+        .len = (uint32_t)(format != NULL && format->write_head != NULL ? len - 2 : len)};
 }
 
 /* Appends the entry's message to the outbox, and leaves the entry empty. False when out of memory. Closes the client if
  * that happens in the middle of the message. */
 static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting_entry *e)
 {
-    struct writer *writer = &c->peer.shard->writer;
-    char *text = c->waiting->is_broken ? NULL : writer_reserve(writer, e->len);
+    struct block *block = c->waiting->is_broken
+                              ? NULL
+                              : outbox_reserve(&c->peer.outbox, &c->peer.shard->blocks, e->len);
     size_t pending = c->peer.outbox.pending;
     struct bytes subject = subject_of(e);
-    struct piece pieces[2] = {{writer->block, text, e->len}};
+    struct piece pieces[2] = {{.block = block, .len = e->len}};
     struct batch rendered = {.pieces = pieces, .piece_count = e->len > 0};
+    bool has_memory;
 
-    if (text == NULL)
+    if (block == NULL)
         return false;
-    memcpy(text, e->text + e->subject_len, e->len);
-    writer_commit(writer, e->len);
+    pieces[0].data = memcpy(block->data + block->used, e->text + e->subject_len, e->len);
+    block->used += e->len;
     if (shared_bytes(e) > 0)
         pieces[rendered.piece_count++] = shared_piece(c->peer.kind->format, e);
-    if ((!c->waiting->has_new_user || client_may_receive(q->state->sub, subject)) &&
-        !subscriber_append(q->state->sub, &subject, &rendered,
-                           &(struct selection){.count = 1, .payload_bytes = e->payload_bytes})) {
+    has_memory =
+        (c->waiting->has_new_user && !client_may_receive(q->state->sub, subject)) ||
+        subscriber_append(q->state->sub, &subject, &rendered,
+                          &(struct selection){.count = 1, .payload_bytes = e->payload_bytes});
+    block_unref(block);
+    if (!has_memory) {
         c->waiting->is_broken = c->peer.outbox.pending > pending;
         if (c->waiting->is_broken)
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

@@ -149,7 +149,7 @@ static struct bytes take_lines(struct bytes *text)
     return lines;
 }
 
-/* Appends text in the shard's writer to the routes that receive lines. */
+/* Appends text to the routes that receive lines. */
 static void append_to_routes(struct cluster *cluster, struct route *only,
                              const struct account *account, enum receivers receivers,
                              enum origins origins, struct bytes lines)
@@ -176,23 +176,12 @@ static void lose_interest(struct cluster *cluster, struct route *only)
 static void send_buffer(struct cluster *cluster, struct route *only, const struct account *account,
                         enum receivers receivers, enum origins origins, const struct buffer *text)
 {
-    struct writer *writer = &cluster->home->writer;
     struct bytes rest = buffer_bytes(text);
 
     if (text->has_failed)
         lose_interest(cluster, only);
-    while (rest.len > 0) {
-        struct bytes lines = take_lines(&rest);
-        char *copy = writer_reserve(writer, lines.len);
-
-        if (copy == NULL) {
-            lose_interest(cluster, only);
-            return;
-        }
-        memcpy(copy, lines.data, lines.len);
-        append_to_routes(cluster, only, account, receivers, origins, bytes_of(copy, lines.len));
-        writer_commit(writer, lines.len);
-    }
+    while (rest.len > 0)
+        append_to_routes(cluster, only, account, receivers, origins, take_lines(&rest));
 }
 
 /* Sends lines about one account to the routes that receive lines, and leaves <lines> empty. */

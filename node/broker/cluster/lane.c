@@ -58,8 +58,7 @@ void lane_unlist(struct route *link)
     lane->is_listed = false;
 }
 
-bool lane_follow_interest(struct route *link, const struct account *account, struct outbox *outbox,
-                          size_t *bytes)
+bool lane_follow_interest(struct route *link, const struct account *account, struct outbox *outbox)
 {
     uint64_t count = atomic_load(&account->interest_count);
     struct shard *shard = link->peer.shard;
@@ -73,8 +72,7 @@ bool lane_follow_interest(struct route *link, const struct account *account, str
         shard_messages_send_interest_changed(shard, SHARD_HOME);
     len = (size_t)snprintf(line, sizeof line, "LANE AFTER %u %llu\r\n", account->index,
                            (unsigned long long)count);
-    *bytes += len;
-    return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
+    return outbox_append_copy(outbox, &shard->slices, &shard->blocks, bytes_of(line, len), false);
 }
 
 /* --- receiving -------------------------------------------------------------------------------- */

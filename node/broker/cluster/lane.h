@@ -101,10 +101,9 @@ struct route *lane_find(const struct shard *shard, uint64_t cid);
 bool lane_list(struct route *link);
 void lane_unlist(struct route *link);
 
-/* Call it before messages of <account> are appended to <outbox>. If the account's interest has changed, appends AFTER,
- * and adds its length to *bytes. False when out of memory. */
-bool lane_follow_interest(struct route *link, const struct account *account, struct outbox *outbox,
-                          size_t *bytes);
+/* Call it before messages of <account> are appended to <outbox>. If the account's interest has changed, appends AFTER.
+ * False when out of memory. */
+bool lane_follow_interest(struct route *link, const struct account *account, struct outbox *outbox);
 
 /* Handles the words behind LANE, on a lane that is past READY. May close it or let it wait. Ignores unknown verbs. */
 enum status lane_on_line(struct route *link, struct bytes args);

@@ -391,21 +391,17 @@ void lanes_leave(struct cluster *cluster)
 
 bool lanes_mark_interest(struct route *route, const struct account *account, uint64_t count)
 {
-    enum { ROOM = sizeof "LANE MARK  \r\n" + (size_t)2 * BYTES_U64_MAX };
-    struct writer *writer = &route->peer.shard->writer;
-    char *line;
+    char line[sizeof "LANE MARK  \r\n" + (size_t)2 * BYTES_U64_MAX];
     size_t len;
 
     if (route->lanes == NULL || route->lanes->sending == 0)
         return true;
-    if (!route_queue_write_interest(&route->queue, &route->peer) ||
-        (line = writer_reserve(writer, ROOM)) == NULL)
+    if (!route_queue_write_interest(&route->queue, &route->peer))
         return false;
-    len = (size_t)snprintf(line, ROOM, "LANE MARK %u %llu\r\n", account->index,
+    len = (size_t)snprintf(line, sizeof line, "LANE MARK %u %llu\r\n", account->index,
                            (unsigned long long)count);
     if (!route_queue_add_interest(&route->queue, &route->peer, account, bytes_of(line, len)))
         return false;
-    writer_commit(writer, len);
     peer_mark_dirty(&route->peer);
     if (route->queue.lines_pending > LANES_INTEREST_BYTES)
         lane_stop_shards_soon(route->cluster);

@@ -102,12 +102,8 @@ static bool write_some(struct pending_interest *pending, const struct account *a
         interest_line_write(&text, account, &change);
         remove_change(pending, pending->oldest);
     }
-    is_written = !text.has_failed &&
-                 (text.len == 0 || outbox_append_copy(&pending->lines, &shard->slices,
-                                                      &shard->writer, buffer_bytes(&text)));
-    /* <is_end> marks the end of a line, where the route may switch to another account. */
-    if (is_written && text.len > 0)
-        pending->lines.last->is_end = true;
+    is_written = !text.has_failed && outbox_append_copy(&pending->lines, &shard->slices,
+                                                        &shard->blocks, buffer_bytes(&text), true);
     buffer_fini(&text);
     return is_written;
 }

@@ -1,6 +1,5 @@
 #include "node/broker/cluster/route_queue.h"
 
-#include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
 #include "node/broker/account/accounts.h"
@@ -21,8 +20,7 @@ struct account_queue {
     size_t before_pong; /* bytes of its messages that must precede the next PONG */
     /* The bytes of interest that must precede those messages. SIZE_MAX: all interest. */
     size_t lines_before_pong;
-    uint64_t compacted_s; /* when compacting its messages last began at their front */
-    unsigned length;      /* index into by_length */
+    unsigned length; /* index into by_length */
 };
 
 /* --- queues by length ------------------------------------------------------------------------- */
@@ -125,17 +123,9 @@ static struct account_queue *queue_of(struct outbox *messages)
 void route_queue_added(struct route_queue *queue, const struct peer *peer, struct outbox *outbox,
                        size_t bytes)
 {
-    uint64_t second = peer->shard->now_ns / CLOCK_NS_PER_SEC;
-
     if (outbox == &peer->outbox || outbox->last == NULL)
         return;
     queue->pending += bytes;
-    outbox->last->is_end = true;
-    if (queue_of(outbox)->compacted_s != second) {
-        queue_of(outbox)->compacted_s = second;
-        outbox->compacted = NULL; /* faster receivers no longer share the older blocks */
-    }
-    outbox_compact(outbox, &peer->shard->slices, &peer->shard->blocks);
     update_length(queue, queue_of(outbox));
 }
 
@@ -164,20 +154,14 @@ bool route_queue_add_interest(struct route_queue *queue, struct peer *peer,
 {
     struct shard *shard = peer->shard;
     struct account_queue *waiting;
-    struct outbox *outbox;
 
     if (is_ready(queue, peer))
-        return outbox_append(&peer->outbox, &shard->slices, shard->writer.block, lines.data,
-                             lines.len);
+        return outbox_append_copy(&peer->outbox, &shard->slices, &shard->blocks, lines, true);
     waiting = queue_for(queue, account);
-    if (waiting == NULL)
-        return false;
-    outbox = &waiting->interest.lines;
-    if (!outbox_append(outbox, &shard->slices, shard->writer.block, lines.data, lines.len))
+    if (waiting == NULL ||
+        !outbox_append_copy(&waiting->interest.lines, &shard->slices, &shard->blocks, lines, true))
         return false;
     queue->lines_pending += lines.len;
-    outbox->last->is_end = true;
-    outbox_compact(outbox, &shard->slices, &shard->blocks);
     return true;
 }
 

@@ -81,8 +81,7 @@ void route_queue_take_all(struct route_queue *queue, struct outbox *dropped);
 bool route_queue_takes_lines(const struct route_queue *queue, const struct peer *peer,
                              const struct account *account, size_t max);
 
-/* Appends whole lines about the interest of <account>, after those that wait. They are in the shard's writer. False
- * when out of memory. */
+/* Appends whole lines about the interest of <account>, after those that wait. False when out of memory. */
 bool route_queue_add_interest(struct route_queue *queue, struct peer *peer,
                               const struct account *account, struct bytes lines);
 

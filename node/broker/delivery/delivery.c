@@ -34,7 +34,6 @@ bool delivery_init(struct shard *shard, struct broker *broker, unsigned index, u
         return false;
     }
     d->shard = shard;
-    d->scratch.cleaned.pool = d->scratch.fanout.pool = &shard->blocks;
     shard->delivery = d;
     shard->closed_clients = &d->closed_clients;
     d->plans.own_shard = index;
@@ -69,8 +68,8 @@ void delivery_fini(struct shard *shard)
     free(d->scratch.names);
     for (unsigned to = 0; to < SHARDS_MAX; to++)
         buffer_fini(&d->scratch.gathered_queues[to]);
-    writer_fini(&d->scratch.cleaned);
-    writer_fini(&d->scratch.fanout);
+    if (d->scratch.cleaned != NULL)
+        block_unref(d->scratch.cleaned);
     free(d);
     shard_fini(shard);
 }
@@ -168,21 +167,17 @@ void delivery_note_receivers(struct shard *shard, struct peer *from)
     d->receiver_shards = 0;
 }
 
-/* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The
- * text is in the writer's block. *block refers to that block until the batch is delivered. */
+/* Writes the tail of a message in normal form, for a PUB with extra blanks or leading zeros. The caller releases
+ * *block, which contains the text, after the batch is delivered. */
 static bool normalize_tail(struct shard *shard, const struct event *e, struct bytes *tail,
                            struct block **block)
 {
-    char *text = writer_reserve(&shard->writer, batch_tail_room(e));
-
-    if (text == NULL) {
+    *block = block_take(&shard->blocks, batch_tail_room(e));
+    if (*block == NULL) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
         return false;
     }
-    *tail = bytes_of(text, batch_write_tail(e, text));
-    *block = shard->writer.block;
-    block_ref(*block);
-    writer_commit(&shard->writer, tail->len);
+    *tail = bytes_of((*block)->data, batch_write_tail(e, (*block)->data));
     return true;
 }
 
@@ -206,6 +201,7 @@ static bool publish_normalized(struct shard *shard, const struct event *event)
 
     if (!normalize_tail(shard, event, &tail, &block))
         return false;
+    d->batch.input_block = block;
     add_message(d, event, tail);
     delivery_flush(shard);
     block_unref(block);

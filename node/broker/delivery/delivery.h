@@ -109,8 +109,7 @@ struct delivery_scratch {
     uint64_t *targets; /* cids of links */
     uint32_t target_cap;
     char *names;           /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
-    struct writer cleaned; /* the tails that storable_store_batch() has written last */
-    struct writer fanout;  /* see choose_writer() in receivers.c */
+    struct block *cleaned; /* the tails that storable_store_batch() has written last; or NULL */
 };
 
 /* Where the messages of a module's client are, while its input is handled: see client_publish(). */
@@ -134,6 +133,8 @@ struct delivery {
     bool has_request;  /* a batch began with a request; the runtime resets it in each turn */
     struct delivery_results results;
     uint64_t receiver_shards; /* other shards that got messages: see delivery_note_receivers() */
+    uint16_t
+        received[SHARDS_MAX]; /* by sender: messages of its current record that are delivered */
     struct delivery_scratch scratch;
 
     /* the state of other modules */
@@ -311,8 +312,9 @@ void delivery_flush(struct shard *shard);
 /* Tells <from> which shards its messages have reached since the last call. */
 void delivery_note_receivers(struct shard *shard, struct peer *from);
 
-/* Handles one record from shard <from>. <record> may be freed afterwards. */
-void delivery_receive(struct shard *shard, unsigned from, struct bytes record);
+/* Handles one record from shard <from>, which may be freed afterwards. False if the step is over and some of its
+ * messages are left: pass the same record again, before any later one from that shard. */
+bool delivery_receive(struct shard *shard, unsigned from, struct bytes record);
 
 /* Calls the store's callbacks that d->store_work asks for. They may publish, so no batch may be pending. */
 void delivery_call_store(struct delivery *d, struct account *account, struct bytes subject);

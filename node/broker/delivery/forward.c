@@ -35,15 +35,6 @@ struct route_targets {
 
 /* --- on the shard that owns the links --------------------------------------------------------- */
 
-static size_t rendered_bytes(const struct batch *batch)
-{
-    size_t bytes = 0;
-
-    for (uint32_t i = 0; i < batch->piece_count; i++)
-        bytes += batch->pieces[i].len;
-    return bytes;
-}
-
 /* A busy route has a queue for each account (route_queue.h). Returns the account in whose queue the batch waits,
  * which is usually its own. But all accounts send their JetStream requests through the system account, where a flood
  * from one would delay those of all. So such a request waits in the queue of the requester's account. The exception
@@ -71,9 +62,9 @@ static void drop_for_link(struct shard *shard, struct link *link, enum loss reas
 }
 
 /* Appends an LVER line (api/store.h), which gives the versions of the stored messages that follow.
- * Adds the line's length to *bytes. False when out of memory. */
+ * False when out of memory. */
 __attribute__((noinline)) static bool append_stamp(struct link *link, struct outbox *outbox,
-                                                   const struct selection *what, size_t *bytes)
+                                                   const struct selection *what)
 {
     struct shard *shard = link->peer.shard;
     struct stamp s =
@@ -89,14 +80,32 @@ __attribute__((noinline)) static bool append_stamp(struct link *link, struct out
     }
     line[len++] = '\r';
     line[len++] = '\n';
-    *bytes += len;
-    return outbox_append_copy(outbox, &shard->slices, &shard->writer, bytes_of(line, len));
+    return outbox_append_copy(outbox, &shard->slices, &shard->blocks, bytes_of(line, len), false);
 }
 
-/* Appends the rendered messages, which have <bytes>, or drops them if the link is full. On a route, accounts take
- * turns: see route_queue.h. */
-static void append_to_link(struct shard *shard, struct link *link, const struct selection *what,
-                           size_t bytes)
+/* Appends the messages to <outbox>, which belongs to <to>. Links with the same form share a long text, which stays in
+ * the pieces of the batch for the next one. A short text is rendered for each link, behind its other output. False
+ * when out of memory. */
+static bool render_for_link(struct peer *to, struct outbox *outbox, const struct form *form,
+                            const struct selection *what, size_t bytes)
+{
+    struct delivery *d = to->shard->delivery;
+    struct destination destination = {.blocks = &to->shard->blocks,
+                                      .outbox = bytes <= OUTBOX_SHORT_BYTES ? outbox : NULL,
+                                      .receivers = 1};
+    bool is_appended =
+        (d->batch.piece_count > 0 || batch_render(&d->batch, form, what, &destination)) &&
+        peer_append_messages(to, outbox, &d->batch, what);
+
+    if (destination.outbox != NULL)
+        batch_drop_pieces(&d->batch);
+    return is_appended;
+}
+
+/* Appends the messages, whose text has at most <bytes>, or drops them if the link is full. On a route, accounts take
+ * turns: see route_queue.h. The caller drops the pieces of the batch. */
+static void append_to_link(struct shard *shard, struct link *link, const struct form *form,
+                           const struct selection *what, size_t bytes)
 {
     struct peer *to = &link->peer;
     struct route *route = route_of(to);
@@ -106,6 +115,7 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     bool must_wait = outbox != &to->outbox;
     size_t pending = to->outbox.pending + (must_wait ? outbox->pending : 0);
     bool has_room = must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes);
+    size_t before = outbox->pending;
 
     if (!has_room) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
@@ -114,10 +124,10 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     }
     delivery_note_pending(shard->delivery, pending, to, what);
     if ((route != NULL && route->lane != NULL &&
-         !lane_follow_interest(route, shard->delivery->source.account, outbox, &bytes)) ||
+         !lane_follow_interest(route, shard->delivery->source.account, outbox)) ||
         (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&
-         !append_stamp(link, outbox, what, &bytes)) ||
-        !peer_append_messages(to, outbox, &shard->delivery->batch, what)) {
+         !append_stamp(link, outbox, what)) ||
+        !render_for_link(to, outbox, form, what, bytes)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;
@@ -130,7 +140,7 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         shard->stats.leaf_out_bytes += what->payload_bytes;
     }
     if (must_wait && !peer_is_closing(to)) /* after running out of memory, its queue is gone */
-        route_queue_added(&route->queue, to, outbox, bytes);
+        route_queue_added(&route->queue, to, outbox, outbox->pending - before);
 }
 
 /* Whether the other side takes a payload of this size, and a line with <more> bytes than the form has. */
@@ -153,10 +163,7 @@ static void append_chain(struct link *link, const struct form *form, const uint1
     if (first == BATCH_END)
         return;
     chain = batch_select_chain(batch, form, next, first);
-    if (batch_render(batch, &shard->writer, form, &chain))
-        append_to_link(shard, link, &chain, rendered_bytes(batch));
-    else
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, &link->peer);
+    append_to_link(shard, link, form, &chain, batch_text_bytes(batch, form, &chain));
     batch_drop_pieces(batch);
 }
 
@@ -215,7 +222,7 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
     struct selection what =
         chain->next == NULL ? batch_select_all(&d->batch, form)
                             : batch_select_chain(&d->batch, form, chain->next, (uint16_t)chain->at);
-    size_t bytes = 0;
+    size_t bytes = batch_text_bytes(&d->batch, form, &what);
 
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
@@ -233,18 +240,9 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
         /* Usually even the sums of the batch fit. */
         if (!fits(link, form, d->batch.payload_bytes,
                   d->batch.tail_bytes - d->batch.payload_bytes + d->batch.subject_max) &&
-            append_fitting(shard, link, &what, form)) {
-            bytes = 0;
+            append_fitting(shard, link, &what, form))
             continue;
-        }
-        if (bytes == 0) {
-            if (!batch_render(&d->batch, &shard->writer, form, &what)) {
-                delivery_lose(shard, LOSS_OUT_OF_MEMORY, what.count, to);
-                continue;
-            }
-            bytes = rendered_bytes(&d->batch);
-        }
-        append_to_link(shard, link, &what, bytes);
+        append_to_link(shard, link, form, &what, bytes);
     }
     batch_drop_pieces(&d->batch);
 }

@@ -61,7 +61,7 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
     const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
 
-    if (block != NULL || d->current.plan == NULL || d->batch.count >= d->current.limit ||
+    if (block != NULL || d->current.plan == NULL ||
         (record->subject_max > 0 && record->stamp == 0 &&
          !bytes_equal(message_subject(m, record->subject), d->current.subject))) {
         delivery_flush(shard);
@@ -106,11 +106,15 @@ static inline struct block *take_message(struct shard *shard, struct shard_messa
  * Another shard may have changed the value again while the record was in the ring, so the store is asked whether the
  * change is still current. An outdated stored value or notice, which has a record to itself, is dropped. Live
  * messages are always delivered, and the store then repeats the current value if subscribers would otherwise end up
- * with an old one. */
-static void receive_messages(struct shard *shard, struct shard_messages_record *record)
+ * with an old one.
+ *
+ * Returns false if the step has ended before the record: its receivers may need thousands of copies of each message,
+ * and the runtime must be able to free memory in between. The next call continues with the same record. */
+static bool receive_messages(struct shard *shard, struct shard_messages_record *record)
 {
     struct delivery *d = shard->delivery;
     struct account *account = record->source.account;
+    uint16_t *received = &d->received[d->current.from_shard];
     enum freshness freshness =
         record->number == 0
             ? FRESHNESS_CURRENT
@@ -125,13 +129,22 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
 
         if (block != NULL)
             block_unref(block);
-        return;
+        return true;
     }
     shard->delivery->current.number = record->number;
-    for (uint32_t i = 0; i < record->count; i++) {
+    shard_messages_skip(record, *received);
+    for (uint32_t i = *received; i < record->count; i++) {
         struct message m;
-        struct block *block = take_message(shard, record, &m);
+        struct block *block;
 
+        if (d->current.plan != NULL && d->batch.count >= d->current.limit) {
+            delivery_flush(shard);
+            if (shard->step.is_over) {
+                *received = (uint16_t)i;
+                return false;
+            }
+        }
+        block = take_message(shard, record, &m);
         if (m.tail_len > 0) {
             receive_message(shard, record, i, &m, block);
         } else {
@@ -144,13 +157,15 @@ static void receive_messages(struct shard *shard, struct shard_messages_record *
             block_unref(block);
     }
     delivery_flush(shard);
+    *received = 0;
     if (record->number == 0)
-        return;
+        return true;
     d->store_work =
         (freshness >= FRESHNESS_LOST ? STORE_REPEAT : 0) |
         ((record->source.flags & MESSAGE_HISTORY) != 0 && shard->index == SHARD_HOME ? STORE_FLUSH
                                                                                      : 0);
     delivery_call_store(d, account, record->subject);
+    return true;
 }
 
 /* Passes a module's note (api/intake.h) to that module. Its payload is missing if the sender has run out of memory. */
@@ -173,8 +188,9 @@ static void receive_note(struct shard *shard, struct shard_messages_record *reco
         block_unref(block);
 }
 
-void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
+bool delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
 {
+    bool is_done = true;
     struct shard_messages_record record;
     struct peer *p;
 
@@ -192,7 +208,7 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         if (record.kind == SHARD_MESSAGES_NOTE)
             receive_note(shard, &record);
         else
-            receive_messages(shard, &record);
+            is_done = receive_messages(shard, &record);
         shard->delivery->receiver_shards = 0;
         if (record.trace != NULL)
             tracing_end(shard);
@@ -214,4 +230,5 @@ void delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
         break;
     }
+    return is_done;
 }

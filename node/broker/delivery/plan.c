@@ -384,7 +384,8 @@ static uint64_t rule_id(const struct plan_match *match)
     return match->rule == NULL ? 0 : match->rule->id;
 }
 
-/* Returns 0 if two plain subscriptions get the same bytes, under the same rule. */
+/* Returns 0 if two plain subscriptions get the same bytes, under the same rule. Those that differ only in their sids
+ * become neighbours, so that they can share a template. */
 static inline int compare_groups(const struct plan_match *a, const struct plan_match *b)
 {
     int order = compare_numbers(4U * a->protocol + 2U * a->hides_replies + a->headers,
@@ -392,10 +393,10 @@ static inline int compare_groups(const struct plan_match *a, const struct plan_m
 
     if (order == 0 && a->protocol != 0)
         order = compare_numbers(a->variant, b->variant);
-    if (order == 0 && (a->protocol == 0 || a->sub->peer->kind->format->write == NULL))
-        order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0)
         order = compare_numbers(a->name.end, b->name.end);
+    if (order == 0 && (a->protocol == 0 || a->sub->peer->kind->format->write == NULL))
+        order = compare_bytes(subscription_sid(a->sub), subscription_sid(b->sub));
     if (order == 0 && a->rule != b->rule)
         order = compare_numbers(rule_id(a), rule_id(b));
     return order;
@@ -837,6 +838,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         plan_note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
+    plan_set_audiences(p);
     plan_limit_batches(p, cache);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);

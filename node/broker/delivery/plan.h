@@ -17,7 +17,7 @@
  *      stream imports, and adds a struct plan_match for each subscription that may receive the subject.
  *   2. Sort. compare_matches() brings together the matches that get the same bytes, or are in the same queue group.
  *   3. Fill in. add_groups() and add_queues() turn each run of matches into an item of the plan's arrays.
- *   4. Limit. plan_work.c decides how many messages a batch may have.
+ *   4. Estimate. plan_work.c decides which groups share a template, and how many messages a batch may have.
  *
  * A plan points only to subscriptions of its own shard, because other shards may free theirs at any time. It names
  * links by their cids. A member that ends in _at is an index into another array of the plan.
@@ -70,6 +70,11 @@ struct subscription;
 #define PLAN_BATCH_WORK_MAX (UINT32_C(1) << 17)
 #define PLAN_BATCH_MIN 16
 
+/* Receivers that cannot share a template need a copy of each short message. If there are more than BATCH_FEW_TEXTS of
+ * them, one batch makes at most this many copies, or has only one message. That is about a megabyte, and the runtime
+ * can only free memory between batches. */
+#define PLAN_BATCH_COPIES_MAX 4096
+
 /* Another shard may have to build a plan for each subject in a batch. All these plans have at most so many matches. */
 #define PLAN_MIXED_MATCHES_MAX (UINT32_C(1) << 15)
 
@@ -87,7 +92,9 @@ struct plan_group {
     uint32_t member_count;
     bool headers;
     bool hides_replies;
+    bool shares_template;         /* with its neighbours: see plan_shares_template() */
     const struct slow_rule *rule; /* NULL: none */
+    uint64_t audience;            /* all that share its text or template: see output/block.h */
 };
 
 struct member_count {
@@ -185,6 +192,7 @@ struct plan {
     bool bypasses_batch;   /* <is_empty> or <crosses_accounts>: do not add messages to the batch */
     bool is_js_blocked;    /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
     bool delivers_singly;  /* to all receivers: see plan_note_client() for the usual reasons */
+    bool has_many_texts;   /* see PLAN_BATCH_COPIES_MAX */
     bool has_ending;       /* a subscription on this shard ends soon */
     bool is_stored;        /* the node keeps the last value of the subject: see storable.h */
     bool is_only_retained; /* it is stored only because the messages have the retain flag */
@@ -269,9 +277,17 @@ size_t plan_bytes(const struct plan *p);
 void plan_free(struct plan *p);
 void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 
-/* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, and limit the batches. */
+/* Whether <members> receivers such as <sub> get a template (output/outbox.h) rather than a finished text. Filling in a
+ * template costs each of them a copy when its socket is written. So a group keeps its own text if it has 1/32 of the
+ * shard's receivers. With fewer than four members that saves little, so it must be the majority. Only NATS clients get
+ * templates. */
+bool plan_shares_template(const struct plan *p, const struct subscription *sub, uint32_t members);
+
+/* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, set the audiences of the
+ * groups, and then limit the batches. */
 #define PLAN_COPIES_MIN 1000
 void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t plain_count);
+void plan_set_audiences(struct plan *p);
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 
 /* For plan.c, after each attempt to build <p>: counts that work for the step. */

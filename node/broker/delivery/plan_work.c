@@ -4,6 +4,7 @@
  * A shard cannot interrupt the delivery of a batch, and its other connections wait meanwhile. So a plan with many
  * receivers gets shorter batches. The functions here also report work to shard/step.h, in *visits* (units of less
  * than a microsecond). */
+#include "lib/base/minmax.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
@@ -40,11 +41,94 @@ void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t p
     p->delivers_singly = true;
 }
 
-/* Limits the time that one batch takes, and lets a step end after it. The members of a group share the rendered
+bool plan_shares_template(const struct plan *p, const struct subscription *sub, uint32_t members)
+{
+    uint64_t receivers = (uint64_t)p->member_count + p->queue_count;
+
+    return sub->peer->kind->format == NULL &&
+           (members < 4 ? 2 * members <= receivers
+                        : (uint64_t)members * BATCH_FEW_TEXTS < receivers);
+}
+
+/* Returns a hash of the members, which is even and does not depend on their order. */
+static uint64_t hash_members(const struct plan *p, const struct plan_group *g)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < g->member_count; i++) {
+        uint64_t mixed = (uintptr_t)p->members[g->member_at + i] * UINT64_C(0x9e3779b97f4a7c15);
+
+        sum += (mixed ^ mixed >> 29) * UINT64_C(0xbf58476d1ce4e5b9) >> 16;
+    }
+    return 2 * sum;
+}
+
+/* Sets the audiences of <count> groups. Neighbours with the same subject and form have one template, whose audience
+ * consists of all that share it. */
+static void set_audiences(const struct plan *p, struct plan_group *groups, uint32_t count)
+{
+    for (struct plan_group *first = groups, *end; first < groups + count; first = end) {
+        uint64_t of_template = 0;
+
+        for (end = first;
+             end < groups + count && end->name.end == first->name.end &&
+             end->headers == first->headers && end->hides_replies == first->hides_replies;
+             end++) {
+            end->shares_template =
+                end->member_count > 0 &&
+                plan_shares_template(p, p->members[end->member_at], end->member_count);
+            end->audience = hash_members(p, end);
+            of_template += end->shares_template ? end->audience : 0;
+        }
+        for (struct plan_group *g = first; g < end; g++) {
+            if (g->shares_template)
+                g->audience = of_template;
+        }
+    }
+}
+
+void plan_set_audiences(struct plan *p)
+{
+    if (p->group_count == 0)
+        return;
+    set_audiences(p, p->groups, p->group_count);
+    set_audiences(p, p->groups + p->group_count, p->unbatched_count);
+}
+
+/* Returns how many copies of a message the shard may have to make. A message that waits under a rule is copied even if
+ * its group shares a template. */
+static uint32_t count_texts(const struct plan *p)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < p->group_count + p->unbatched_count; i++)
+        count += !p->groups[i].shares_template || p->groups[i].rule != NULL;
+    for (uint32_t i = 0; i < p->queue_count; i++) {
+        const struct plan_queue *q = &p->queues[i];
+
+        count += q->local_count != 1 || q->remote_count > 0 ||
+                 !plan_shares_template(p, p->queue_members[q->local_at].sub, 1);
+    }
+    return count;
+}
+
+/* Returns the number of queue groups that divide a batch between shards. Each sends its own copy there, whatever the
+ * size of the messages. Groups that send the whole batch share one. */
+static uint32_t count_divided_queues(const struct plan *p)
+{
+    uint32_t count = 0;
+
+    for (const struct plan_queue *q = p->queues; q < p->queues + p->queue_count; q++)
+        count += q->shard_weight > 0 && q->remote_count + (q->local_count > 0) > 1;
+    return count;
+}
+
+/* Limits the time and the memory that one batch takes, and lets a step end after it. The members of a group share the rendered
  * messages, but a client with allow_responses notes each reply subject. */
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
 {
-    uint32_t one_by_one = p->group_count + p->queue_count + p->link_count;
+    uint32_t texts = count_texts(p);
+    uint32_t one_by_one = texts + p->queue_count + p->link_count;
     uint32_t receivers = p->member_count + p->queue_count + p->link_count + p->copies +
                          (p->has_ending ? p->queue_member_count : 0);
     uint64_t unbatched = 0;
@@ -52,6 +136,8 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
     /* A link with only queue groups gets some of the messages, but one LVER line (api/store.h) can only give versions
      * to consecutive messages. */
     p->delivers_singly |= p->is_stored && p->link_count > p->plain_link_count;
+    p->has_many_texts = texts > BATCH_FEW_TEXTS;
+    p->delivers_singly |= p->has_many_texts && count_divided_queues(p) > BATCH_FEW_TEXTS;
     p->batch_max = p->delivers_singly ? 1 : BATCH_MAX;
     p->mixed_max = BATCH_MAX;
     if (cache->match_count > PLAN_MIXED_MATCHES_MAX / BATCH_MAX &&
@@ -72,6 +158,8 @@ void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
         p->batch_max = PLAN_BATCH_MIN;
     else if (one_by_one > PLAN_BATCH_WORK_MAX / BATCH_MAX)
         p->batch_max = (uint16_t)(PLAN_BATCH_WORK_MAX / one_by_one);
+    if (p->has_many_texts && (uint64_t)texts * p->batch_max > PLAN_BATCH_COPIES_MAX)
+        p->batch_max = (uint16_t)max_of(PLAN_BATCH_COPIES_MAX / texts, 1);
     for (uint32_t i = 0; i < p->unbatched_count; i++)
         unbatched += p->groups[p->group_count + i].member_count;
     if (unbatched * p->batch_max > UNBATCHED_MAX)

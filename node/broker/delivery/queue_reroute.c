@@ -327,9 +327,6 @@ static void lose_chain(struct shard *shard, enum loss reason, uint16_t first)
 /* Returns why messages for this group cannot be sent to another server, or LOSS_NONE. */
 static enum loss find_obstacle(struct shard *shard, struct bytes queue)
 {
-    /* Each group needs its own copy, and thousands of them can have lost their members at once. */
-    if (shard->is_out_of_memory != NULL && shard->is_out_of_memory(shard))
-        return LOSS_OUT_OF_MEMORY;
     if ((shard->broker->cluster == NULL && shard->broker->leafnodes == NULL) ||
         2 * (queue.len + 1) > DELIVERY_QUEUES_MAX ||
         subject_has_gateway(shard->delivery->current.subject))

@@ -129,13 +129,6 @@ static inline uint32_t next_accepting_member(const struct delivery *d, const str
     return i;
 }
 
-/* Whether the batch is rendered in so many forms that these should share its tails: see <is_one_of_many>. */
-#define MANY_FORMS 256
-static inline bool has_many_forms(const struct plan *p)
-{
-    return p->group_count + p->queue_count > MANY_FORMS;
-}
-
 /* Completes <form> for the subscribers that get the same bytes as <sub>: see subscriber_set_form(). A message of a
  * JetStream consumer appears under its original subject, except in formats without write(), which keep the subject
  * that the client has subscribed to. Only NATS clients, whose sid shows the subscription, see that subject from another
@@ -152,7 +145,6 @@ static inline bool set_form(struct delivery *d, const struct subscription *sub,
         subject = d->source.stored_subject;
     if (name.len > 0 && delivery_has_ordinary_reply(d))
         form->reply_cut = BATCH_WHOLE_REPLY;
-    form->is_one_of_many = has_many_forms(d->current.plan);
     message->subject = subject;
     if (format != NULL) {
         message->is_stored = (d->source.flags & MESSAGE_STORED) != 0;
@@ -174,70 +166,50 @@ __attribute__((noinline)) static void keep_fitting(struct shard *shard, const st
         delivery_lose(shard, LOSS_TOO_LARGE, count * receivers, sub->peer);
 }
 
-/* Outboxes merge adjacent messages, which makes them much cheaper. So the majority in a large fan-out has its own
- * writer, where the copies for other subscribers do not come between its messages. */
-#define OWN_WRITER_RECEIVERS_MIN 32
-static inline struct writer *choose_writer(struct shard *shard, uint32_t receivers)
+/* Whether a template can stand for <what>. It would copy the payloads, so a few receivers share long ones instead. */
+static inline bool suits_template(const struct delivery *d, const struct selection *what)
 {
-    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
 
-    return receivers >= OWN_WRITER_RECEIVERS_MIN && receivers > d->current.plan->member_count / 2
-               ? &d->scratch.fanout
-               : &shard->writer;
+    return what->count == d->batch.count && (p->member_count + p->queue_count > BATCH_FEW_TEXTS ||
+                                             what->payload_bytes < what->count * BATCH_SHARE_BYTES);
 }
 
-/* Renders messages for <receivers> subscribers that get the same bytes as <sub>. False when out of memory. */
-static inline bool render_for(struct shard *shard, const struct subscription *sub,
-                              struct plan_name name, struct form *form, struct selection *what,
-                              uint32_t receivers)
+/* Renders <what> for the members of a group, in the form that set_form() has completed. False when out of memory. */
+static inline bool render_for_group(struct shard *shard, const struct plan_group *g,
+                                    const struct form *form, const struct selection *what)
 {
-    if (!set_form(shard->delivery, sub, name, form))
+    struct delivery *d = shard->delivery;
+    const struct plan *p = d->current.plan;
+    const struct peer *from = d->source.peer;
+    struct destination to = {.blocks = &shard->blocks,
+                             .audience = g->audience,
+                             .receivers = g->member_count,
+                             .is_one_of_many = p->has_many_texts};
+
+    /* A publisher without echo may be a member. It must not keep a block with its own messages in memory. */
+    if (from != NULL && !from->echo && from->type == PEER_CLIENT)
+        to.audience += 2 * from->cid;
+    if (g->shares_template && suits_template(d, what))
+        return batch_render_template(&d->batch, form, shard->renderer.message.subject, &to);
+    if (g->shares_template) /* the audience is that of the template */
+        to.audience = AUDIENCE_NONE;
+    if (g->member_count == 1)
+        to.outbox = &p->members[g->member_at]->peer->outbox;
+    return batch_render(&d->batch, form, what, &to);
+}
+
+/* Completes <form> for <receivers> members of a group, and renders <what> for them. False when out of memory. */
+static inline bool form_and_render(struct shard *shard, const struct plan_group *g,
+                                   struct form *form, struct selection *what, uint32_t receivers)
+{
+    const struct subscription *first = shard->delivery->current.plan->members[g->member_at];
+
+    if (!set_form(shard->delivery, first, g->name, form))
         return false;
     if (form->shape == FORM_FRAMED)
-        keep_fitting(shard, form, what, sub, receivers);
-    return batch_render(&shard->delivery->batch, choose_writer(shard, receivers), form, what);
-}
-
-/* Whether to make no further copy of the current batch. Each sid and queue group needs its own, so 4 kB of short
- * messages for 100,000 sids take 400 MB, and the runtime frees memory only at the end of a turn. False for a plan with
- * few copies. */
-#define UNCHECKED_COPIES_MAX 32
-static inline bool lacks_memory(struct shard *shard)
-{
-    const struct delivery *d = shard->delivery;
-
-    return shard->is_out_of_memory != NULL &&
-           d->current.plan->group_count + d->current.plan->queue_count > UNCHECKED_COPIES_MAX &&
-           shard->is_out_of_memory(shard);
-}
-
-/* All clients share this part of the memory limit equally. One that needs less than its share is not closed. */
-#define SPARED_PART 32
-
-/* Closes <p> in place of giving it <count> messages, which need <bytes>. False if it is spared, or closed already. */
-static bool close_for_memory(struct peer *p, uint32_t count, size_t bytes)
-{
-    uint64_t clients = atomic_load(&p->shard->broker->connections);
-
-    if (p->is_closing ||
-        (p->outbox.pending + bytes) * clients < p->shard->memory.limit_bytes / SPARED_PART)
-        return false;
-    delivery_lose(p->shard, LOSS_OUT_OF_MEMORY, count, p);
-    peer_close(p, STATUS_OUT_OF_MEMORY);
-    return true;
-}
-
-/* Call it before rendering the batch for a group, whose members share that memory. */
-static inline void limit_group_memory(struct shard *shard, const struct plan_group *g)
-{
-    struct delivery *d = shard->delivery;
-
-    if (!lacks_memory(shard))
-        return;
-    for (uint32_t i = 0; i < g->member_count; i++) {
-        (void)close_for_memory(d->current.plan->members[g->member_at + i]->peer, d->batch.count,
-                               d->batch.tail_bytes / g->member_count);
-    }
+        keep_fitting(shard, form, what, first, receivers);
+    return render_for_group(shard, g, form, what);
 }
 
 static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
@@ -247,13 +219,11 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
     struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
     struct selection all = batch_select_all(&d->batch, &form);
     uint32_t reached = 0;
-    uint32_t i;
+    uint32_t i = next_accepting_member(d, g, 0);
 
-    limit_group_memory(shard, g);
-    i = next_accepting_member(d, g, 0);
     if (i == g->member_count)
         return 0;
-    if (!render_for(shard, p->members[g->member_at], g->name, &form, &all, g->member_count - i)) {
+    if (!form_and_render(shard, g, &form, &all, g->member_count - i)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * (g->member_count - i), NULL);
         return g->member_count; /* there are subscribers */
     }
@@ -308,9 +278,9 @@ static bool is_left_out(const struct delivery *d, const struct subscription *sub
             waiting_came_before(client_of(sub->peer), sub, d->current.number));
 }
 
-/* Gives one subscriber the batch, now or later. <passing> are the messages that it gets if they need not wait. */
-static void deliver_or_wait(struct shard *shard, const struct waiting_messages *what,
-                            const struct selection *passing)
+/* Gives one member of <g> the batch, now or later. <passing> are the messages that it gets if they need not wait. */
+static void deliver_or_wait(struct shard *shard, const struct plan_group *g,
+                            const struct waiting_messages *what, const struct selection *passing)
 {
     struct delivery *d = shard->delivery;
     struct client *c = client_of(what->sub->peer);
@@ -324,8 +294,7 @@ static void deliver_or_wait(struct shard *shard, const struct waiting_messages *
         if (sets_pace)
             delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer,
                                   passing);
-    } else if (d->batch.piece_count > 0 ||
-               batch_render(&d->batch, &shard->writer, what->form, passing)) {
+    } else if (d->batch.piece_count > 0 || render_for_group(shard, g, what->form, passing)) {
         deliver_to_subscriber(shard, what->sub, passing, sets_pace);
     } else {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
@@ -350,7 +319,6 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
     struct reader_offer offer = {.number = d->source.release_number + all.count - 1,
                                  .reply = bytes_of(last->tail, last->reply_len)};
 
-    limit_group_memory(shard, g);
     for (uint32_t i = 0; i < g->member_count; i++) {
         struct subscription *sub = d->current.plan->members[g->member_at + i];
         struct client *c = client_of(sub->peer);
@@ -361,8 +329,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
         offer.is_slow = g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES;
         if (!store_callbacks->reader_takes(c, sub, &offer))
             continue;
-        if (d->batch.piece_count > 0 ||
-            render_for(shard, sub, g->name, &form, &all, g->member_count)) {
+        if (d->batch.piece_count > 0 || form_and_render(shard, g, &form, &all, g->member_count)) {
             deliver_to_subscriber(shard, sub, &all, true);
         } else {
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
@@ -398,7 +365,6 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
                                     .count = count};
     uint32_t reached = 0;
 
-    limit_group_memory(shard, g);
     if (!set_form(d, d->current.plan->members[g->member_at], g->name, &form)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)what.count * g->member_count, NULL);
         return g->member_count;
@@ -423,7 +389,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
             if (g->rule == NULL)
                 delivery_note_pending(d, what.sub->peer->outbox.pending, what.sub->peer, &passing);
         } else if (!tracing_is_only(shard) && !is_left_out(d, what.sub)) {
-            deliver_or_wait(shard, &what, &passing);
+            deliver_or_wait(shard, g, &what, &passing);
         }
         if (shard->trace != NULL)
             tracing_note_subscriber(shard, what.sub, plan_subject_for(d->current.plan, g->name));
@@ -454,9 +420,11 @@ __attribute__((noinline)) static uint32_t deliver_unbatched(struct shard *shard,
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
     const struct plan_group *groups = p->groups + p->group_count;
-    struct batch whole = d->batch;
+    struct batch whole;
     uint32_t most = 0;
 
+    batch_drop_shared(&d->batch);
+    whole = d->batch;
     for (uint32_t at = 0; at < whole.count; at++, d->source.release_number++) {
         uint32_t reached = 0;
 
@@ -471,6 +439,7 @@ __attribute__((noinline)) static uint32_t deliver_unbatched(struct shard *shard,
         }
         most = reached > most ? reached : most;
     }
+    batch_drop_shared(&d->batch);
     d->source.release_number -= whole.count;
     d->batch = whole;
     return most;
@@ -540,6 +509,24 @@ static bool reserve_member_chains(struct delivery *d, uint32_t count)
     return true;
 }
 
+/* Renders a chain for one member. Members of many groups share a template if each of them gets the whole batch. It has
+ * no audience, because the next batch may go to other members. False when out of memory. */
+static bool render_for_member(struct shard *shard, const struct plan_queue_member *member,
+                              struct form *form, struct selection *chain)
+{
+    struct delivery *d = shard->delivery;
+    struct destination to = destination_of(member->sub->peer);
+
+    if (!set_form(d, member->sub, member->name, form))
+        return false;
+    if (form->shape == FORM_FRAMED)
+        keep_fitting(shard, form, chain, member->sub, 1);
+    if (plan_shares_template(d->current.plan, member->sub, 1) && suits_template(d, chain))
+        return batch_render_template(&d->batch, form, shard->renderer.message.subject, &to);
+    to.is_one_of_many = d->current.plan->has_many_texts;
+    return batch_render(&d->batch, form, chain, &to);
+}
+
 static void deliver_to_queue_member(struct shard *shard, const struct plan_queue_member *member,
                                     uint16_t first)
 {
@@ -548,9 +535,7 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
                         .reply_cut = reply_cut(d, member->sub->peer->hides_replies)};
     struct selection chain = batch_select_chain(&d->batch, &form, d->scratch.next, first);
 
-    if (lacks_memory(shard) && close_for_memory(member->sub->peer, chain.count, chain.tail_bytes))
-        return;
-    if (!render_for(shard, member->sub, member->name, &form, &chain, 1)) {
+    if (!render_for_member(shard, member, &form, &chain)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, chain.count, NULL);
         return;
     }
@@ -609,10 +594,7 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
     if (d->current.plan->queue_count > SEPARATE_QUEUES_MAX && is_first &&
         batch.count >= d->batch.count && gather_queue(shard, &batch))
         return;
-    if (lacks_memory(shard))
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, batch.count, NULL);
-    else
-        shard_messages_send(shard, &batch);
+    shard_messages_send(shard, &batch);
 }
 
 /* Gives a chain to the intake's feature for a publisher that wants a confirmation, such as an HTTP POST. The feature
@@ -916,43 +898,9 @@ __attribute__((noinline)) static uint32_t deliver_in_parts(struct shard *shard)
             batch_add(&d->batch, &whole.messages[at++]);
         reached += deliver_batch(shard);
     }
+    batch_drop_shared(&d->batch);
     d->batch.messages = whole.messages;
     d->batch.count = whole.count;
-    return reached;
-}
-
-/* Forms can only share tails that are in a block, and those from another shard are not. So this delivers a copy of the
- * batch that is in one. */
-__attribute__((noinline)) static uint32_t deliver_from_block(struct shard *shard)
-{
-    struct batch *batch = &shard->delivery->batch;
-    struct message *originals = batch->messages;
-    struct message copies[BATCH_MAX];
-    struct block *block = block_take_sized(
-        &shard->blocks, batch->tail_bytes + (size_t)batch->count * (batch->subject_max + 1));
-    uint32_t reached;
-    char *end;
-
-    if (block == NULL) {
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, batch->count, NULL);
-        return 1; /* there are subscribers */
-    }
-    end = block->data;
-    for (uint32_t i = 0; i < batch->count; i++) {
-        const struct message *m = &originals[i];
-        size_t before = m->subject_len == 0 ? 0 : m->subject_len + 1U;
-
-        assert(m->subject_len <= batch->subject_max);
-        end = mempcpy(end, m->tail - before, before + m->tail_len);
-        copies[i] = *m;
-        copies[i].tail = end - m->tail_len;
-    }
-    batch->messages = copies;
-    batch->input_block = block;
-    reached = deliver_batch(shard);
-    batch->messages = originals;
-    batch->input_block = NULL;
-    block_unref(block);
     return reached;
 }
 
@@ -972,8 +920,6 @@ uint32_t deliver_batch(struct shard *shard)
         apply_backpressure(shard);
         return tally.reached;
     }
-    if (has_many_forms(p) && d->batch.input_block == NULL)
-        return deliver_from_block(shard);
     if ((p->is_stored || p->has_stream_imports) &&
         count_alike(d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);

@@ -185,10 +185,11 @@ static bool write_request(struct shard *shard, const struct source *from, const 
     struct headers_change change = {added, (const char *const[]){REQUEST_INFO_HEADER, NULL}};
     size_t size = target->subject.len + target->reply.len + headers_rewrite_room(headers, &change) +
                   e->payload.len - headers.len;
-    char *text = info == NULL ? NULL : writer_reserve(&shard->writer, size);
-    char *at = text;
 
-    if (text != NULL) {
+    *block = info == NULL ? NULL : block_take(&shard->blocks, size);
+    if (*block != NULL) {
+        char *at = (*block)->data;
+
         *out = (struct event){.kind = EVENT_PUBLISH, .has_headers = true};
         out->subject = bytes_of(at, target->subject.len);
         at = text_append(at, target->subject);
@@ -199,12 +200,9 @@ static bool write_request(struct shard *shard, const struct source *from, const 
         out->header_len = (uint32_t)(at - out->payload.data);
         at = text_append(at, bytes_after(e->payload, e->header_len));
         out->payload.len = (size_t)(at - out->payload.data);
-        *block = shard->writer.block;
-        block_ref(*block);
-        writer_commit(&shard->writer, (size_t)(at - text));
     }
     free(info);
-    return text != NULL;
+    return *block != NULL;
 }
 
 /* Sends the request to the exporting account. If it comes from a hub, that hub has sent it to each node of this

@@ -75,12 +75,14 @@ static bool clean_message(struct shard *shard, struct message *m, char *out)
 {
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes body = bytes_after(message_payload(m), m->header_len);
-    char *text = writer_reserve(&shard->writer, headers_clean_room(message_headers(m)) +
-                                                    cleaning_room(shard->delivery, m));
+    struct block *scratch = block_take(&shard->blocks, headers_clean_room(message_headers(m)) +
+                                                           cleaning_room(shard->delivery, m));
     struct event e = {.reply = bytes_of(m->tail, m->reply_len), .has_headers = true};
+    char *text;
 
-    if (text == NULL)
+    if (scratch == NULL)
         return false;
+    text = scratch->data;
     e.header_len = (uint32_t)headers_clean(message_headers(m), dropped, text);
     if (is_deletion(shard->delivery, m)) {
         struct bytes cleaned = bytes_of(text, e.header_len);
@@ -94,6 +96,7 @@ static bool clean_message(struct shard *shard, struct message *m, char *out)
     m->tail_len = (uint32_t)batch_write_tail(&e, out);
     m->size = (uint32_t)e.payload.len;
     m->header_len = e.header_len;
+    block_unref(scratch);
     return true;
 }
 
@@ -105,6 +108,7 @@ static void clean_batch(struct shard *shard)
     struct delivery *d = shard->delivery;
     uint32_t count = d->batch.count;
     size_t room = 0;
+    struct block *block;
     char *at;
 
     for (uint32_t i = 0; i < count; i++)
@@ -112,12 +116,11 @@ static void clean_batch(struct shard *shard)
     if (room == 0)
         return;
     room += d->batch.tail_bytes;
-    at = writer_reserve(&d->scratch.cleaned, room);
-    if (at == NULL)
+    block = block_take(&shard->blocks, room);
+    if (block == NULL)
         return;
-    writer_commit(&d->scratch.cleaned, room);
+    at = block->data;
     batch_clear(&d->batch);
-    d->batch.input_block = d->scratch.cleaned.block;
     for (uint32_t i = 0; i < count; i++) {
         struct message m = d->batch.messages[i];
 
@@ -126,6 +129,9 @@ static void clean_batch(struct shard *shard)
         at += m.tail_len;
         batch_add(&d->batch, &m);
     }
+    if (d->scratch.cleaned != NULL)
+        block_unref(d->scratch.cleaned);
+    d->batch.input_block = d->scratch.cleaned = block;
 }
 
 /* --- storing ---------------------------------------------------------------------------------- */
@@ -212,11 +218,12 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
     count = count < d->current.limit ? count : d->current.limit;
     for (uint32_t i = 0; i < count; i++)
         room += batch_tail_room(&messages[i]);
-    text = writer_reserve(&shard->writer, room);
-    if (text == NULL) {
+    block = block_take(&shard->blocks, room);
+    if (block == NULL) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, count, NULL);
         return count;
     }
+    text = block->data;
     for (const struct event *e = messages; e < messages + count; e++) {
         struct message m = {.tail = text + len,
                             .tail_len = (uint32_t)batch_write_tail(e, text + len),
@@ -227,9 +234,7 @@ static uint32_t publish_stored_batch(struct shard *shard, const struct event *me
         batch_add(&d->batch, &m);
         len += m.tail_len;
     }
-    d->batch.input_block = block = shard->writer.block;
-    block_ref(block);
-    writer_commit(&shard->writer, len);
+    d->batch.input_block = block;
     delivery_flush(shard);
     block_unref(block);
     return count;

@@ -18,9 +18,10 @@ struct unrouted_copy {
     const char *const *dropped; /* headers of the original */
 };
 
-/* Writes the payload of the copy into the writer's block, without committing it. False when out of memory. */
-static bool write_payload(struct shard *shard, const struct event *e,
-                          const struct unrouted_copy *how, bool is_whole, struct event *copy)
+/* Writes the payload of the copy into a new block, and returns that. NULL when out of memory. */
+static struct block *write_payload(struct shard *shard, const struct event *e,
+                                   const struct unrouted_copy *how, bool is_whole,
+                                   struct event *copy)
 {
     char size[BYTES_U64_MAX];
     struct buffer escaped = {.max = SIZE_MAX / 2};
@@ -33,17 +34,18 @@ static bool write_payload(struct shard *shard, const struct event *e,
     struct headers_change change = {added, how->dropped};
     struct bytes headers = bytes_of(e->payload.data, is_whole ? e->header_len : 0);
     struct bytes body = bytes_after(e->payload, is_whole ? e->header_len : e->payload.len);
-    char *text = writer_reserve(&shard->writer, headers_rewrite_room(headers, &change) + body.len);
-    bool has_memory = text != NULL && !escaped.has_failed;
+    struct block *block =
+        escaped.has_failed
+            ? NULL
+            : block_take(&shard->blocks, headers_rewrite_room(headers, &change) + body.len);
 
-    if (has_memory)
-        copy->header_len = (uint32_t)(headers_rewrite(headers, &change, text) - text);
+    if (block != NULL) {
+        copy->header_len = (uint32_t)(headers_rewrite(headers, &change, block->data) - block->data);
+        text_append(block->data + copy->header_len, body);
+        copy->payload = bytes_of(block->data, copy->header_len + body.len);
+    }
     buffer_fini(&escaped);
-    if (!has_memory)
-        return false;
-    text_append(text + copy->header_len, body);
-    copy->payload = bytes_of(text, copy->header_len + body.len);
-    return true;
+    return block;
 }
 
 static void publish_copy(struct shard *shard, const struct source *from, const struct event *e,
@@ -54,14 +56,15 @@ static void publish_copy(struct shard *shard, const struct source *from, const s
     struct block *block;
 
     delivery_flush(shard);
-    if (!write_payload(shard, e, how, true, &copy) ||
-        (copy.payload.len > max && !write_payload(shard, e, how, false, &copy)) ||
-        copy.payload.len > max)
+    block = write_payload(shard, e, how, true, &copy);
+    if (block != NULL && copy.payload.len > max) {
+        block_unref(block);
+        block = write_payload(shard, e, how, false, &copy);
+    }
+    if (block == NULL)
         return;
-    block = shard->writer.block;
-    block_ref(block);
-    writer_commit(&shard->writer, copy.payload.len);
-    delivery_publish_at_once(shard, from, &copy, block);
+    if (copy.payload.len <= max)
+        delivery_publish_at_once(shard, from, &copy, block);
     block_unref(block);
 }
 

@@ -1,5 +1,6 @@
 #include "node/broker/output/batch.h"
 
+#include "lib/base/minmax.h"
 #include "node/broker/api/history.h"
 
 #include <assert.h>
@@ -7,7 +8,7 @@
 
 #define TEXT_BYTES_KEPT ((size_t)1 << 20) /* of a renderer */
 #define PIECES_MAX (2 * BATCH_MAX + 1)
-#define STRETCH_BYTES (BLOCK_BYTES / 2) /* rendered at a time */
+#define WHOLE_PIECE_BYTES ((size_t)16 << 10) /* see render_whole() */
 
 static_assert(BATCH_MAX < BATCH_END, "a message's place in its batch fits into a chain");
 
@@ -16,7 +17,8 @@ bool batch_init(struct batch *batch)
     *batch = (struct batch){0};
     batch->messages = calloc(BATCH_MAX, sizeof *batch->messages);
     batch->pieces = calloc(PIECES_MAX, sizeof *batch->pieces);
-    if (batch->messages != NULL && batch->pieces != NULL)
+    batch->payloads = calloc(BATCH_MAX, sizeof(struct block *));
+    if (batch->messages != NULL && batch->pieces != NULL && batch->payloads != NULL)
         return true;
     batch_fini(batch);
     return false;
@@ -26,11 +28,28 @@ void batch_fini(struct batch *batch)
 {
     free(batch->messages);
     free(batch->pieces);
+    free(batch->payloads);
     *batch = (struct batch){0};
+}
+
+void batch_drop_shared(struct batch *batch)
+{
+    if (!batch->has_shared)
+        return;
+    for (uint32_t i = 0; i < batch->count; i++) {
+        if (batch->payloads[i] != NULL)
+            block_unref(batch->payloads[i]);
+        batch->payloads[i] = NULL;
+    }
+    if (batch->template.piece.block != NULL)
+        block_unref(batch->template.piece.block);
+    batch->template.piece.block = NULL;
+    batch->has_shared = false;
 }
 
 void batch_clear(struct batch *batch)
 {
+    batch_drop_shared(batch);
     batch->count = 0;
     batch->tail_bytes = 0;
     batch->payload_bytes = 0;
@@ -349,27 +368,100 @@ size_t batch_write_line(const struct form *form, const struct message *m, char *
                     out);
 }
 
-/* Maximum size of a rendered message without its tail. */
-static size_t head_bytes_max(const struct batch *batch, const struct form *form)
+/* --- rendering -------------------------------------------------------------------------------- */
+
+static inline uint32_t next_selected(const struct selection *selection, uint32_t at)
 {
-    return form->prefix.len + form->marks.len + form->queues.len + sizeof "+  0 " - 1 +
-           batch->subject_max;
+    return selection->next == NULL ? at + 1 : selection->next[at];
 }
 
-/* Whether the payload is so large that outboxes refer to the input block instead of a copy. */
-static bool shares_tail(const struct batch *batch, const struct form *form, const struct message *m)
+/* The most that a form adds to a tail, if the message has the subject of its batch. */
+static inline size_t head_bytes_max(const struct form *form)
 {
-    return m->tail_len >= BATCH_SHARE_BYTES_OF_MANY && batch->input_block != NULL &&
-           m->tail_len - (form->headers ? 0 : m->header_len) >=
-               (form->is_one_of_many ? BATCH_SHARE_BYTES_OF_MANY : BATCH_SHARE_BYTES);
+    if (form->shape == FORM_FRAMED)
+        return form->prefix.len + FORMAT_HEAD_EXTRA;
+    if (form->server_letter == '\0')
+        return form->prefix.len;
+    return form->prefix.len + form->marks.len + form->queues.len + sizeof "+  0 " - 1;
 }
 
-static void add_piece(struct batch *batch, struct block *block, const char *data, size_t len)
+/* The bytes of <m> that its receivers get after the first line, or the head of the frame. */
+static inline struct bytes visible_payload(const struct form *form, const struct message *m)
 {
-    if (len == 0)
-        return;
+    size_t len = m->size - (form->headers ? 0 : m->header_len);
+
+    return bytes_of(m->tail + m->tail_len - 2 - len, form->shape == FORM_FRAMED ? len : len + 2);
+}
+
+/* Returns how many bytes of the selected tails the form leaves out. */
+static size_t omitted_bytes(const struct batch *batch, const struct form *form,
+                            const struct selection *selection)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0, at = selection->at; i < selection->count; i++) {
+        const struct message *m = &batch->messages[at];
+
+        /* A frame may have the reply and the headers in its head. */
+        if (form->shape == FORM_FRAMED)
+            bytes += head_bytes_max(form) + m->tail_len - write_frame_head(form, m, NULL) -
+                     visible_payload(form, m).len;
+        else
+            bytes += (form->headers ? 0 : m->header_len) + min_of(m->reply_len, form->reply_cut);
+        at = next_selected(selection, at);
+    }
+    return bytes;
+}
+
+size_t batch_text_bytes(const struct batch *batch, const struct form *form,
+                        const struct selection *selection)
+{
+    size_t bytes = selection->tail_bytes + selection->count * head_bytes_max(form);
+
+    if (batch->subject_max > 0) { /* some messages replace the subject in the prefix */
+        size_t replaced = form->server_letter != '\0'
+                              ? form->subject_len
+                              : form->prefix.len - form->sid_len - strlen("HMSG   ");
+
+        for (uint32_t left = selection->count, at = selection->at; left > 0; left--) {
+            if (batch->messages[at].subject_len > 0)
+                bytes += batch->messages[at].subject_len - replaced;
+            at = next_selected(selection, at);
+        }
+    }
+    if ((!form->headers && batch->header_bytes > 0) ||
+        (form->reply_cut > 0 && batch->messages[selection->at].reply_len > 0))
+        bytes -= omitted_bytes(batch, form, selection);
+    return bytes;
+}
+
+/* Returns a reference to a block with room for <len> bytes behind <used>. NULL if memory runs out. */
+static inline struct block *reserve_text(const struct destination *to, size_t len)
+{
+    return to->outbox != NULL ? outbox_reserve(to->outbox, to->blocks, len)
+                              : block_take_for(to->blocks, to->audience, len);
+}
+
+static inline void add_piece(struct batch *batch, struct block *block, const char *data, size_t len)
+{
+    struct piece *piece = &batch->pieces[batch->piece_count++];
+
     block_ref(block);
-    batch->pieces[batch->piece_count++] = (struct piece){.block = block, .data = data, .len = len};
+    piece->block = block;
+    piece->data = data;
+    piece->len = (uint32_t)len;
+    piece->template_count = 0;
+}
+
+/* Makes a piece of the text that was written to <block> from <used> up to <end>. */
+static inline void add_written_piece(struct batch *batch, struct block *block, const char *end)
+{
+    const char *begin = block->data + block->used;
+
+    assert(end <= block->data + block->capacity);
+    if (end > begin)
+        add_piece(batch, block, begin, (size_t)(end - begin));
+    block->used = (uint32_t)(end - block->data);
 }
 
 void batch_drop_pieces(struct batch *batch)
@@ -379,100 +471,178 @@ void batch_drop_pieces(struct batch *batch)
     batch->piece_count = 0;
 }
 
-/* The messages that are still to be rendered. */
-struct remaining {
-    uint32_t at;
-    uint32_t count;
-    size_t head_bytes; /* of each message, at most */
-    size_t text_bytes; /* upper bound: includes shared tails */
-};
-
-/* Bytes to reserve for a message. Only its first line, or the head of its frame, is written if the tail is shared. */
-static inline size_t bytes_to_reserve(const struct remaining *remaining, const struct form *form,
-                                      const struct message *m, bool shares)
+/* Returns the size from which a payload is long. Sharing it costs each receiver two slices, while the texts of a large
+ * audience merge into one. */
+static inline size_t long_payload_bytes(const struct destination *to)
 {
-    return remaining->head_bytes + (shares ? batch_line_room(form, m) : m->tail_len);
+    return max_of(to->is_one_of_many ? BATCH_SHARE_BYTES_OF_MANY : BATCH_SHARE_BYTES,
+                  to->receivers * (2 * SLICE_BYTES));
 }
 
-static inline void skip_message(struct remaining *remaining, const struct message *m,
-                                const struct selection *selection)
+/* Adds the payload of message <at> as a piece of its own. False if memory runs out. */
+static bool add_payload_piece(struct batch *batch, uint32_t at, struct bytes payload,
+                              bool stays_in_input, struct block_pool *blocks)
 {
-    remaining->at = selection->next == NULL ? remaining->at + 1 : selection->next[remaining->at];
-    remaining->count--;
-    remaining->text_bytes -= remaining->head_bytes + m->tail_len;
-}
+    const struct message *m = &batch->messages[at];
+    struct bytes whole = bytes_of(message_payload(m).data, m->size + 2);
 
-/* Renders messages until STRETCH_BYTES are full or a message has a shared tail, whose payload becomes a
- * piece of its own. Returns false if memory runs out. */
-__attribute__((always_inline)) static inline bool
-render_stretch(struct batch *batch, struct writer *writer, const struct form *form,
-               const struct selection *selection, struct remaining *remaining, bool is_framed)
-{
-    const struct message *m = &batch->messages[remaining->at];
-    const struct message *shared = NULL;
-    size_t least = bytes_to_reserve(remaining, form, m, shares_tail(batch, form, m));
-    size_t room = remaining->text_bytes < STRETCH_BYTES ? remaining->text_bytes : STRETCH_BYTES;
-    char *begin = writer_reserve(writer, room < least ? least : room);
-    char *to = begin;
-
-    if (begin == NULL)
-        return false;
-    room = room < least ? least : room;
-    while (remaining->count > 0) {
-        bool shares;
-
-        m = &batch->messages[remaining->at];
-        shares = shares_tail(batch, form, m);
-        if ((size_t)(to - begin) + bytes_to_reserve(remaining, form, m, shares) > room)
-            break;
-        skip_message(remaining, m, selection);
-        if (shares) {
-            shared = m;
-            to += batch_write_line(form, m, to);
-            break;
-        }
-        to = is_framed ? put_framed(to, form, m, false) : put_message(to, form, m);
+    if (stays_in_input) {
+        add_piece(batch, batch->input_block, payload.data, payload.len);
+        return true;
     }
-    add_piece(batch, writer->block, begin, (size_t)(to - begin));
-    writer_commit(writer, (size_t)(to - begin));
-    if (shared != NULL) {
-        size_t len = shared->size - (form->headers ? 0 : shared->header_len);
-
-        add_piece(batch, batch->input_block, shared->tail + shared->tail_len - 2 - len,
-                  is_framed ? len : len + 2);
+    if (batch->payloads[at] == NULL) {
+        batch->payloads[at] = block_take(blocks, whole.len);
+        if (batch->payloads[at] == NULL)
+            return false;
+        memcpy(batch->payloads[at]->data, whole.data, whole.len);
+        batch->has_shared = true;
     }
+    add_piece(batch, batch->payloads[at], batch->payloads[at]->data + (payload.data - whole.data),
+              payload.len);
     return true;
 }
 
-/* <is_framed> is a constant, so each kind of form has a loop of its own. */
-__attribute__((always_inline)) static inline bool render(struct batch *batch, struct writer *writer,
-                                                         const struct form *form,
-                                                         const struct selection *selection,
-                                                         bool is_framed)
+/* batch_render() for messages that are long on average. Their first lines, and the short messages between them, go into
+ * one block. */
+__attribute__((noinline)) static bool render_long(struct batch *batch, const struct form *form,
+                                                  const struct selection *selection,
+                                                  const struct destination *to)
 {
-    size_t head_bytes =
-        is_framed ? form->prefix.len + FORMAT_HEAD_EXTRA : head_bytes_max(batch, form);
-    struct remaining remaining = {.at = selection->at,
-                                  .count = selection->count,
-                                  .head_bytes = head_bytes,
-                                  .text_bytes =
-                                      selection->tail_bytes + selection->count * head_bytes};
+    size_t long_bytes = long_payload_bytes(to);
+    bool stays_in_input =
+        batch->input_block != NULL && 2 * selection->payload_bytes >= batch->input_block->capacity;
+    size_t bytes = batch_text_bytes(batch, form, selection);
+    bool has_memory = true;
+    struct block *block;
+    char *end;
+
+    for (uint32_t i = 0, at = selection->at; i < selection->count; i++) {
+        size_t len = visible_payload(form, &batch->messages[at]).len;
+
+        bytes -= len >= long_bytes ? len : 0;
+        at = next_selected(selection, at);
+    }
+    block = reserve_text(to, bytes);
+    if (block == NULL)
+        return false;
+    end = block->data + block->used;
+    for (uint32_t i = 0, at = selection->at; i < selection->count && has_memory; i++) {
+        const struct message *m = &batch->messages[at];
+        struct bytes payload = visible_payload(form, m);
+
+        if (payload.len >= long_bytes) {
+            end += batch_write_line(form, m, end);
+            add_written_piece(batch, block, end);
+            has_memory = add_payload_piece(batch, at, payload, stays_in_input, to->blocks);
+        } else {
+            end = form->shape == FORM_FRAMED ? put_framed(end, form, m, false)
+                                             : put_message(end, form, m);
+        }
+        at = next_selected(selection, at);
+    }
+    add_written_piece(batch, block, end);
+    block_unref(block);
+    if (!has_memory)
+        batch_drop_pieces(batch);
+    return has_memory;
+}
+
+/* batch_render() for short messages, which become one piece. <is_framed> is a constant, so each kind of form has a loop
+ * of its own. */
+__attribute__((always_inline)) static inline bool
+render_short(struct batch *batch, const struct form *form, const struct selection *selection,
+             const struct destination *to, bool is_framed)
+{
+    struct block *block = reserve_text(to, batch_text_bytes(batch, form, selection));
+    char *end;
+
+    if (block == NULL)
+        return false;
+    end = block->data + block->used;
+    for (uint32_t left = selection->count, at = selection->at; left > 0; left--) {
+        const struct message *m = &batch->messages[at];
+
+        end = is_framed ? put_framed(end, form, m, false) : put_message(end, form, m);
+        at = next_selected(selection, at);
+    }
+    add_written_piece(batch, block, end);
+    block_unref(block);
+    return true;
+}
+
+__attribute__((noinline)) static bool render_frames(struct batch *batch, const struct form *form,
+                                                    const struct selection *selection,
+                                                    const struct destination *to)
+{
+    return render_short(batch, form, selection, to, true);
+}
+
+/* Writes <m> with a struct template_head, and without the sid of <form>. It needs room for the sid nevertheless. */
+static char *put_template_message(char *at, const struct form *form, const struct message *m,
+                                  size_t subject_len)
+{
+    char *line = at + sizeof(struct template_head);
+    struct bytes payload = visible_payload(form, m);
+    size_t before = (m->header_len > 0 && form->headers ? sizeof "HMSG " : sizeof "MSG ") +
+                    (m->subject_len > 0 ? m->subject_len : subject_len);
+    size_t rest_of_line = batch_write_line(form, m, line) - before - form->sid_len;
+    struct template_head head = {.before_sid = (uint32_t)before,
+                                 .after_sid = (uint32_t)(rest_of_line + payload.len)};
+
+    memcpy(at, &head, sizeof head);
+    memmove(line + before, line + before + form->sid_len, rest_of_line);
+    return put_bytes(line + before + rest_of_line, payload.data, payload.len);
+}
+
+/* Replaces the template of the batch. False if memory runs out. */
+__attribute__((noinline)) static bool write_template(struct batch *batch, const struct form *form,
+                                                     struct bytes subject,
+                                                     const struct destination *to)
+{
+    struct selection all = batch_select_all(batch, form);
+    size_t bytes = batch_text_bytes(batch, form, &all) - (all.count - 1) * form->sid_len +
+                   all.count * sizeof(struct template_head);
+    struct block *block = block_take_for(to->blocks, to->audience, bytes);
+    char *begin, *end;
+
+    if (block == NULL)
+        return false;
+    begin = end = block->data + block->used;
+    for (uint32_t i = 0; i < all.count; i++)
+        end = put_template_message(end, form, &batch->messages[i], subject.len);
+    assert(end <= begin + bytes);
+    block->used += (uint32_t)(end - begin);
+    if (batch->template.piece.block != NULL)
+        block_unref(batch->template.piece.block);
+    batch->template = (struct batch_template){.piece = {.block = block,
+                                                        .data = begin,
+                                                        .len = (uint32_t)(end - begin),
+                                                        .template_count = all.count},
+                                              .subject = subject.data,
+                                              .reply_cut = form->reply_cut,
+                                              .headers = form->headers,
+                                              .audience = to->audience};
+    batch->has_shared = true;
+    return true;
+}
+
+bool batch_render_template(struct batch *batch, const struct form *form, struct bytes subject,
+                           const struct destination *to)
+{
+    const struct batch_template *last = &batch->template;
 
     assert(batch->piece_count == 0);
-    while (remaining.count > 0) {
-        if (!render_stretch(batch, writer, form, selection, &remaining, is_framed)) {
-            batch_drop_pieces(batch);
-            return false;
-        }
-    }
+    if ((last->piece.block == NULL || last->subject != subject.data ||
+         last->reply_cut != form->reply_cut || last->headers != form->headers ||
+         last->audience != to->audience) &&
+        !write_template(batch, form, subject, to))
+        return false;
+    block_ref(last->piece.block);
+    batch->pieces[0] = last->piece;
+    batch->pieces[0].sid =
+        bytes_of(form->prefix.data + form->prefix.len - form->sid_len - 1, form->sid_len);
+    batch->piece_count = 1;
     return true;
-}
-
-__attribute__((noinline)) static bool render_frames(struct batch *batch, struct writer *writer,
-                                                    const struct form *form,
-                                                    const struct selection *selection)
-{
-    return render(batch, writer, form, selection, true);
 }
 
 /* Lets the format append one message to the renderer's text. A reply subject with CATCH_UP_PREFIX carries the id of
@@ -512,45 +682,50 @@ struct block *batch_render_alone(const struct form *form, const struct message *
     struct block *block;
 
     write_whole(form, m);
-    block = text->has_failed ? NULL : block_take_sized(pool, text->len);
+    block = text->has_failed ? NULL : block_take(pool, text->len);
     move_text(text, block == NULL ? NULL : block->data);
     return block;
 }
 
 /* batch_render() for FORM_WHOLE. The sizes are not known in advance, so the text is collected in a buffer, and then
- * copied to the writer. No message is split between pieces. */
-__attribute__((noinline)) static bool render_whole(struct batch *batch, struct writer *writer,
-                                                   const struct form *form,
-                                                   const struct selection *selection)
+ * copied to a block. No message is split between pieces. */
+__attribute__((noinline)) static bool render_whole(struct batch *batch, const struct form *form,
+                                                   const struct selection *selection,
+                                                   const struct destination *to)
 {
     struct buffer *text = &form->renderer->text;
 
     for (uint32_t left = selection->count, at = selection->at; left > 0;) {
+        struct block *block;
         size_t len;
-        char *room;
 
-        for (; left > 0 && text->len < STRETCH_BYTES / 4; left--) {
+        for (; left > 0 && text->len < WHOLE_PIECE_BYTES; left--) {
             write_whole(form, &batch->messages[at]);
-            at = selection->next == NULL ? at + 1 : selection->next[at];
+            at = next_selected(selection, at);
         }
         len = text->len;
-        room = text->has_failed ? NULL : writer_reserve(writer, len);
-        move_text(text, room);
-        if (room == NULL) {
+        block = text->has_failed ? NULL : reserve_text(to, len);
+        move_text(text, block == NULL ? NULL : block->data + block->used);
+        if (block == NULL) {
             batch_drop_pieces(batch);
             return false;
         }
-        add_piece(batch, writer->block, room, len);
-        writer_commit(writer, len);
+        add_written_piece(batch, block, block->data + block->used + len);
+        block_unref(block);
     }
     return true;
 }
 
-bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
-                  const struct selection *selection)
+bool batch_render(struct batch *batch, const struct form *form, const struct selection *selection,
+                  const struct destination *to)
 {
-    if (form->shape == FORM_PREFIXED)
-        return render(batch, writer, form, selection, false);
-    return form->shape == FORM_FRAMED ? render_frames(batch, writer, form, selection)
-                                      : render_whole(batch, writer, form, selection);
+    assert(batch->piece_count == 0);
+    if (selection->count == 0)
+        return true;
+    if (form->shape == FORM_WHOLE)
+        return render_whole(batch, form, selection, to);
+    if (selection->payload_bytes >= selection->count * long_payload_bytes(to))
+        return render_long(batch, form, selection, to);
+    return form->shape == FORM_FRAMED ? render_frames(batch, form, selection, to)
+                                      : render_short(batch, form, selection, to, false);
 }

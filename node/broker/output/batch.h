@@ -6,8 +6,11 @@
  *     |---- prefix -----| |------------- tail -------------|
  *
  * A batch keeps the tails. Rendering it for subscribers with the same prefix gives a list of pieces for their
- * outboxes. Short messages are copied into the writer's block. Tails of BATCH_SHARE_BYTES and more are not
- * copied: their pieces refer to the block that they were read into.
+ * outboxes, and rendering it as a template (outbox.h) gives one piece for subscribers with any sid.
+ *
+ * Short messages are copied into the rendered text. A long payload is a piece of its own, which all texts of the batch
+ * share. It stays in the block that it was read into if the receiver's messages fill half of that block. Otherwise it
+ * is copied once, into a block of its size.
  *
  * A *form* (struct form) describes the text that one group of receivers needs, and a *selection* says which messages
  * they get. A selection is the whole batch, or a *chain*: a list of message indexes, where next[i] follows i, and
@@ -32,10 +35,12 @@
 #include <stdint.h>
 
 #define BATCH_MAX 1024
-#define BATCH_SHARE_BYTES 4096
-#define BATCH_SHARE_BYTES_OF_MANY 256 /* the same for a form that <is_one_of_many> */
-#define BATCH_WHOLE_REPLY SIZE_MAX    /* see <reply_cut> */
-#define BATCH_END UINT16_MAX          /* marks the end of a chain of messages */
+#define BATCH_SHARE_BYTES 4096 /* a payload is long from this size on, for a few receivers */
+/* A plan whose receivers need more texts than this makes copies expensive: see <is_one_of_many>. */
+#define BATCH_FEW_TEXTS 32
+#define BATCH_SHARE_BYTES_OF_MANY 256
+#define BATCH_WHOLE_REPLY SIZE_MAX /* see <reply_cut> */
+#define BATCH_END UINT16_MAX       /* marks the end of a chain of messages */
 
 struct message {
     const char *tail;
@@ -64,10 +69,13 @@ static inline struct bytes message_headers(const struct message *m)
     return bytes_of(message_payload(m).data, m->header_len);
 }
 
-struct piece {
-    struct block *block;
-    const char *data;
-    size_t len;
+/* The template that was rendered last. The other members say which receivers it fits. */
+struct batch_template {
+    struct piece piece; /* without a block: there is none */
+    const char *subject;
+    size_t reply_cut;
+    bool headers;
+    uint64_t audience;
 };
 
 /* Keep the three byte counters apart. Side by side, the compiler adds to them as one vector, which
@@ -82,6 +90,11 @@ struct batch {
     struct piece *pieces;      /* result of batch_render() */
     uint64_t header_bytes;
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
+
+    /* What the texts of the batch share, until batch_clear(). */
+    bool has_shared;         /* one of the next two is in use */
+    struct block **payloads; /* by message: the copy of a long payload and its CR LF, or NULL */
+    struct batch_template template;
 };
 
 /* The memory behind a shard's current form for clients. It begins as zeros. */
@@ -128,7 +141,6 @@ struct form {
     char server_letter;
     bool has_origin; /* the prefix names a cluster of leaf nodes */
     bool headers;
-    bool is_one_of_many; /* the batch is rendered in hundreds of forms, so copies would take long */
     enum form_shape shape;
 };
 
@@ -139,6 +151,15 @@ struct selection {
     uint32_t count;
     uint64_t payload_bytes; /* without headers, if the form has none */
     size_t tail_bytes;
+};
+
+/* The receivers of a rendered text. They decide which block it goes into. */
+struct destination {
+    struct block_pool *blocks;
+    const struct outbox *outbox; /* of the only receiver; NULL: several share the text */
+    uint64_t audience;           /* of those: see block_take_for() */
+    uint32_t receivers;
+    bool is_one_of_many; /* payloads are long from BATCH_SHARE_BYTES_OF_MANY on */
 };
 
 bool batch_init(struct batch *batch);
@@ -183,6 +204,10 @@ bool batch_fits(const struct form *form, const struct message *m);
 uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
                             struct selection *selection, uint16_t *next);
 
+/* Releases the template and the copies of payloads. Outboxes keep their own references. */
+void batch_drop_shared(struct batch *batch);
+
+/* Removes all messages, and calls batch_drop_shared(). */
 void batch_clear(struct batch *batch);
 
 struct selection batch_select_all(const struct batch *batch, const struct form *form);
@@ -191,10 +216,21 @@ struct selection batch_select_all(const struct batch *batch, const struct form *
 struct selection batch_select_chain(const struct batch *batch, const struct form *form,
                                     const uint16_t *next, uint16_t first);
 
+/* Returns an upper bound for the bytes that a receiver gets of the selected messages. It is only a few bytes per message too
+ * high. Not for FORM_WHOLE. */
+size_t batch_text_bytes(const struct batch *batch, const struct form *form,
+                        const struct selection *selection);
+
 /* Renders the selected messages into batch->pieces. All must fit: see batch_fits(). Returns false, without
  * pieces, if memory runs out. */
-bool batch_render(struct batch *batch, struct writer *writer, const struct form *form,
-                  const struct selection *selection);
+bool batch_render(struct batch *batch, const struct form *form, const struct selection *selection,
+                  const struct destination *to);
+
+/* The same for all messages and NATS clients, but the piece is a template with the sid of <form>. The messages are
+ * rendered only if the last template had another <subject> (by its address), form or audience. */
+bool batch_render_template(struct batch *batch, const struct form *form, struct bytes subject,
+                           const struct destination *to);
+
 void batch_drop_pieces(struct batch *batch);
 
 #endif

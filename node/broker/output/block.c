@@ -1,22 +1,37 @@
 #include "node/broker/output/block.h"
 
+#include "lib/base/minmax.h"
 #include "lib/base/poison.h"
 
 #include <assert.h>
 #include <stdlib.h>
-#include <sys/mman.h>
 
-#define PAGE_BYTES 4096 /* the smallest page size; others are multiples of it */
+struct size_class {
+    unsigned index;
+    size_t bytes;
+};
+
+/* The classes have 32, 40, 48, 56, 64, 80, 96 bytes, and so on. <capacity> is at most BLOCK_POOLED_BYTES_MAX. */
+static inline struct size_class size_class_of(size_t capacity)
+{
+    size_t below = max_of(capacity, 32) - 1;
+    unsigned shift = 61 - (unsigned)__builtin_clzll(below); /* leaves the three highest bits */
+
+    return (struct size_class){.index = 4 * shift + (unsigned)(below >> shift) - 15,
+                               .bytes = ((below >> shift) + 1) << shift};
+}
 
 void block_pool_trim(struct block_pool *pool)
 {
-    while (pool->spare != NULL) {
-        struct block *b = pool->spare;
+    for (unsigned i = 0; i < BLOCK_SIZE_CLASSES; i++) {
+        while (pool->spare[i] != NULL) {
+            struct block *b = pool->spare[i];
 
-        pool->spare = b->next_free;
-        free(b);
+            pool->spare[i] = b->next_free;
+            free(b);
+        }
     }
-    pool->spare_count = 0;
+    pool->spare_bytes = 0;
 }
 
 void block_pool_fini(struct block_pool *pool)
@@ -26,78 +41,98 @@ void block_pool_fini(struct block_pool *pool)
     block_pool_trim(pool);
 }
 
-/* Maps all pages of a new block at once, which is faster than one page fault for each. Optional: failures are
- * ignored. */
-static void populate_pages(struct block *b)
-{
-#ifdef MADV_POPULATE_WRITE
-    uintptr_t page = PAGE_BYTES;
-    uintptr_t begin = ((uintptr_t)b->data + page - 1) & ~(page - 1);
-    uintptr_t end = ((uintptr_t)b->data + b->capacity) & ~(page - 1);
-
-    if (begin < end)
-        (void)madvise((void *)begin, end - begin, MADV_POPULATE_WRITE);
-#else
-    (void)b;
-#endif
-}
-
-struct block *block_take(struct block_pool *pool)
-{
-    struct block *b = pool->spare;
-
-    if (b == NULL) {
-        b = block_take_sized(pool, BLOCK_BYTES);
-        if (b != NULL)
-            populate_pages(b);
-        return b;
-    }
-    pool->spare = b->next_free;
-    pool->spare_count--;
-    UNPOISON(b, sizeof *b + BLOCK_BYTES);
-    pool->bytes_in_use += b->capacity;
-    b->refs = 1;
-    return b;
-}
-
 struct block *block_take_loose(size_t capacity)
 {
-    struct block *b;
+    size_t bytes = sizeof(struct block) +
+                   (capacity > BLOCK_POOLED_BYTES_MAX ? capacity : size_class_of(capacity).bytes);
+    struct block *b = bytes > UINT32_MAX ? NULL : malloc(bytes);
 
-    assert(capacity <= UINT32_MAX);
-    b = malloc(sizeof *b + capacity);
     if (b != NULL)
-        *b = (struct block){.refs = 1, .capacity = (uint32_t)capacity};
+        *b = (struct block){.refs = 1, .capacity = (uint32_t)capacity, .bytes = (uint32_t)bytes};
     return b;
 }
 
 void block_adopt(struct block *b, struct block_pool *pool)
 {
     b->pool = pool;
-    pool->bytes_in_use += b->capacity;
+    pool->bytes_in_use += b->bytes;
 }
 
-struct block *block_take_sized(struct block_pool *pool, size_t capacity)
+__attribute__((noinline)) static struct block *allocate_block(struct block_pool *pool,
+                                                              size_t capacity)
 {
-    struct block *b = block_take_loose(capacity);
+    struct block *b;
 
+    /* The spare blocks have other sizes, and would leave no room for this one when it returns. */
+    if (pool->spare_bytes > BLOCK_SPARE_BYTES_MAX - BLOCK_POOLED_BYTES_MAX &&
+        capacity <= BLOCK_POOLED_BYTES_MAX)
+        block_pool_trim(pool);
+    b = block_take_loose(capacity);
     if (b != NULL)
         block_adopt(b, pool);
+    return b;
+}
+
+struct block *block_take(struct block_pool *pool, size_t capacity)
+{
+    struct block **spare =
+        capacity > BLOCK_POOLED_BYTES_MAX ? NULL : &pool->spare[size_class_of(capacity).index];
+    struct block *b = spare == NULL ? NULL : *spare;
+
+    if (b == NULL)
+        return allocate_block(pool, capacity);
+    UNPOISON(b, sizeof *b + capacity);
+    *spare = b->next_free;
+    pool->spare_bytes -= b->bytes;
+    pool->bytes_in_use += b->bytes;
+    b->refs = 1;
+    b->capacity = (uint32_t)capacity;
+    b->used = 0;
+    b->audience = AUDIENCE_NONE;
+    return b;
+}
+
+struct block *block_take_for(struct block_pool *pool, uint64_t audience, size_t len)
+{
+    struct block **latest = &pool->latest[audience % BLOCK_AUDIENCE_SLOTS];
+    struct block *b = *latest;
+
+    if (audience == AUDIENCE_NONE)
+        return block_take(pool, len);
+    if (b != NULL && b->audience == audience) {
+        size_t next_capacity = min_of(2 * (size_t)b->capacity, BLOCK_SHARED_BYTES_MAX);
+
+        if (b->capacity - b->used >= len) {
+            block_ref(b);
+            return b;
+        }
+        len = max_of(len, next_capacity / max_of(len, 1) * len); /* for texts of this size */
+    }
+    b = block_take(pool, len);
+    if (b != NULL) {
+        b->audience = audience;
+        *latest = b;
+    }
     return b;
 }
 
 void block_recycle(struct block *b)
 {
     struct block_pool *pool = b->pool;
+    struct block **spare;
 
-    pool->bytes_in_use -= b->capacity;
-    if (b->capacity != BLOCK_BYTES || pool->spare_count == BLOCK_SPARE_MAX) {
+    if (pool->latest[b->audience % BLOCK_AUDIENCE_SLOTS] == b)
+        pool->latest[b->audience % BLOCK_AUDIENCE_SLOTS] = NULL;
+    pool->bytes_in_use -= b->bytes;
+    if (b->capacity > BLOCK_POOLED_BYTES_MAX ||
+        pool->spare_bytes + b->bytes > BLOCK_SPARE_BYTES_MAX) {
         free(b);
         return;
     }
-    b->next_free = pool->spare;
-    pool->spare = b;
-    pool->spare_count++;
+    spare = &pool->spare[size_class_of(b->capacity).index];
+    b->next_free = *spare;
+    *spare = b;
+    pool->spare_bytes += b->bytes;
+    POISON(b->data, b->bytes - sizeof *b);
     POISON(b, offsetof(struct block, next_free));
-    POISON(b->data, BLOCK_BYTES);
 }

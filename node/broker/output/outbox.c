@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define SMALL_SLICE_BYTES 1024 /* copying these is cheaper than an iovec entry for each */
+/* --- slices ----------------------------------------------------------------------------------- */
 
 /* Returns NULL when out of memory. */
 static struct slice *slice_take(struct slice_pool *pool)
@@ -30,8 +30,20 @@ void slice_pool_trim(struct slice_pool *pool, size_t max)
         free(slice_take(pool));
 }
 
-static void slice_drop(struct slice_pool *pool, struct slice *s)
+static bool has_long_sid(const struct slice *s)
 {
+    return s->sid_len > sizeof s->sid.text;
+}
+
+static struct bytes slice_sid(const struct slice *s)
+{
+    return bytes_of(has_long_sid(s) ? s->sid.block->data : s->sid.text, s->sid_len);
+}
+
+static inline void slice_drop(struct slice_pool *pool, struct slice *s)
+{
+    if (has_long_sid(s))
+        block_unref(s->sid.block);
     block_unref(s->block);
     s->next = pool->spare;
     pool->spare = s;
@@ -39,25 +51,15 @@ static void slice_drop(struct slice_pool *pool, struct slice *s)
     POISON(&s->block, sizeof *s - offsetof(struct slice, block)); /* LeakSanitizer follows <next> */
 }
 
-void writer_fini(struct writer *w)
+static struct template_head read_template_head(const char *at)
 {
-    if (w->block != NULL)
-        block_unref(w->block);
-    w->block = NULL;
+    struct template_head head;
+
+    memcpy(&head, at, sizeof head);
+    return head;
 }
 
-char *writer_reserve(struct writer *w, size_t len)
-{
-    if (w->block != NULL && w->block->refs == 1)
-        w->used = 0; /* nothing refers to its content any more */
-    if (w->block != NULL && w->block->capacity - w->used >= len)
-        return w->block->data + w->used;
-
-    writer_fini(w);
-    w->block = len <= BLOCK_BYTES ? block_take(w->pool) : block_take_sized(w->pool, len);
-    w->used = 0;
-    return w->block == NULL ? NULL : w->block->data;
-}
+/* --- appending -------------------------------------------------------------------------------- */
 
 static void add_slice(struct outbox *o, struct slice *s)
 {
@@ -70,92 +72,273 @@ static void add_slice(struct outbox *o, struct slice *s)
     o->pending += s->len;
 }
 
-bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *block,
-                   const char *data, size_t len)
+/* A template has only whole messages, so its slices can always be merged. */
+static bool append_template(struct outbox *o, struct slice_pool *slices, const struct piece *piece)
+{
+    struct bytes sid = piece->sid;
+    size_t len = piece->len - piece->template_count * sizeof(struct template_head) +
+                 piece->template_count * sid.len;
+    struct slice *s = o->last;
+    struct block *long_sid = NULL;
+
+    if (s != NULL && s->sid_len == sid.len && s->data + s->template_len == piece->data &&
+        s->block == piece->block && bytes_equal(slice_sid(s), sid)) {
+        s->template_len += piece->len;
+        s->len += (uint32_t)len;
+        o->pending += len;
+        return true;
+    }
+    /* The slice needs its own copy of the sid, since it can outlive the subscription. */
+    if (sid.len > sizeof s->sid.text &&
+        (long_sid = block_take(piece->block->pool, sid.len)) == NULL)
+        return false;
+    s = slice_take(slices);
+    if (s == NULL) {
+        if (long_sid != NULL)
+            block_unref(long_sid);
+        return false;
+    }
+    block_ref(piece->block);
+    *s = (struct slice){.block = piece->block,
+                        .data = piece->data,
+                        .len = (uint32_t)len,
+                        .is_end = true,
+                        .sid_len = (uint16_t)sid.len,
+                        .template_len = piece->len,
+                        .sid.block = long_sid};
+    memcpy(long_sid != NULL ? long_sid->data : s->sid.text, sid.data, sid.len);
+    add_slice(o, s);
+    return true;
+}
+
+bool outbox_append(struct outbox *o, struct slice_pool *slices, const struct piece *piece,
+                   bool is_end)
 {
     struct slice *s = o->last;
 
-    if (s != NULL && s->data + s->len == data && s->block == block) {
-        s->len += len;
-        s->is_end = false;
-        o->pending += len;
+    if (piece->template_count > 0)
+        return append_template(o, slices, piece);
+    /* The end of a message may only give way to a later end. Otherwise outbox_move() might find none. */
+    if (s != NULL && s->data + s->len == piece->data && s->block == piece->block &&
+        s->sid_len == 0 && (is_end || !s->is_end)) {
+        s->len += piece->len;
+        s->is_end = is_end;
+        o->pending += piece->len;
         return true;
     }
     s = slice_take(slices);
     if (s == NULL)
         return false;
-    block_ref(block);
-    *s = (struct slice){.block = block, .data = data, .len = len};
+    block_ref(piece->block);
+    s->block = piece->block;
+    s->data = piece->data;
+    s->len = piece->len;
+    s->is_end = is_end;
+    s->is_marked = false;
+    s->sid_len = 0;
     add_slice(o, s);
     return true;
 }
 
-bool outbox_append_copy(struct outbox *o, struct slice_pool *slices, struct writer *w,
-                        struct bytes text)
+struct block *outbox_reserve(const struct outbox *o, struct block_pool *blocks, size_t len)
 {
-    char *at = writer_reserve(w, text.len);
+    struct block *b = o->last == NULL ? NULL : o->last->block;
 
-    if (at == NULL)
-        return false;
-    memcpy(at, text.data, text.len);
-    if (!outbox_append(o, slices, w->block, at, text.len))
-        return false;
-    writer_commit(w, text.len);
+    if (b != NULL && b->audience == AUDIENCE_PRIVATE) {
+        if (b->capacity - b->used >= len) {
+            block_ref(b);
+            return b;
+        }
+        /* Only what is still unwritten counts, so that a steady small backlog keeps small blocks. Doubling would need
+         * so many blocks that messages to a thousand separate subjects cost half as much CPU time again. */
+        if (len <= OUTBOX_SHORT_BYTES)
+            len = max_of(len, min_of(4 * min_of(b->used, o->pending), OUTBOX_PRIVATE_BYTES_MAX));
+    }
+    b = block_take(blocks, len);
+    if (b != NULL)
+        b->audience = AUDIENCE_PRIVATE;
+    return b;
+}
+
+bool outbox_append_copy(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks,
+                        struct bytes text, bool is_end)
+{
+    struct block *b = text.len == 0 ? NULL : outbox_reserve(o, blocks, text.len);
+    struct piece copy = {.block = b, .len = (uint32_t)text.len};
+    bool is_appended;
+
+    if (b == NULL)
+        return text.len == 0;
+    copy.data = memcpy(b->data + b->used, text.data, text.len);
+    b->used += copy.len;
+    is_appended = outbox_append(o, slices, &copy, is_end);
+    block_unref(b);
+    return is_appended;
+}
+
+/* --- writing ---------------------------------------------------------------------------------- */
+
+/* The state of outbox_gather(). */
+struct gathering {
+    struct iovec *next; /* the first unused entry */
+    struct iovec *end;
+    char *room; /* the unused rest of the scratch buffer */
+    size_t room_bytes;
+    bool is_copying; /* the last entry ends at <room> */
+};
+
+/* Adds <text> as a copy if <prefers_copy> and it fits, or else as an entry of its own. False if no entry is left. */
+static inline bool gather_text(struct gathering *g, struct bytes text, bool prefers_copy)
+{
+    bool copies = prefers_copy && text.len <= OUTBOX_SHORT_BYTES && text.len <= g->room_bytes;
+
+    if (!(copies && g->is_copying)) {
+        if (g->next == g->end)
+            return false;
+        *g->next++ = (struct iovec){.iov_base = copies ? g->room : (void *)(uintptr_t)text.data};
+    }
+    g->next[-1].iov_len += text.len;
+    g->is_copying = copies;
+    if (copies) {
+        g->room = mempcpy(g->room, text.data, text.len);
+        g->room_bytes -= text.len;
+    }
+    return true;
+}
+
+/* Copies whole messages of a template behind the last copy, while they are short and fit. Returns the next head. This
+ * loop does the work for each message and subscriber, so it uses copies of a constant size where it can. These write
+ * beyond their text, and read beyond it only within the same message. */
+static const char *copy_short_messages(struct gathering *g, const struct slice *s, const char *at)
+{
+    enum { STRIDE = 32 };
+    const char *end = s->data + s->template_len;
+    size_t sid_len = s->sid_len;
+    size_t room_bytes = g->room_bytes;
+    char *to = g->room;
+
+    while (at < end) {
+        struct template_head head = read_template_head(at);
+        size_t text_len = (size_t)head.before_sid + head.after_sid;
+
+        if (text_len > OUTBOX_SHORT_BYTES || text_len + sizeof s->sid.text > room_bytes)
+            break;
+        at += sizeof head;
+        if (head.before_sid <= STRIDE && text_len >= STRIDE)
+            memcpy(to, at, STRIDE);
+        else
+            memcpy(to, at, head.before_sid);
+        to += head.before_sid;
+        memcpy(to, s->sid.text, sizeof s->sid.text);
+        to = mempcpy(to + sid_len, at + head.before_sid, head.after_sid);
+        at += text_len;
+        room_bytes -= text_len + sid_len;
+    }
+    g->next[-1].iov_len += (size_t)(to - g->room);
+    g->room = to;
+    g->room_bytes = room_bytes;
+    return at;
+}
+
+/* Adds the messages of a template, with the sid in their gaps. False if no entry is left. */
+__attribute__((noinline)) static bool gather_template(struct gathering *g, const struct slice *s)
+{
+    size_t written = s->written;
+
+    for (const char *at = s->data; at < s->data + s->template_len;) {
+        struct template_head head = read_template_head(at);
+        const char *text = at + sizeof head;
+        const struct bytes parts[] = {bytes_of(text, head.before_sid), slice_sid(s),
+                                      bytes_of(text + head.before_sid, head.after_sid)};
+
+        for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+            size_t skipped = min_of(written, parts[i].len);
+
+            written -= skipped;
+            if (skipped < parts[i].len && !gather_text(g, bytes_after(parts[i], skipped), true))
+                return false;
+        }
+        at = text + head.before_sid + head.after_sid;
+        if (g->is_copying && !has_long_sid(s))
+            at = copy_short_messages(g, s, at);
+    }
     return true;
 }
 
 size_t outbox_gather(const struct outbox *o, struct iovec *iov, size_t iov_max, char *scratch,
                      size_t scratch_len)
 {
-    const struct slice *s = o->first;
-    size_t count = 0;
-    size_t used = 0;
+    struct gathering g = {
+        .next = iov, .end = iov + iov_max, .room = scratch, .room_bytes = scratch_len};
 
-    while (s != NULL && count < iov_max) {
-        bool joins = s->len <= SMALL_SLICE_BYTES && s->next != NULL &&
-                     s->next->len <= SMALL_SLICE_BYTES &&
-                     used + s->len + s->next->len <= scratch_len;
+    for (const struct slice *s = o->first; s != NULL; s = s->next) {
+        bool has_short_neighbour =
+            g.is_copying || (s->next != NULL && s->next->len <= OUTBOX_SHORT_BYTES);
 
-        if (!joins) {
-            iov[count++] =
-                (struct iovec){.iov_base = (void *)(uintptr_t)s->data, .iov_len = s->len};
-            s = s->next;
-            continue;
-        }
-        iov[count] = (struct iovec){.iov_base = scratch + used};
-        while (s != NULL && s->len <= SMALL_SLICE_BYTES && used + s->len <= scratch_len) {
-            memcpy(scratch + used, s->data, s->len);
-            used += s->len;
-            iov[count].iov_len += s->len;
-            s = s->next;
-        }
-        count++;
+        if (s->sid_len > 0 ? !gather_template(&g, s)
+                           : !gather_text(&g, bytes_of(s->data, s->len), has_short_neighbour))
+            break;
     }
-    return count;
+    return (size_t)(g.next - iov);
+}
+
+/* Removes fewer than all bytes from a slice of a template. */
+static void consume_template(struct slice *s, size_t n)
+{
+    size_t written = s->written + n;
+
+    for (;;) {
+        struct template_head head = read_template_head(s->data);
+        uint32_t text_len = head.before_sid + head.after_sid;
+
+        if (written < text_len + s->sid_len)
+            break;
+        written -= text_len + s->sid_len;
+        s->data += sizeof head + text_len;
+        s->template_len -= (uint32_t)sizeof head + text_len;
+    }
+    s->written = (uint32_t)written;
 }
 
 void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n)
 {
+    struct slice *s = o->first;
+
     assert(n <= o->pending);
     o->pending -= n;
-    while (n > 0 && n >= o->first->len) {
-        struct slice *s = o->first;
-
+    while (n > 0 && n >= s->len) {
         n -= s->len;
         o->first = s->next;
-        if (o->compacted == s)
-            o->compacted = NULL;
         slice_drop(slices, s);
+        s = o->first;
     }
-    if (o->first == NULL) {
+    if (s == NULL)
         o->last = NULL;
+    if (n == 0)
         return;
-    }
-    o->first->data += n;
-    o->first->len -= n;
-    if (n > 0)
-        o->first->is_marked = false;
+    if (s->sid_len > 0)
+        consume_template(s, n);
+    else
+        s->data += n;
+    s->len -= (uint32_t)n;
+    s->is_marked = false;
 }
+
+void outbox_take_all(struct outbox *o, struct slice_pool *slices, char *out)
+{
+    while (o->pending > 0) {
+        struct iovec next;
+
+        /* Short texts are gathered straight into their place. */
+        outbox_gather(o, &next, 1, out, o->pending);
+        if (next.iov_base != out)
+            memcpy(out, next.iov_base, next.iov_len);
+        out += next.iov_len;
+        outbox_consume(o, slices, next.iov_len);
+    }
+}
+
+/* --- whole outboxes --------------------------------------------------------------------------- */
 
 uint32_t outbox_unwritten_messages(const struct outbox *o, uint64_t next)
 {
@@ -175,8 +358,6 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
         struct slice *s = from->first;
 
         from->first = s->next;
-        if (from->compacted == s)
-            from->compacted = NULL;
         add_slice(to, s);
         moved += s->len;
         is_end = s->is_end;
@@ -187,107 +368,14 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
     return moved;
 }
 
-/* Whether the slice keeps a much larger block in memory. If many slices share the block, their copies would need
- * about as much, and the block would stay until the last of them is copied. */
-static bool slice_wastes_memory(const struct slice *s)
-{
-    return s->len * OUTBOX_PIN_FACTOR < s->block->capacity &&
-           s->len * s->block->refs < s->block->capacity / 4 * 3;
-}
-
-/* Whether the message that begins with <s> has at most <room> bytes. */
-static bool message_fits(const struct slice *s, size_t room)
-{
-    size_t len = s->len;
-
-    while (len <= room && !s->is_end && s->next != NULL) {
-        s = s->next;
-        len += s->len;
-    }
-    return len <= room;
-}
-
-/* Copies the bytes of <s> behind those of <into>. Returns false if that block has other references or no room. A
- * message joins others only as a whole: outbox_move() stops between slices, so it needs some that end with a
- * message. */
-static bool slice_merge(struct slice *into, const struct slice *s)
-{
-    size_t end;
-    size_t room;
-
-    if (into == NULL || into->block->refs > 1)
-        return false;
-    end = (size_t)(into->data - into->block->data) + into->len;
-    room = into->block->capacity - end;
-    if (s->len > room || (into->is_end && !message_fits(s, room)))
-        return false;
-    memcpy(into->block->data + end, s->data, s->len);
-    into->len += s->len;
-    into->is_end = s->is_end;
-    if (!into->is_marked) {
-        into->is_marked = s->is_marked;
-        into->number = s->number;
-    }
-    return true;
-}
-
-/* Copies the slice into a new block with room for at least OUTBOX_OWN_BYTES. */
-static void slice_copy_to_own_block(struct slice *s, struct block_pool *blocks)
-{
-    struct block *own = block_take_sized(blocks, max_of(s->len, OUTBOX_OWN_BYTES));
-
-    if (own == NULL)
-        return;
-    memcpy(own->data, s->data, s->len);
-    block_unref(s->block);
-    s->block = own;
-    s->data = own->data;
-}
-
-bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks)
-{
-    struct slice *last = o->compacted;
-    struct slice *s = last == NULL ? o->first : last->next;
-    unsigned count = 0;
-
-    if (last != NULL && slice_wastes_memory(o->first) &&
-        o->first->block->capacity > OUTBOX_OWN_BYTES)
-        slice_copy_to_own_block(o->first, blocks); /* it may have shrunk since the last call */
-    for (; s != NULL && count < OUTBOX_COMPACT_MAX; count++) {
-        struct slice *next = s->next;
-
-        if (slice_wastes_memory(s) && slice_merge(last, s)) {
-            last->next = next;
-            slice_drop(slices, s);
-            s = next;
-            continue;
-        }
-        if (slice_wastes_memory(s))
-            slice_copy_to_own_block(s, blocks);
-        last = s;
-        s = next;
-    }
-    if (s == NULL)
-        o->last = last;
-    o->compacted = last;
-    return s == NULL;
-}
-
 size_t outbox_memory_bytes(const struct outbox *o)
 {
     size_t bytes = 0;
 
-    for (const struct slice *s = o->first; s != NULL; s = s->next)
-        bytes += SLICE_BYTES + min_of(s->len, s->block->capacity / s->block->refs);
-    return bytes;
-}
-
-size_t outbox_pinned_bytes(const struct outbox *o)
-{
-    size_t bytes = 0;
-
-    for (const struct slice *s = o->first; s != NULL; s = s->next)
-        bytes += SLICE_BYTES + s->block->capacity / s->block->refs;
+    for (const struct slice *s = o->first; s != NULL; s = s->next) {
+        bytes += SLICE_BYTES + s->block->bytes / s->block->refs +
+                 (has_long_sid(s) ? s->sid.block->bytes : 0);
+    }
     return bytes;
 }
 
@@ -318,7 +406,8 @@ void outbox_check(const struct outbox *o)
         assert(s->len > 0);
         assert(s->block->refs > 0);
         assert(s->data >= s->block->data);
-        assert(s->data + s->len <= s->block->data + s->block->capacity);
+        assert(s->data + (s->sid_len > 0 ? s->template_len : s->len) <=
+               s->block->data + s->block->capacity);
         pending += s->len;
         last = s;
     }

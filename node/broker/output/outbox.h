@@ -1,8 +1,15 @@
 /* outbox: the bytes that wait to be written to one connection.
  *
- * An outbox is a list of slices of blocks. The shard renders a message once into its writer, and appends the
- * same slice to the outbox of each subscriber that receives this text. Adjacent slices are merged, so a batch
- * of messages is one slice.
+ * An outbox is a list of slices of blocks. The shard renders a text once, and appends the same piece of a block to the
+ * outbox of each receiver. Adjacent slices are merged, so consecutive messages are usually one slice.
+ *
+ * NATS subscribers with different sids share a *template*, which has a gap for the sid in each message. Their slices
+ * have a copy of the sid, and outbox_gather() inserts it when the socket is written:
+ *
+ *     template    {11, 8} "MSG orders " " 2\r\nhi\r\n"     {11, 8} "MSG orders " " 2\r\nho\r\n"
+ *     sid 7       "MSG orders 7 2\r\nhi\r\nMSG orders 7 2\r\nho\r\n"
+ *
+ * All other functions count the final bytes, including the sids.
  *
  * Ownership  Owns its slices. Each holds a reference to its block.
  * Threads    One shard's.
@@ -16,14 +23,38 @@
 #include <stdbool.h>
 #include <sys/uio.h> /* for struct iovec only: there is no I/O here */
 
+/* Precedes each message of a template, without alignment. */
+struct template_head {
+    uint32_t before_sid; /* bytes */
+    uint32_t after_sid;
+};
+
+/* Rendered text, to be appended to outboxes. */
+struct piece {
+    struct block *block;
+    const char *data;
+    uint32_t len;            /* in the block */
+    uint32_t template_count; /* of messages, if the text is a template; otherwise 0 */
+    struct bytes sid;        /* for a template: 1 to UINT16_MAX bytes */
+};
+
 struct slice {
     struct slice *next;
     struct block *block;
-    const char *data;
-    size_t len;
-    bool is_end;     /* a message ends here: see outbox_move() */
-    bool is_marked;  /* a message begins here, and nothing of it was written: see outbox_mark() */
-    uint32_t number; /* of that message */
+    const char *data; /* in a template: the head of the first message that is not fully written */
+    uint32_t len;     /* bytes to write */
+    uint32_t number;  /* of the marked message */
+    bool is_end;      /* a message ends here: see outbox_move() */
+    bool is_marked;   /* a message begins here, and nothing of it was written: see outbox_mark() */
+
+    /* These are for templates only. */
+    uint16_t sid_len;      /* 0: the slice is no template */
+    uint32_t template_len; /* bytes in the block, from <data> on */
+    uint32_t written;      /* bytes of the first message */
+    union {
+        char text[8];
+        struct block *block; /* has a longer one */
+    } sid;
 };
 
 /* The shard's spare slices, so that appending rarely allocates. */
@@ -38,35 +69,27 @@ struct slice_pool {
 /* Frees up to <max> spare slices. Many stalled subscribers can leave millions of them. */
 void slice_pool_trim(struct slice_pool *pool, size_t max);
 
-/* Memory for rendering outgoing text: the unused end of one block. */
-struct writer {
-    struct block_pool *pool;
-    struct block *block; /* NULL until the first write */
-    size_t used;
-};
-
-void writer_fini(struct writer *w);
-
-/* Returns room for <len> contiguous bytes, valid until the next call. NULL if memory runs out.
- * Reuses the block from the start if nothing refers to it any more. */
-char *writer_reserve(struct writer *w, size_t len);
-
-static inline void writer_commit(struct writer *w, size_t len)
-{
-    w->used += len;
-}
-
 struct outbox {
     struct slice *first;
     struct slice *last;
-    struct slice *compacted; /* the last one that outbox_compact() has handled; NULL: none */
-    size_t pending;          /* total bytes */
+    size_t pending; /* total bytes */
 };
 
-/* Appends <len> bytes at <data>, and takes a reference to <block>, which contains them. Returns
- * false, without a change, if memory runs out. */
-bool outbox_append(struct outbox *o, struct slice_pool *slices, struct block *block,
-                   const char *data, size_t len);
+/* Appends a piece that is not empty, and takes a reference to its block. <is_end>: it completes a message or a line,
+ * and does not belong to the text that follows. Returns false, without a change, if memory runs out. */
+bool outbox_append(struct outbox *o, struct slice_pool *slices, const struct piece *piece,
+                   bool is_end);
+
+/* Returns a reference to a block with room for <len> bytes behind <used>, for a text that only this outbox will get.
+ * Texts up to OUTBOX_SHORT_BYTES follow each other in private blocks, which grow fourfold from the size of the first text
+ * up to OUTBOX_PRIVATE_BYTES_MAX. NULL if memory runs out. */
+#define OUTBOX_SHORT_BYTES 1024
+#define OUTBOX_PRIVATE_BYTES_MAX ((size_t)16 << 10)
+struct block *outbox_reserve(const struct outbox *o, struct block_pool *blocks, size_t len);
+
+/* Appends a copy of <text>, which may be empty. Otherwise like outbox_append(). */
+bool outbox_append_copy(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks,
+                        struct bytes text, bool is_end);
 
 /* Notes that the message with this number begins in the bytes just appended. The marks let the node count the lost
  * messages when the connection closes. Marking the first of a batch is enough. */
@@ -82,42 +105,25 @@ static inline void outbox_mark(struct outbox *o, uint64_t number)
  * message would get. A slice that was written in part has lost its mark. Does not read the messages, so it is quick. */
 uint32_t outbox_unwritten_messages(const struct outbox *o, uint64_t next);
 
-/* Copies <text> into the writer and appends it. Returns false, without a change, if memory runs out. */
-bool outbox_append_copy(struct outbox *o, struct slice_pool *slices, struct writer *w,
-                        struct bytes text);
-
-/* Fills <iov> with the beginning of the outbox, for one writev(2). Returns the number of entries,
- * at most <iov_max>. They are valid until the outbox changes. Neighbouring small slices are copied
- * together into <scratch>, since each entry costs the kernel more than a short copy. */
+/* Fills <iov> with the beginning of the outbox, for one writev(2). Returns the number of entries, at most <iov_max>.
+ * They are valid until the outbox changes. Neighbouring short texts and sids are copied together into <scratch> while
+ * it has room, since each entry costs the kernel more than a short copy. */
 size_t outbox_gather(const struct outbox *o, struct iovec *iov, size_t iov_max, char *scratch,
                      size_t scratch_len);
 
 /* Removes the first <n> bytes after they were written. <n> is at most <pending>. */
 void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n);
 
+/* Copies all pending bytes to <out>, and removes them. */
+void outbox_take_all(struct outbox *o, struct slice_pool *slices, char *out);
+
 /* Moves the first messages of <from> behind those of <to>: at least <n> bytes, if there are as many. Both belong to the
- * same shard. Messages stay whole if <is_end> was set in their last slices. Returns the number of bytes moved. */
+ * same shard. It stops only behind a piece that was appended with <is_end>. Returns the number of bytes moved. */
 size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 
-/* Call this if the socket did not take everything. Copies small slices out of large blocks, which
- * they would otherwise keep in memory. Afterwards, the outbox holds at most OUTBOX_PIN_FACTOR times
- * <pending> plus OUTBOX_OWN_BYTES. Slices handled by an earlier call cost nothing. Does nothing if
- * memory runs out. False if there are too many slices for one call.
- *
- * It does not copy from a block that so many outboxes share that their copies would need three quarters of its size.
- * Set <compacted> to NULL now and then to have such slices checked again: the other outboxes may have been written
- * meanwhile. */
-#define OUTBOX_PIN_FACTOR 2
-#define OUTBOX_COMPACT_MAX 4096
-#define OUTBOX_OWN_BYTES ((size_t)4 << 10)
-bool outbox_compact(struct outbox *o, struct slice_pool *slices, struct block_pool *blocks);
-
-/* Estimates the memory that the outbox is responsible for. Unlike in <pending>, a message that a thousand outboxes
- * share counts a thousandth for each of them. Visits each slice. */
+/* Estimates the memory that the outbox is responsible for. Unlike in <pending>, a block that a thousand outboxes share
+ * counts a thousandth for each of them. Visits each slice. */
 size_t outbox_memory_bytes(const struct outbox *o);
-
-/* The same, but including the unused parts of the blocks, which the outbox also keeps in memory. */
-size_t outbox_pinned_bytes(const struct outbox *o);
 
 /* Discards all pending bytes. */
 void outbox_clear(struct outbox *o, struct slice_pool *slices);

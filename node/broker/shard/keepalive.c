@@ -419,7 +419,6 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)
 {
     bool was_blocked = p->blocked_ns != 0;
-    uint8_t second = now_ns / CLOCK_NS_PER_SEC & 7u;
 
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_output_paused && p->kind->writable != NULL)
@@ -430,14 +429,6 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->blocked_ns = 0;
         return;
     }
-    /* A few blocked bytes can keep a large shared block alive, so compact the outbox. Begin at its front again at most
-     * once per second. */
-    if (p->compacted_s != second) {
-        p->compacted_s = second & 7u;
-        p->outbox.compacted = NULL;
-    }
-    if (!outbox_compact(&p->outbox, &p->shard->slices, &p->shard->blocks))
-        peer_mark_dirty(p); /* continue in the next turn */
     if (n > 0 || !was_blocked)
         p->blocked_ns = now_ns;
     if (n > 0) { /* its PONG is queued behind this data: it is slow, not gone */

@@ -173,7 +173,7 @@ void peer_send(struct peer *p, struct bytes text)
         return;
     if (protocol_log_is_on())
         protocol_log_text(p, text);
-    if (!outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->writer, text))
+    if (!outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->blocks, text, true))
         peer_close(p, STATUS_OUT_OF_MEMORY);
     else if (p->outbox.pending > p->kind->pending_max(p))
         peer_close(p, STATUS_SLOW_PENDING);
@@ -550,26 +550,22 @@ static bool move_outbox(struct peer *p, struct shard *to)
     size_t len = p->outbox.pending;
     uint32_t unwritten = outbox_unwritten_messages(&p->outbox, p->out_msgs);
     struct outbox moved = {0};
-    struct block *block;
-    size_t used = 0;
-    bool is_moved;
+    struct piece piece = {.len = (uint32_t)len};
+    bool is_appended;
 
     if (len == 0)
         return true;
-    block = block_take_sized(&to->blocks, len);
-    if (block == NULL)
+    piece.block = block_take(&to->blocks, len);
+    if (piece.block == NULL)
         return false;
-    for (const struct slice *s = p->outbox.first; s != NULL; s = s->next) {
-        memcpy(block->data + used, s->data, s->len);
-        used += s->len;
-    }
-    is_moved = outbox_append(&moved, &to->slices, block, block->data, len);
-    block_unref(block);
-    if (!is_moved)
+    piece.data = piece.block->data;
+    is_appended = outbox_append(&moved, &to->slices, &piece, true);
+    block_unref(piece.block);
+    if (!is_appended)
         return false;
+    outbox_take_all(&p->outbox, &p->shard->slices, moved.first->block->data);
     if (unwritten > 0)
         outbox_mark(&moved, p->out_msgs - unwritten);
-    shard_discard(p->shard, &p->outbox);
     p->outbox = moved;
     return true;
 }

@@ -208,8 +208,6 @@ struct peer {
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_end_user : 1;      /* a copy of user->is_end_user */
     uint8_t watch : 3;         /* enum watch */
-    /* the second in which its whole outbox was last compacted; it wraps around */
-    uint8_t compacted_s : 3;
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler;

@@ -11,7 +11,6 @@ bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsi
     assert(index < shard_count && shard_count <= SHARDS_MAX);
     *shard = (struct shard){.index = index, .broker = broker, .refills.bytes_max = SIZE_MAX};
     shard->step.visits_left = STEP_VISITS_PER_CLOCK_CHECK;
-    shard->writer.pool = &shard->blocks;
     random_init(&shard->random, seed + index);
     shard->info_broadcast.shard = shard;
     if (shard_messages_init(&shard->shard_messages, shard_count))
@@ -32,7 +31,6 @@ void shard_fini(struct shard *shard)
     timers_fini(&shard->timers);
     free(shard->renderer.prefix);
     buffer_fini(&shard->renderer.text);
-    writer_fini(&shard->writer);
     slice_pool_trim(&shard->slices, SIZE_MAX);
     block_pool_fini(&shard->blocks);
 }

@@ -96,8 +96,6 @@ struct shard {
     bool (*probe_socket)(struct peer *p);
     /* Implements client_is_abandoned() of api/protocol.h. Provided by the runtime. NULL: never. */
     bool (*is_abandoned)(const struct peer *p);
-    /* Whether messages have taken the node far beyond its memory budget. Provided by the runtime. NULL: no budget. */
-    bool (*is_out_of_memory)(struct shard *shard);
     /* Frees a closing peer at once, and no other. Provided by the runtime, like the loop. NULL in tests. */
     void (*free_peer)(struct peer *p);
     struct ev_loop *loop;
@@ -113,7 +111,6 @@ struct shard {
     struct block_pool blocks;
     struct slice_pool slices;
     struct renderer renderer;
-    struct writer writer;
     struct shard_messages shard_messages;
     struct shard_memory memory;
     struct random random;

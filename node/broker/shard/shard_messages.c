@@ -129,6 +129,17 @@ struct block *shard_messages_take_message(struct shard_messages_record *record, 
     return head->block;
 }
 
+void shard_messages_skip(struct shard_messages_record *record, uint32_t count)
+{
+    for (; count > 0; count--) {
+        const struct record_message *head =
+            (const void *)take_part(&record->heads, sizeof *head).data;
+
+        if (head->block == NULL)
+            record->texts += subject_room(head->subject_len) + head->tail_len;
+    }
+}
+
 /* Frees the blocks of a record that will not be sent. */
 static void drop_record(struct bytes bytes)
 {

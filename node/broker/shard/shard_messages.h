@@ -126,6 +126,9 @@ void shard_messages_read_note(struct bytes contents, struct note *out);
  * the caller owns it. A message without a tail was lost because memory ran out. */
 struct block *shard_messages_take_message(struct shard_messages_record *record, struct message *m);
 
+/* Skips <count> messages that were taken from an earlier reading of the same record. */
+void shard_messages_skip(struct shard_messages_record *record, uint32_t count);
+
 /* Tries to send the waiting records. */
 void shard_messages_retry(struct shard *shard);
 

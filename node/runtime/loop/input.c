@@ -73,7 +73,7 @@ bool input_move(struct connection *conn, struct worker *to)
 
     if (conn->cut == NULL)
         return true;
-    moved = block_take_sized(&to->shard.blocks, conn->cut->capacity);
+    moved = block_take(&to->shard.blocks, conn->cut->capacity);
     if (moved == NULL)
         return false;
     memcpy(moved->data, conn->cut->data, conn->cut_len);
@@ -106,7 +106,7 @@ static void keep_incomplete(struct connection *conn, struct bytes rest, struct b
         block_ref(input_block); /* the connection's own block, of which nothing was used */
         conn->cut = input_block;
     } else {
-        conn->cut = block_take_sized(&conn->worker->shard.blocks, need > 0 ? need : rest.len);
+        conn->cut = block_take(&conn->worker->shard.blocks, need > 0 ? need : rest.len);
         if (conn->cut == NULL) {
             peer_close(p, STATUS_OUT_OF_MEMORY);
             return;
@@ -219,7 +219,7 @@ static ssize_t read_next(struct connection *conn, struct block *input)
 /* Moves the remainder to a block with <room> bytes behind it. False: memory is out, and the peer is closed. */
 static bool enlarge(struct connection *conn, size_t room)
 {
-    struct block *larger = block_take_sized(&conn->worker->shard.blocks, conn->cut_len + room);
+    struct block *larger = block_take(&conn->worker->shard.blocks, conn->cut_len + room);
 
     if (larger == NULL) {
         peer_close(conn->peer, STATUS_OUT_OF_MEMORY);
@@ -300,7 +300,7 @@ static struct block *input_block(struct worker *worker)
         worker->input = NULL;
     }
     if (worker->input == NULL)
-        worker->input = block_take(&worker->shard.blocks);
+        worker->input = block_take(&worker->shard.blocks, BLOCK_BYTES);
     return worker->input;
 }
 

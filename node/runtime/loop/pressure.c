@@ -24,9 +24,8 @@
 
 #define SAMPLE_NS (100 * CLOCK_NS_PER_MS)
 #define SAMPLE_NS_MIN (5 * CLOCK_NS_PER_MS)
-#define SAMPLE_CONNECTIONS 64    /* one in this many new connections forces an early sample */
-#define SAMPLE_BYTES (16u << 20) /* and so does this much output of large deliveries */
-#define BASE_TIME_PART 50        /* measuring the base memory may take 1/50 of one thread's time */
+#define SAMPLE_CONNECTIONS 64 /* one in this many new connections forces an early sample */
+#define BASE_TIME_PART 50     /* measuring the base memory may take 1/50 of one thread's time */
 #define FOLLOW_SECONDS 1.0
 
 /* A shard does not report small changes of its memory: see report_bytes(). Its count may be off by 256 KiB, and the
@@ -44,12 +43,12 @@
 /* A route without queued messages is only closed if it holds 1/8 of the budget. */
 #define ROUTE_PART 8
 
-/* The hard limit is 1/8 above the budget. */
+/* The *hard limit* is 1/8 above the budget. Near it, the node makes sure that its estimate is right. */
 #define HARD_LIMIT_PART 8
 #define UNCOUNTED_PART_MAX 16 /* see trim_if_underestimated() */
 
 /* Clients that catch up with stored messages may fill the memory up to 75 %, and may always use 1/128 of it. Their
- * portions can pin blocks of OUTBOX_PIN_FACTOR times that size, which must not take the node to its limit. */
+ * portions can take twice that size, which must not take the node to its limit. */
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
@@ -243,7 +242,7 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
  * unfinished messages and the cache of plans, because the system provides their pages only when they are written. */
 static uint64_t spare_bytes_of(const struct shard *shard)
 {
-    return shard->blocks.spare_count * BLOCK_BYTES + shard->slices.spare_count * SLICE_BYTES +
+    return shard->blocks.spare_bytes + shard->slices.spare_count * SLICE_BYTES +
            shard->blocks.bytes_unfilled +
            (shard->delivery->plans.plans == NULL ? 0 : PLAN_CACHE_SLOTS * sizeof(struct plan));
 }
@@ -298,21 +297,6 @@ void pressure_update(struct pressure_end *end, struct shard *shard)
     if (end->budget.bytes != MEMORY_BUDGET_NONE)
         measure(end, shard);
     shard->must_end_turn = shard->memory.is_full;
-}
-
-/* A delivery can ask thousands of times, so this measures only if the shard's memory has changed. */
-static bool is_out_of_memory(struct shard *shard)
-{
-    struct pressure_end *end = &worker_of(shard)->pressure;
-
-    if (shard->blocks.bytes_in_use / SAMPLE_BYTES > end->asked_block_bytes / SAMPLE_BYTES)
-        atomic_store(&end->pressure->sampled_ns, 0);
-    if (shard->blocks.bytes_in_use != end->asked_block_bytes ||
-        shard->shard_messages.transit_bytes != 0)
-        pressure_update(end, shard);
-    end->asked_block_bytes = shard->blocks.bytes_in_use;
-    return shard->memory.is_under_pressure &&
-           pressure_used_bytes(end->pressure) > hard_limit_bytes(end);
 }
 
 uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard)
@@ -671,7 +655,6 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
 
     if (budget_bytes != end->budget.bytes) {
         end->budget = (struct memory_budget){.bytes = budget_bytes};
-        shard->is_out_of_memory = budget_bytes == MEMORY_BUDGET_NONE ? NULL : is_out_of_memory;
         shard->refills.bytes_max = SIZE_MAX;
         if (budget_bytes == MEMORY_BUDGET_NONE)
             atomic_store(&shard->broker->base_memory_percent, 0);

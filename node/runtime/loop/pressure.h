@@ -10,8 +10,8 @@
  *     wait     From 85 % (memory_budget.h), shard/pace.h slows down messages whose consumers all lag.
  *     evict    From 100 %, the node closes the connections that hold the most. A route first loses its queued messages.
  *
- * Eviction happens at the end of a turn. The *hard limit* is an eighth above the budget: from there on, a delivery
- * makes no further copies of its messages (shard.is_out_of_memory).
+ * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
+ * one batch makes (plan.h).
  *
  * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
@@ -49,9 +49,8 @@ struct pressure_end {
     uint64_t searched_bytes_min;
     struct victim *victims; /* the result of a search */
     uint32_t victim_cap;
-    unsigned base_percent;    /* the base memory at the last search for a leaking subscriber */
-    uint32_t socket_bytes;    /* what the kernel may hold for a client; 0: it decides */
-    size_t asked_block_bytes; /* of the shard, at the last call of its is_out_of_memory() */
+    unsigned base_percent; /* the base memory at the last search for a leaking subscriber */
+    uint32_t socket_bytes; /* what the kernel may hold for a client; 0: it decides */
 };
 
 struct pressure {

@@ -136,8 +136,8 @@ static bool receive_from(struct shard_rings_end *end, unsigned from, uint64_t en
     unsigned count = 0;
 
     while ((record = ring_peek(ring)).data != NULL) {
-        delivery_receive(end->shard, from, record);
-        ring_pop(ring);
+        if (delivery_receive(end->shard, from, record))
+            ring_pop(ring);
         if ((++count % RECORDS_PER_CLOCK_CHECK == 0 || end->shard->step.is_over) &&
             clock_now_ns() >= end_ns)
             break;

@@ -103,7 +103,8 @@ static bool carry_one(unsigned from, unsigned to, bool ends_turn)
     fixture.records++;
     if (record->len > fixture.longest)
         fixture.longest = record->len;
-    delivery_receive(fixture.shards[to], from, bytes_of(record->data, record->len));
+    while (!delivery_receive(fixture.shards[to], from, bytes_of(record->data, record->len)))
+        fixture.unfinished_records++;
     step_end(fixture.shards[to]);
     if (ends_turn)
         turn_end(fixture.shards[to]);
@@ -482,7 +483,7 @@ static void present(struct guest *p, struct bytes more)
 {
     struct block_pool *pool = &p->peer->shard->blocks;
     size_t len = p->kept_len + more.len;
-    struct block *block = block_take_sized(pool, len);
+    struct block *block = block_take(pool, len);
 
     if (block == NULL) {
         peer_close(p->peer, STATUS_OUT_OF_MEMORY);

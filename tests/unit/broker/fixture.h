@@ -70,8 +70,9 @@ struct fixture {
     enum port_kind port_kind; /* of new clients; leaf nodes use its transport */
     bool info_is_due;         /* INFO has changed: tell clients at the end of the turn */
     uint64_t seed;
-    uint32_t records; /* carried so far */
-    size_t longest;   /* longest record */
+    uint32_t records;            /* carried so far */
+    uint32_t unfinished_records; /* times that a record needed a further step */
+    size_t longest;              /* longest record */
 };
 
 extern struct fixture fixture;

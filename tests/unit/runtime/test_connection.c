@@ -187,12 +187,12 @@ Test(connection, leftover_input_is_processed_before_the_next_read, .timeout = TI
 static void share_output_and_move(struct worker *worker, void *moved)
 {
     struct balance *balance = &worker->node->balance;
-    struct block *block = block_take_sized(&worker->shard.blocks, LARGE_BYTES);
+    struct block *block = block_take(&worker->shard.blocks, LARGE_BYTES);
+    struct piece text = {.block = block, .data = block->data, .len = LARGE_BYTES};
 
     memset(block->data, 'x', LARGE_BYTES);
     for (struct peer *p = worker->shard.peers; p != NULL; p = p->next) {
-        cr_assert(
-            outbox_append(&p->outbox, &worker->shard.slices, block, block->data, LARGE_BYTES));
+        cr_assert(outbox_append(&p->outbox, &worker->shard.slices, &text, true));
         ((struct connection *)p->owner)->moved_at_ns = 0;
     }
     block_unref(block);
@@ -494,18 +494,18 @@ Test(connection, connection_closes_soon_after_an_error_if_the_client_stays, .tim
     stop_node();
 }
 
-/* Reads until the node has closed the connection. */
-static void read_to_end(struct stream *client)
+/* Reads until the node has closed the connection. Returns false if it has reset it. */
+static bool read_until_closed(struct stream *client)
 {
     char room[4096];
     struct iovec piece = {.iov_base = room, .iov_len = sizeof room};
     ssize_t n;
 
-    while ((n = stream_read(client, &piece, 1)) != STREAM_CLOSED) {
-        cr_assert_neq(n, STREAM_FAILED);
+    while ((n = stream_read(client, &piece, 1)) != STREAM_CLOSED && n != STREAM_FAILED) {
         if (n == STREAM_AGAIN)
             wait_for_socket(client, POLLIN);
     }
+    return n == STREAM_CLOSED;
 }
 
 static void begin_out_of_memory(struct worker *worker, void *arg)
@@ -531,7 +531,7 @@ Test(connection, client_is_closed_even_if_memory_runs_out, .timeout = TIMEOUT)
     move_client(1, 0);
     run_on_worker(0, begin_out_of_memory, NULL);
     say(&client, "NONSENSE\r\n");
-    read_to_end(&client);
+    read_until_closed(&client); /* without memory for the error, the node resets the connection */
     run_on_worker(0, end_out_of_memory, NULL);
     stream_close(&client);
     stop_node();
@@ -542,7 +542,7 @@ static void expect_end_after_error(struct stream *client, const char *nonsense)
 {
     say(client, nonsense);
     read_until(client, "-ERR 'Unknown Protocol Operation'\r\n");
-    read_to_end(client);
+    cr_assert(read_until_closed(client));
     stream_close(client);
 }
 

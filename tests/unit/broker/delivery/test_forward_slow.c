@@ -152,7 +152,7 @@ Test(forward_shared, backlog_frees_the_blocks_that_it_has_shared_with_subscriber
         local[i] = subscriber(0, "SUB foo 1\r\n");
     fake_route_say(b, "RS+ $G foo\r\n");
     for (int sent = 0; sent < 200; sent++) {
-        struct block *input = block_take(&from->peer.shard->blocks);
+        struct block *input = block_take(&from->peer.shard->blocks, BLOCK_BYTES);
         int len =
             snprintf(input->data, input->capacity, "PUB foo 20000\r\n%s\r\n", large('x', 20000));
 
@@ -162,8 +162,6 @@ Test(forward_shared, backlog_frees_the_blocks_that_it_has_shared_with_subscriber
         for (int i = 0; i < 8; i++)
             heard(local[i]);
     }
-    pass(1);
-    say(from, "PUB foo 0\r\n\r\n");
     cr_expect_gt(queue->pending, 3000000);
     cr_expect_lt(from->peer.shard->blocks.bytes_in_use, 2 * queue->pending);
 }

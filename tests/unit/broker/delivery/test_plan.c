@@ -223,14 +223,16 @@ Test(plan, clients_that_need_single_messages_do_not_end_batching_for_the_others)
 
 Test(plan, another_subscriber_does_not_fragment_the_outboxes_of_a_large_fanout)
 {
+    struct client *from = join(0);
     struct client *c = NULL;
 
     say(join(0), "SUB a.x 2\r\nSUB a.y 3\r\n");
     for (int i = 0; i < 40; i++)
         say(c = join(0), "SUB a.* 1\r\n");
-    say(join(0), "PUB a.x 0\r\n\r\nPUB a.y 0\r\n\r\nPUB a.x 0\r\n\r\n");
-    cr_expect(c->peer.outbox.first != NULL && c->peer.outbox.first == c->peer.outbox.last);
-    cr_expect_eq(count_of(heard(c), "MSG a."), 3);
+    for (int i = 0; i < 100; i++)
+        say(from, "PUB a.x 0\r\n\r\nPUB a.y 0\r\n\r\n");
+    cr_expect_lt(outbox_memory_bytes(&c->peer.outbox), c->peer.outbox.pending / 4);
+    cr_expect_eq(count_of(heard(c), "MSG a."), 200);
 }
 
 Test(plan, history_subscribers_get_single_messages_from_a_batch)

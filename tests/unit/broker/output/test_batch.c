@@ -4,20 +4,19 @@
 #include <stdio.h>
 
 static struct block_pool blocks;
-static struct writer writer;
 static struct batch batch;
+static const struct destination to = {.blocks = &blocks, .receivers = 1};
 
 static void begin(void)
 {
     blocks = (struct block_pool){0};
-    writer = (struct writer){.pool = &blocks};
     cr_assert(batch_init(&batch));
 }
 
 static void end(void)
 {
+    batch_clear(&batch);
     batch_fini(&batch);
-    writer_fini(&writer);
     block_pool_fini(&blocks);
 }
 
@@ -44,7 +43,7 @@ static const char *render(const struct form *form, const struct selection *selec
     static char text[8192];
     size_t len = 0;
 
-    cr_assert(batch_render(&batch, &writer, form, selection));
+    cr_assert(batch_render(&batch, form, selection, &to));
     for (uint32_t i = 0; i < batch.piece_count; i++) {
         memcpy(text + len, batch.pieces[i].data, batch.pieces[i].len);
         len += batch.pieces[i].len;
@@ -74,7 +73,7 @@ Test(batch, many_short_messages_become_one_piece)
     for (int i = 0; i < 100; i++)
         add_message("2\r\nhi\r\n", 2, 0, 0);
     all = batch_select_all(&batch, &with_headers);
-    cr_assert(batch_render(&batch, &writer, &with_headers, &all));
+    cr_assert(batch_render(&batch, &with_headers, &all, &to));
     cr_expect_eq(batch.piece_count, 1);
     cr_expect_eq(batch.pieces[0].len, 100 * (sizeof "MSG foo 7 2\r\nhi\r\n" - 1));
     batch_drop_pieces(&batch);
@@ -128,25 +127,38 @@ Test(batch, renders_a_chain_in_order)
     cr_expect_str_eq(render(&with_headers, &chain), "MSG foo 7 1\r\na\r\nMSG foo 7 1\r\nc\r\n");
 }
 
-Test(batch, long_tails_are_not_copied)
+/* Puts a long message into a block of <capacity>. Renders it twice, and returns whether that has avoided a copy. */
+static bool payload_stays_in_input_of(size_t capacity)
 {
-    struct block *holder = block_take(&blocks);
-    char *tail = holder->data;
-    size_t head = (size_t)snprintf(tail, BLOCK_BYTES, "%d\r\n", BATCH_SHARE_BYTES);
+    struct block *input = block_take(&blocks, capacity);
+    size_t head = (size_t)snprintf(input->data, capacity, "%d\r\n", BATCH_SHARE_BYTES);
+    const char *payloads[2];
+    bool stays;
     struct selection all;
 
-    memset(tail + head, 'x', BATCH_SHARE_BYTES);
-    memcpy(tail + head + BATCH_SHARE_BYTES, "\r\n", 3);
-    batch.input_block = holder;
-    add_message(tail, BATCH_SHARE_BYTES, 0, 0);
+    memset(input->data + head, 'x', BATCH_SHARE_BYTES);
+    memcpy(input->data + head + BATCH_SHARE_BYTES, "\r\n", 3);
+    batch.input_block = input;
+    add_message(input->data, BATCH_SHARE_BYTES, 0, 0);
     all = batch_select_all(&batch, &with_headers);
-    cr_assert(batch_render(&batch, &writer, &with_headers, &all));
-    cr_assert_eq(batch.piece_count, 2);
-    cr_expect_eq(batch.pieces[1].data, tail + head);
-    cr_expect_eq(holder->refs, 2);
-    batch_drop_pieces(&batch);
-    cr_expect_eq(holder->refs, 1);
-    block_unref(holder);
+    for (int i = 0; i < 2; i++) {
+        cr_assert(batch_render(&batch, &with_headers, &all, &to));
+        cr_assert_eq(batch.piece_count, 2);
+        payloads[i] = batch.pieces[1].data;
+        cr_expect_arr_eq(payloads[i], input->data + head, BATCH_SHARE_BYTES + 2);
+        batch_drop_pieces(&batch);
+    }
+    cr_expect_eq(payloads[0], payloads[1], "all texts share it");
+    stays = payloads[0] == input->data + head;
+    batch_clear(&batch);
+    block_unref(input);
+    return stays;
+}
+
+Test(batch, long_payload_stays_in_the_input_only_if_it_fills_half_of_it)
+{
+    cr_expect(payload_stays_in_input_of(2 * BATCH_SHARE_BYTES));
+    cr_expect_not(payload_stays_in_input_of(3 * BATCH_SHARE_BYTES));
 }
 
 Test(batch, writes_a_canonical_tail)

@@ -19,53 +19,44 @@ static void end(void)
 
 TestSuite(block, .init = begin, .fini = end);
 
-Test(block, new_block_has_one_reference)
+Test(block, unreferenced_block_is_reused_for_a_similar_size)
 {
-    struct block *b = block_take(&pool);
-
-    cr_assert_not_null(b);
-    cr_expect_eq(b->refs, 1);
-    cr_expect_eq(b->capacity, BLOCK_BYTES);
-    cr_expect_eq(pool.bytes_in_use, BLOCK_BYTES);
-    block_unref(b);
-    cr_expect_eq(pool.bytes_in_use, 0);
-}
-
-Test(block, unreferenced_block_is_reused)
-{
-    struct block *b = block_take(&pool);
+    struct block *b = block_take(&pool, 1000);
     struct block *reused;
 
     block_ref(b);
     block_unref(b);
-    cr_expect_eq(pool.spare_count, 0, "there is another reference");
+    cr_expect_eq(pool.spare_bytes, 0, "there is another reference");
     block_unref(b);
-    cr_expect_eq(pool.spare_count, 1);
-    reused = block_take(&pool);
-    cr_expect_eq(reused, b);
-    cr_expect_eq(reused->refs, 1);
+    cr_expect_eq(pool.bytes_in_use, 0);
+    out_of_memory_begin(1, true);
+    reused = block_take(&pool, 1020);
+    out_of_memory_end();
+    cr_assert_eq(reused, b);
+    cr_expect(reused->refs == 1 && reused->capacity == 1020 && reused->used == 0);
     block_unref(reused);
 }
 
-Test(block, block_of_special_size_is_not_kept)
+Test(block, block_of_any_size_wastes_at_most_a_quarter)
 {
-    struct block *b = block_take_sized(&pool, 100);
+    for (size_t size = 0; size < 2 * BLOCK_POOLED_BYTES_MAX; size += 1 + size / 50) {
+        struct block *b = block_take(&pool, size);
 
-    cr_expect_eq(b->capacity, 100);
-    cr_expect_eq(pool.bytes_in_use, 100);
-    block_unref(b);
-    cr_expect_eq(pool.bytes_in_use, 0);
-    cr_expect_eq(pool.spare_count, 0);
+        memset(b->data, 'x', size);
+        cr_assert_geq(pool.bytes_in_use, sizeof *b + size);
+        cr_assert_leq(pool.bytes_in_use, sizeof *b + 32 + size + size / 4);
+        block_unref(b);
+    }
+    block_unref(block_take(&pool, BLOCK_POOLED_BYTES_MAX));
 }
 
 Test(block, adopted_block_counts_in_its_pool)
 {
     struct block *b = block_take_loose(5000);
 
-    cr_expect_eq(b->refs, 1);
     cr_expect_eq(pool.bytes_in_use, 0);
     block_adopt(b, &pool);
-    cr_expect_eq(pool.bytes_in_use, 5000);
+    cr_expect_geq(pool.bytes_in_use, 5000);
     block_unref(b);
     cr_expect_eq(pool.bytes_in_use, 0);
 }
@@ -75,58 +66,82 @@ Test(block, block_without_pool_can_be_freed)
     free(block_take_loose(5000));
 }
 
-Test(block, adopted_block_of_standard_size_is_kept)
+/* Leaves the pool as a burst does. */
+static void fill_pool(void)
 {
-    struct block *b = block_take_loose(BLOCK_BYTES);
+    struct block *taken[BLOCK_SPARE_BYTES_MAX / BLOCK_BYTES + 5];
 
-    block_adopt(b, &pool);
-    block_unref(b);
-    cr_expect_eq(pool.spare_count, 1);
-}
-
-Test(block, number_of_spare_blocks_is_limited)
-{
-    struct block *taken[BLOCK_SPARE_MAX + 5];
-    size_t count = sizeof taken / sizeof taken[0];
-
-    for (size_t i = 0; i < count; i++)
-        taken[i] = block_take(&pool);
-    cr_expect_eq(pool.bytes_in_use, count * BLOCK_BYTES);
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++)
+        taken[i] = block_take(&pool, BLOCK_BYTES);
+    for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++)
         block_unref(taken[i]);
-    cr_expect_eq(pool.spare_count, BLOCK_SPARE_MAX);
-    cr_expect_eq(pool.bytes_in_use, 0, "spare ones are not in use");
 }
 
-Test(block, trim_frees_spare_blocks)
+Test(block, spare_blocks_are_limited_and_can_be_freed)
 {
-    struct block *used = block_take(&pool);
-
-    block_unref(block_take(&pool));
+    fill_pool();
+    cr_expect(pool.spare_bytes > 0 && pool.spare_bytes <= BLOCK_SPARE_BYTES_MAX);
+    cr_expect_eq(pool.bytes_in_use, 0, "spare ones are not in use");
     block_pool_trim(&pool);
-    cr_expect_eq(pool.spare_count, 0);
-    cr_expect_null(pool.spare);
-    block_unref(used);
+    cr_expect_eq(pool.spare_bytes, 0);
+}
+
+Test(block, full_pool_makes_room_for_a_new_size)
+{
+    struct block *b;
+
+    fill_pool();
+    block_unref(block_take(&pool, 200000));
+    out_of_memory_begin(1, true);
+    b = block_take(&pool, 200000);
+    out_of_memory_end();
+    cr_assert_not_null(b);
+    block_unref(b);
+}
+
+static struct block *write_for(uint64_t audience, uint32_t len)
+{
+    struct block *b = block_take_for(&pool, audience, len);
+
+    b->used += len;
+    return b;
+}
+
+Test(block, only_texts_for_the_same_audience_share_a_block)
+{
+    struct block *texts[] = {write_for(2, 100),
+                             write_for(2, 100),
+                             write_for(4, 100),
+                             write_for(2, 100),
+                             write_for(2 + BLOCK_AUDIENCE_SLOTS, 1),
+                             write_for(AUDIENCE_NONE, 1),
+                             write_for(AUDIENCE_NONE, 1)};
+
+    cr_expect_eq(texts[0]->capacity, 100, "the first text gets a block of its size");
+    cr_expect(texts[1] == texts[3] && texts[1]->refs == 2);
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        cr_expect(i == 1 || texts[i]->refs == 1, "text %zu", i);
+        block_unref(texts[i]);
+    }
+}
+
+Test(block, audience_without_a_backlog_keeps_no_memory)
+{
+    for (int i = 0; i < 10; i++) {
+        struct block *b = write_for(2, 100);
+
+        cr_expect_eq(b->capacity, 100);
+        block_unref(b);
+        cr_expect_eq(pool.bytes_in_use, 0);
+    }
 }
 
 Test(block, out_of_memory_returns_null)
 {
     out_of_memory_begin(1, true);
-    cr_expect_null(block_take(&pool));
-    cr_expect_null(block_take_sized(&pool, 1));
+    cr_expect_null(block_take(&pool, 1));
+    cr_expect_null(block_take_for(&pool, 2, 1));
     cr_expect_null(block_take_loose(1));
     out_of_memory_end();
     cr_expect_eq(pool.bytes_in_use, 0);
-}
-
-Test(block, spare_block_needs_no_allocation)
-{
-    struct block *b;
-
-    block_unref(block_take(&pool));
-    out_of_memory_begin(1, true);
-    b = block_take(&pool);
-    out_of_memory_end();
-    cr_assert_not_null(b);
-    block_unref(b);
 }

@@ -10,14 +10,12 @@
 
 static struct block_pool blocks;
 static struct slice_pool slices;
-static struct writer writer;
 static struct outbox outbox;
 
 static void begin(void)
 {
     blocks = (struct block_pool){0};
     slices = (struct slice_pool){0};
-    writer = (struct writer){.pool = &blocks};
     outbox = (struct outbox){0};
 }
 
@@ -26,22 +24,28 @@ static void end(void)
     outbox_check(&outbox);
     outbox_clear(&outbox, &slices);
     cr_expect_null(outbox.first);
-    writer_fini(&writer);
     slice_pool_trim(&slices, SIZE_MAX);
     block_pool_fini(&blocks); /* asserts that every block has come back */
 }
 
 TestSuite(outbox, .init = begin, .fini = end);
 
+static bool append_to(struct outbox *o, struct block *b, size_t from, size_t len, bool is_end)
+{
+    struct piece piece = {.block = b, .data = b->data + from, .len = (uint32_t)len};
+
+    return outbox_append(o, &slices, &piece, is_end);
+}
+
 static void append(struct block *b, size_t from, size_t len)
 {
-    cr_assert(outbox_append(&outbox, &slices, b, b->data + from, len));
+    cr_assert(append_to(&outbox, b, from, len, false));
     outbox_check(&outbox);
 }
 
 static void append_text(const char *text)
 {
-    cr_assert(outbox_append_copy(&outbox, &slices, &writer, bytes_of_str(text)));
+    cr_assert(outbox_append_copy(&outbox, &slices, &blocks, bytes_of_str(text), true));
     outbox_check(&outbox);
 }
 
@@ -51,15 +55,9 @@ static void consume(size_t n)
     outbox_check(&outbox);
 }
 
-static void compact(void)
-{
-    outbox_compact(&outbox, &slices, &blocks);
-    outbox_check(&outbox);
-}
-
 static struct block *new_block(const char *text, size_t capacity)
 {
-    struct block *b = block_take_sized(&blocks, capacity);
+    struct block *b = block_take(&blocks, capacity);
 
     cr_assert_not_null(b);
     memcpy(b->data, text, strlen(text));
@@ -99,30 +97,6 @@ static size_t slice_count(void)
     return count;
 }
 
-static bool has_earlier_slice_of_block(const struct slice *s)
-{
-    for (const struct slice *t = outbox.first; t != s; t = t->next) {
-        if (t->block == s->block)
-            return true;
-    }
-    return false;
-}
-
-/* Total size of the blocks that the outbox refers to. */
-static size_t memory_held(void)
-{
-    size_t held = 0;
-
-    for (const struct slice *s = outbox.first; s != NULL; s = s->next)
-        held += has_earlier_slice_of_block(s) ? 0 : s->block->capacity;
-    return held;
-}
-
-static size_t memory_allowed(void)
-{
-    return outbox.pending * OUTBOX_PIN_FACTOR + OUTBOX_OWN_BYTES;
-}
-
 /* ---- appending ---- */
 
 /* Large messages consist of two slices, which must not be separated. */
@@ -133,8 +107,7 @@ Test(outbox, whole_messages_move_to_another_outbox)
     struct outbox to = {0};
 
     append(first, 0, 4);
-    append(second, 0, 4);
-    outbox.last->is_end = true;
+    cr_assert(append_to(&outbox, second, 0, 4, true));
     append(first, 0, 2);
     cr_expect_eq(outbox_move(&to, &outbox, 1), 8);
     outbox_check(&to);
@@ -187,7 +160,7 @@ Test(outbox, outboxes_share_a_block)
     struct block *b = new_block("news", 16);
 
     append(b, 0, 4);
-    cr_assert(outbox_append(&other, &slices, b, b->data, 4));
+    cr_assert(append_to(&other, b, 0, 4, true));
     block_unref(b);
     consume(4);
     cr_expect_eq(b->refs, 1);
@@ -195,48 +168,102 @@ Test(outbox, outboxes_share_a_block)
     outbox_clear(&other, &slices);
 }
 
-/* ---- the writer ---- */
-
-Test(writer, unreferenced_block_is_reused, .init = begin, .fini = end)
+/* The line before a stored message must not take the end of the previous message with it. */
+Test(outbox, ends_of_messages_survive_merging)
 {
-    char *first;
+    struct outbox to = {0};
 
-    append_text("first");
-    first = writer.block->data;
-    cr_expect_eq(writer_reserve(&writer, 5), first + 5);
-    consume(5);
-    cr_expect_eq(writer_reserve(&writer, 5), first);
+    for (int i = 0; i < 1000; i++) {
+        struct block *b = new_block("body", 4);
+
+        cr_assert(outbox_append_copy(&outbox, &slices, &blocks, bytes_of_str("LVER"), false));
+        cr_assert(append_to(&outbox, b, 0, 4, true));
+        block_unref(b);
+        append_text("PING");
+    }
+    cr_expect_eq(outbox_move(&to, &outbox, 9), 12);
+    outbox_clear(&to, &slices);
 }
 
-Test(writer, full_block_is_replaced, .init = begin, .fini = end)
+Test(outbox, private_texts_of_any_size_take_little_more_memory_than_their_bytes)
 {
-    struct block *full;
-    char *at = writer_reserve(&writer, BLOCK_BYTES);
+    static const char text[20000];
 
-    memset(at, 'x', BLOCK_BYTES);
-    full = writer.block;
-    append(full, 0, BLOCK_BYTES);
-    writer_commit(&writer, BLOCK_BYTES);
-    append_text("next");
-    cr_expect_neq(writer.block, full);
-    cr_expect_eq(full->refs, 1, "only the slice refers to it");
+    for (size_t len = 6; len < sizeof text; len += len / 3) {
+        for (int i = 0; i < 200; i++) {
+            cr_assert(outbox_append_copy(&outbox, &slices, &blocks, bytes_of(text, len), true));
+            cr_assert_leq(blocks.bytes_in_use, outbox.pending * 5 + 200, "%zu bytes", len);
+            cr_assert_leq(blocks.bytes_in_use,
+                          outbox.pending * 4 / 3 + 2 * OUTBOX_PRIVATE_BYTES_MAX, "%zu bytes", len);
+        }
+        cr_expect(len > OUTBOX_SHORT_BYTES / 2 || slice_count() < 20, "%zu bytes", len);
+        outbox_clear(&outbox, &slices);
+    }
 }
 
-Test(writer, long_text_gets_a_larger_block, .init = begin, .fini = end)
-{
-    char *at = writer_reserve(&writer, BLOCK_BYTES + 1);
+/* ---- templates ---- */
 
-    cr_assert_not_null(at);
-    memset(at, 'x', BLOCK_BYTES + 1);
-    cr_expect_eq(writer.block->capacity, BLOCK_BYTES + 1);
+/* Writes a message to a template, and returns its piece. */
+static struct piece template_of(struct block *b, const char *before, const char *after)
+{
+    struct template_head head = {(uint32_t)strlen(before), (uint32_t)strlen(after)};
+    char *begin = b->data + b->used;
+    char *end = stpcpy(stpcpy(mempcpy(begin, &head, sizeof head), before), after);
+
+    b->used += (uint32_t)(end - begin);
+    return (struct piece){
+        .block = b, .data = begin, .len = (uint32_t)(end - begin), .template_count = 1};
 }
 
-Test(writer, recovers_after_out_of_memory, .init = begin, .fini = end)
+static void append_template(struct piece piece, const char *sid)
 {
-    out_of_memory_begin(1, true);
-    cr_expect_null(writer_reserve(&writer, 10));
-    out_of_memory_end();
-    cr_expect_not_null(writer_reserve(&writer, 10));
+    char *copy = strdup(sid); /* it is gone before the outbox is written */
+
+    piece.sid = bytes_of_str(copy);
+    cr_assert(outbox_append(&outbox, &slices, &piece, true));
+    memset(copy, '?', piece.sid.len);
+    free(copy);
+    outbox_check(&outbox);
+}
+
+Test(outbox, template_is_written_with_its_sid_from_every_byte_on)
+{
+    const char *whole =
+        "MSG a 7 1\r\nx\r\nMSG b 7 0\r\n\r\nMSG c a-long-sid 0\r\n\r\nMSG d 8 0\r\n\r\n";
+
+    for (size_t n = 0; n < strlen(whole); n++) {
+        struct block *b = new_block("", 200);
+        char rest[100] = "";
+
+        append_template(template_of(b, "MSG a ", " 1\r\nx\r\n"), "7");
+        append_template(template_of(b, "MSG b ", " 0\r\n\r\n"), "7");
+        append_template(template_of(b, "MSG c ", " 0\r\n\r\n"), "a-long-sid");
+        append_template(template_of(b, "MSG d ", " 0\r\n\r\n"), "8");
+        block_unref(b);
+        cr_assert_eq(slice_count(), 3);
+        consume(n / 2);
+        consume(n - n / 2);
+        cr_expect_eq(outbox.pending, strlen(whole) - n);
+        cr_expect_str_eq(gather_all(), whole + n);
+        cr_expect_str_eq(gather_with(64, 0), whole + n);
+        cr_expect_str_eq(gather_with(64, 20), whole + n);
+        outbox_take_all(&outbox, &slices, rest);
+        cr_expect_str_eq(rest, whole + n);
+        cr_expect_eq(blocks.bytes_in_use, 0);
+    }
+}
+
+Test(outbox, long_text_of_a_template_is_not_copied)
+{
+    struct block *b = new_block("", 4000);
+    static char after[3000], scratch[8192];
+    struct iovec iov[8];
+
+    memset(after, 'x', sizeof after - 1);
+    append_template(template_of(b, "MSG a ", after), "7");
+    cr_assert_eq(outbox_gather(&outbox, iov, 8, scratch, sizeof scratch), 2);
+    cr_expect_eq((char *)iov[1].iov_base + iov[1].iov_len, b->data + b->used);
+    block_unref(b);
 }
 
 /* ---- gathering ---- */
@@ -264,7 +291,7 @@ Test(outbox, small_slices_are_gathered_into_one_entry)
 
 Test(outbox, large_slices_are_not_copied)
 {
-    struct block *b = block_take_sized(&blocks, 3000);
+    struct block *b = block_take(&blocks, 3000);
     struct iovec iov[8];
     char scratch[8192];
 
@@ -323,164 +350,13 @@ Test(outbox, clear_releases_all_blocks)
     cr_expect_str_eq(gather_all(), "three");
 }
 
-/* ---- settling ---- */
-
-Test(outbox, compact_frees_large_blocks_of_small_slices)
-{
-    for (int i = 0; i < 100; i++) {
-        struct block *b = block_take(&blocks);
-
-        memset(b->data, 'x', 30);
-        append(b, 0, 30);
-        block_unref(b);
-    }
-    cr_expect_gt(memory_held(), memory_allowed());
-    compact();
-    cr_expect_leq(memory_held(), memory_allowed());
-    cr_expect_eq(outbox.pending, 3000);
-    cr_expect_eq(slice_count(), 1, "they were copied into one block");
-}
-
-Test(outbox, compact_keeps_slices_that_fill_their_block)
-{
-    struct block *b = block_take_sized(&blocks, 10000);
-
-    memset(b->data, 'x', 10000);
-    append(b, 0, 9000);
-    compact();
-    cr_expect_eq(outbox.first->block, b);
-    block_unref(b);
-}
-
-Test(outbox, compact_copies_the_text_of_a_fanout_only_when_most_have_written_it)
-{
-    static struct outbox crowd[500];
-    struct block *b = block_take(&blocks);
-
-    memset(b->data, 'x', 1000);
-    append(b, 0, 1000);
-    for (int i = 0; i < 500; i++)
-        cr_assert(outbox_append(&crowd[i], &slices, b, b->data, 1000));
-    block_unref(b);
-    for (int i = 0; i < 500; i++)
-        outbox_compact(&crowd[i], &slices, &blocks);
-    cr_expect_eq(blocks.bytes_in_use, BLOCK_BYTES);
-    for (int i = 0; i < 500; i++)
-        outbox_clear(&crowd[i], &slices);
-    compact();
-    cr_expect_eq(blocks.bytes_in_use, OUTBOX_OWN_BYTES);
-}
-
-Test(outbox, compact_keeps_a_block_that_the_slices_of_two_outboxes_nearly_fill)
-{
-    struct outbox other = {0};
-    struct block *b = block_take(&blocks);
-
-    memset(b->data, 'x', BLOCK_BYTES);
-    for (size_t at = 0; at < 4 * 32000; at += 32000) {
-        append(b, at, 15900);
-        cr_assert(outbox_append(&other, &slices, b, b->data + at + 16000, 15900));
-    }
-    block_unref(b);
-    compact();
-    cr_expect_eq(b->refs, 8);
-    outbox_clear(&other, &slices);
-}
-
-Test(outbox, compact_keeps_the_order)
-{
-    struct block *big = block_take(&blocks);
-
-    memcpy(big->data, "onetwothreefour", 15);
-    append(big, 0, 3);
-    append_in_own_block("-");
-    append(big, 3, 3);
-    compact();
-    append(big, 6, 5);
-    append_in_own_block("-");
-    compact();
-    append(big, 11, 4);
-    compact();
-    cr_expect_str_eq(gather_all(), "one-twothree-four");
-    cr_expect_eq(big->refs, 1, "no slice refers to it any more");
-    block_unref(big);
-}
-
-/* Accounts take turns: each one's messages are moved a few at a time. */
-Test(outbox, compact_keeps_the_places_between_messages)
-{
-    struct block *heads = block_take(&blocks);
-    struct outbox moved = {0};
-
-    for (size_t i = 0; i < 100; i++) {
-        struct block *tail = block_take_sized(&blocks, 3000);
-
-        append(heads, 10 * i, 10);
-        append(tail, 0, 2000);
-        block_unref(tail);
-        outbox.last->is_end = true;
-        compact();
-    }
-    outbox_move(&moved, &outbox, 1);
-    cr_expect_eq(moved.pending, 2010);
-    outbox_clear(&moved, &slices);
-    block_unref(heads);
-}
-
-Test(outbox, compact_does_not_overwrite_shared_blocks)
-{
-    struct outbox other = {0};
-    struct block *shared = block_take_sized(&blocks, 1000);
-    struct block *big = block_take(&blocks);
-
-    memset(shared->data, 's', 1000);
-    append(shared, 0, 900);
-    cr_assert(outbox_append(&other, &slices, shared, shared->data, 1000));
-    block_unref(shared);
-    memcpy(big->data, "XXX", 3);
-    append(big, 0, 3);
-    block_unref(big);
-    compact();
-    cr_expect_str_eq(gather_all() + 890, "ssssssssssXXX");
-    cr_expect_arr_eq(other.first->data + 900, "sss", 3,
-                     "the rest of the block belongs to the other outbox");
-    outbox_clear(&other, &slices);
-}
-
-Test(outbox, compact_limits_memory_after_a_partial_write)
-{
-    struct block *b = block_take(&blocks);
-
-    memset(b->data, 'x', BLOCK_BYTES);
-    append(b, 0, BLOCK_BYTES);
-    block_unref(b);
-    compact();
-    consume(BLOCK_BYTES - 10);
-    compact();
-    cr_expect_leq(memory_held(), memory_allowed(), "%zu bytes for 10", memory_held());
-}
-
-Test(outbox, compact_out_of_memory_changes_nothing)
-{
-    struct block *b = block_take(&blocks);
-
-    memcpy(b->data, "abc", 3);
-    append(b, 0, 1);
-    append(b, 2, 1);
-    out_of_memory_begin(1, true);
-    compact();
-    out_of_memory_end();
-    cr_expect_str_eq(gather_all(), "ac");
-    block_unref(b);
-}
-
 Test(outbox, append_out_of_memory_changes_nothing)
 {
     struct block *b = new_block("abc", 16);
 
     out_of_memory_begin(1, true);
-    cr_expect_not(outbox_append(&outbox, &slices, b, b->data, 3));
-    cr_expect_not(outbox_append_copy(&outbox, &slices, &writer, bytes_of_str("text")));
+    cr_expect_not(append_to(&outbox, b, 0, 3, true));
+    cr_expect_not(outbox_append_copy(&outbox, &slices, &blocks, bytes_of_str("text"), true));
     out_of_memory_end();
     outbox_check(&outbox);
     cr_expect_eq(outbox.pending, 0);
@@ -522,7 +398,7 @@ static void append_some_text(void)
     size_t len = 1 + random_below(&chance, sizeof text - 1);
 
     fill(text, len);
-    cr_assert(outbox_append_copy(&outbox, &slices, &writer, bytes_of(text, len)));
+    cr_assert(outbox_append_copy(&outbox, &slices, &blocks, bytes_of(text, len), true));
     model_append(text, len);
 }
 
@@ -530,7 +406,7 @@ static void append_some_text(void)
 static void append_some_slices(void)
 {
     size_t len = 1 + random_below(&chance, random_below(&chance, 4) == 0 ? 20000 : 300);
-    struct block *b = block_take_sized(&blocks, len + random_below(&chance, 20000));
+    struct block *b = block_take(&blocks, len + random_below(&chance, 20000));
     size_t cut = random_below(&chance, (uint32_t)len);
     size_t skip = len > cut + 1 ? random_below(&chance, 2) : 0;
 
@@ -566,16 +442,13 @@ Test(outbox, random_operations_keep_all_bytes_in_order)
 {
     random_init(&chance, 11);
     for (int step = 0; step < STEPS; step++) {
-        switch (random_below(&chance, 8)) {
+        switch (random_below(&chance, 7)) {
         case 0:
         case 1:
             append_some_text();
             break;
         case 2:
             append_some_slices();
-            break;
-        case 3:
-            compact();
             break;
         default:
             write_some();

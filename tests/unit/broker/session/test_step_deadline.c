@@ -227,7 +227,7 @@ Test(steps, batch_is_shorter_if_it_is_rendered_for_many_receivers)
 {
     say(subscriber, "SUB a first\r\n");
     for (int i = 0; i < CROWD; i++)
-        say(join(0), text_of("SUB a %d\r\n", i));
+        say(join(0), text_of("SUB a q%d 1\r\nSUB a q%d 2\r\n", i, i));
     say(publisher, "PUB a 0\r\n\r\n");
     for (int i = 0; i < 600; i++)
         add_line("PUB a 4\r\n%04d\r\n", i);

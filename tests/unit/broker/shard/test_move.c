@@ -60,7 +60,7 @@ Test(move, pending_output_moves_along_in_order)
     say_large(c, "foo", 'x', 50000);
     say(c, "PUB foo 1\r\n2\r\n");
     move(c, 2);
-    cr_expect_eq(fixture.shards[0]->blocks.bytes_in_use, BLOCK_BYTES, "only the writer's block");
+    cr_expect_eq(fixture.shards[0]->blocks.bytes_in_use, 0);
     cr_expect_eq(flows_next(&fixture.shards[2]->ready), &c->peer,
                  "the new shard must write the output");
     say(c, "PUB foo 1\r\n3\r\n");

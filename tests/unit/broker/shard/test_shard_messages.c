@@ -60,6 +60,34 @@ Test(shard_messages, message_reaches_the_other_shard)
     cr_expect_eq(fixture.shards[0]->stats.forwarded, 1);
 }
 
+/* The publisher's shard does not know how many copies the other shard must make. */
+Test(shard_messages, record_for_many_copies_is_delivered_in_several_steps)
+{
+    struct client *from = join(0);
+    struct client *plain = join_and_subscribe(1, "SUB foo 1\r\n");
+    const char *messages = "";
+    const char *expected = "";
+    struct client *repeating = join(1);
+
+    for (int i = 0; i < 300; i++)
+        sayf(repeating, "SUB foo %d\r\n", i); /* each message is a batch of its own */
+    for (int i = 0; i < 6; i++) {
+        size_t size = i % 2 == 0 ? 3 : SHARD_MESSAGES_BLOCK_BYTES;
+        const char *tail = text_of("%zu\r\n%s\r\n", size, large((char)('a' + i), size));
+
+        messages = text_of("%sPUB foo %s", messages, tail);
+        expected = text_of("%sMSG foo 1 %s", expected, tail);
+    }
+    messages = text_of("%s%s", messages, "PUB foo 0\r\n\r\nPUB foo 0\r\n\r\nPUB foo 0\r\n\r\n");
+    fixture.work_ns_a_reading = STEP_NS;
+    say(from, messages);
+    fixture.work_ns_a_reading = 0;
+    cr_expect_gt(fixture.unfinished_records, 0);
+    cr_expect(is_text(
+        heard(plain),
+        text_of("%s%s", expected, "MSG foo 1 0\r\n\r\nMSG foo 1 0\r\n\r\nMSG foo 1 0\r\n\r\n")));
+}
+
 Test(shard_messages, nothing_is_sent_to_a_shard_without_subscribers)
 {
     struct client *a = join_and_subscribe(0, "SUB foo 1\r\n");
