@@ -25,6 +25,8 @@
 #define START_NS (1000 * CLOCK_NS_PER_SEC)
 #define WRITE_PIECES 3
 #define SCRATCH_BYTES 512
+#define LARGE_WRITE_PIECES 64 /* as in the runtime */
+#define LARGE_SCRATCH_BYTES (64 << 10)
 #define LINE_SIZE 1024
 
 struct record {
@@ -590,16 +592,21 @@ void say_large(struct client *c, const char *subject, char fill, size_t size)
 /* --- output ----------------------------------------------------------------------------------- */
 
 /* Writes a part of what one writev() would take to <out>. */
-static size_t write_some(struct peer *p, char *out, size_t room)
+static size_t write_some(struct peer *p, char *out, size_t room, bool is_large)
 {
-    struct iovec iov[WRITE_PIECES];
-    char scratch[SCRATCH_BYTES];
-    size_t pieces = outbox_gather(&p->outbox, iov, WRITE_PIECES, scratch, sizeof scratch);
+    /* Both end with their arrays, so that AddressSanitizer finds writes beyond them. */
+    static struct iovec iov_memory[LARGE_WRITE_PIECES];
+    static char scratch[LARGE_SCRATCH_BYTES];
+    size_t iov_max = is_large ? LARGE_WRITE_PIECES : WRITE_PIECES;
+    size_t scratch_len = is_large ? LARGE_SCRATCH_BYTES : SCRATCH_BYTES;
+    struct iovec *iov = iov_memory + LARGE_WRITE_PIECES - iov_max;
+    size_t pieces = outbox_gather(&p->outbox, iov, iov_max, scratch + sizeof scratch - scratch_len,
+                                  scratch_len);
     size_t total = 0;
     size_t used = 0;
     bool is_blocked;
 
-    assert(pieces > 0 && pieces <= WRITE_PIECES);
+    assert(pieces > 0 && pieces <= iov_max);
     for (size_t i = 0; i < pieces; i++)
         total += iov[i].iov_len;
     assert(total > 0 && total <= p->outbox.pending);
@@ -631,7 +638,7 @@ struct bytes peer_hears(struct peer *p)
             cap = 2 * (used + p->outbox.pending);
             out = memcpy(text_room(cap), out, used);
         }
-        used += write_some(p, out + used, peer_writable(p));
+        used += write_some(p, out + used, peer_writable(p), false);
     }
     out[used] = '\0';
     guest_of(p)->was_dirty = false;
@@ -647,6 +654,20 @@ struct bytes heard_bytes(struct client *c)
 const char *heard(struct client *c)
 {
     return heard_bytes(c).data;
+}
+
+struct bytes heard_part(struct client *c, size_t n)
+{
+    struct peer *p = &c->peer;
+    size_t len;
+    char *out;
+
+    fixture_serve();
+    len = n < peer_writable(p) ? n : peer_writable(p);
+    out = text_room(len);
+    for (size_t used = 0; used < len;)
+        used += write_some(p, out + used, len - used, random_below(&chance, 4) == 0);
+    return bytes_of(out, len);
 }
 
 void peer_takes(struct peer *p, size_t n)

@@ -112,6 +112,9 @@ void say_large(struct client *c, const char *subject, char fill, size_t size);
 const char *heard(struct client *c);
 struct bytes heard_bytes(struct client *c);
 
+/* The same for a socket that accepts only <n> bytes. Some writes are as large as those of the runtime. */
+struct bytes heard_part(struct client *c, size_t n);
+
 /* The client's socket accepts <n> bytes; SIZE_MAX: everything. */
 void take(struct client *c, size_t n);
 
