@@ -84,6 +84,7 @@ static void open_subscriber(struct flow *flow, unsigned index)
     struct member *member = &flow->subscribers[index];
     struct peer *peer = &member->peer;
     char subject[FRAME_SUBJECT_MAX];
+    char sid[BYTES_U64_MAX + 1];
 
     name_subject(flow, index, subject);
     peer_open(peer, "subscriber", &flow->options.far);
@@ -94,15 +95,16 @@ static void open_subscriber(struct flow *flow, unsigned index)
         peer->frame_len = frame_len;
         return;
     }
-    peer->frame_len = frame_delivery_len(strlen(subject), flow->options.size);
+    snprintf(sid, sizeof sid, "%u", flow->options.sids > 1 ? 1 + index % flow->options.sids : 1);
+    peer->frame_len =
+        frame_delivery_len(strlen(subject), flow->options.size) - strlen(FRAME_SID) + strlen(sid);
     if (has_random_subjects(flow) && !flow->options.is_own) {
         if (flow->options.prefix != NULL)
             snprintf(subject, sizeof subject, "%s.>", flow->options.prefix);
         else
             snprintf(subject, sizeof subject, ">");
     }
-    peer_sendf(peer, "SUB %s %s" FRAME_SID "\r\n", subject,
-               flow->options.is_queue ? "workers " : "");
+    peer_sendf(peer, "SUB %s %s%s\r\n", subject, flow->options.is_queue ? "workers " : "", sid);
     peer_sync(peer);
 }
 
@@ -158,6 +160,9 @@ static void check_options(const struct flow_options *options)
     if (options->broker.protocol != NULL &&
         (options->is_queue || options->is_across || options->random_subjects > 0))
         fail("--queue, --subjects and a second node work only with NATS");
+    if (options->sids > 1 &&
+        (options->broker.protocol != NULL || options->is_across || options->is_relay))
+        fail("--sids works only with NATS, one node, and without the relay");
 }
 
 struct flow *flow_open(const struct flow_options *options)

@@ -26,6 +26,7 @@ struct flow_options {
     bool is_across;            /* <far> is another node */
     unsigned publishers;       /* at least 1 */
     unsigned subscribers;
+    unsigned sids;            /* the subscribers use the sids 1 to <sids> in turn; 0 means 1 */
     size_t size;              /* of payloads */
     const char *subject;      /* NULL: bench.0000, and with <is_own> bench.0001 ... */
     const char *prefix;       /* the first token in place of "bench"; may be NULL */

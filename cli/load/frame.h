@@ -13,7 +13,7 @@
 
 #define FRAME_SUBJECT_MAX 256       /* longest subject, including the NUL */
 #define FRAME_BLOCK_BYTES (1 << 18) /* size of one write; fits the second-level cache */
-#define FRAME_SID "1"               /* the sid of every subscription that receives messages */
+#define FRAME_SID "1"               /* the sid of subscriptions, unless a flow has several */
 
 struct frame_block {
     char *data;

@@ -20,7 +20,7 @@ static const struct {
     bool needs_own_processor; /* its figures are wrong if it shares one with the broker */
     const char *help;
 } modes[] = {
-    {"flow", mode_flow, true, "publish at full speed: --pubs, --subs, --own, --queue"},
+    {"flow", mode_flow, true, "publish at full speed: --pubs, --subs, --sids, --own, --queue"},
     {"steps", mode_steps, false,
      "the same for each line \"run|flood MS COUNT\" of the input: -- PREFIX"},
     {"beside", mode_beside, true,

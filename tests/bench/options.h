@@ -23,6 +23,7 @@ enum load_number {
     LOAD_PROTOCOL,      /* enum protocol_number, for the modes flow and idle */
     LOAD_PUBS,          /* publishers */
     LOAD_SUBS,          /* subscribers */
+    LOAD_SIDS,          /* distinct sids among the subscribers */
     LOAD_SIZE,          /* payload in bytes */
     LOAD_DURATION_MS,   /* how long to publish */
     LOAD_WARMUP_MS,     /* not measured, before LOAD_DURATION_MS */
