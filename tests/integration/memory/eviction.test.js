@@ -51,10 +51,10 @@ async function publishFeed(publisher, fast) {
     }
 }
 
-// Each slow subscriber has its own sid, and so its own copies. Together they fill the memory before one of them reaches
-// max_pending. A node that paused the publisher instead of closing them would hold the whole feed to their 1 MB/s.
+// The backlog of the slow subscribers fills the memory before it reaches max_pending, even if they share it. A node that
+// paused the publisher instead of closing them would hold the whole feed to their 1 MB/s.
 async function feedOutrunsSlowSubscribers(t, { hasRoute = false, hasBrowsers = false }) {
-    const node = await startMember(t, `max_memory: 384mb\n${USERS}`);
+    const node = await startMember(t, `max_memory: 64mb\n${USERS}`);
     const fast = await subscribe(node, 0, false);
     const slow = await Promise.all(times(8, (i) => subscribe(node, i + 1, hasBrowsers)));
     const source = hasRoute ? await addRemoteNode(t, node) : node;
@@ -70,6 +70,7 @@ async function feedOutrunsSlowSubscribers(t, { hasRoute = false, hasBrowsers = f
     const tookMs = Date.now() - begin;
     t.diagnostic(`the fast subscriber got ${(fast.received * MESSAGE_BYTES / 1000 / tookMs).toFixed(1)} MB/s in ${tookMs} ms`);
     assert.deepEqual([fast.received, fast.misplaced, fast.isClosed], [MESSAGES, 0, false], node.log);
+    assert.match(node.log, /memory.closed kind=client/);
     assert.doesNotMatch(node.log + source.log, /memory.closed kind=route|cluster.left/);
     assertInTime(tookMs, 12_500);
 }
@@ -91,7 +92,7 @@ it('closes the 50 stalled connections of an end user, but no route and no backen
     const remote = await addRemoteNode(t, node);
     const publisher = await join(remote);
 
-    // When the memory is full, each connection of the end user holds about 1 MB.
+    // When the memory is full, each connection of the end user accounts for about 1 MB.
     while ((await connections()).find(({ name }) => name === 'late').pending_bytes < 5 * MB)
         await say(publisher, pub('orders', 1000).repeat(500));
     await until(async () => await say(publisher, pub('feed', 1000).repeat(200))

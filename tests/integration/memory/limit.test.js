@@ -206,29 +206,45 @@ it('closes a stalled client when a reload lowers the limit, although nobody publ
     await roundTripMs(node, publisher);
 });
 
-// The node renders a message once for each sid. Its container would have a third more than max_memory.
-async function staysInContainer(t, { clients, sids, size, reloads, hasGroups }) {
-    const node = await startMember(t, 'max_memory: 192mb');
-    const stalled = [];
-    const sub = (sid) => `SUB flood ${hasGroups ? `group${sid} ` : ''}${sid}\r\n`;
-    for (let i = 0; i < clients; i++) stalled.push((await join(node, BACKEND, times(sids, (k) => sub(i * sids + k)).join(''))).pause());
+// The node's container would have a third more than max_memory.
+function assertInContainer(t, node) {
+    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB`);
+    assert.ok(peakBytes(node) < 4 / 3 * 192 * MIB, `${peakBytes(node) / MIB} MiB`);
+}
+
+// Each stalled client has its own subject, so the clients cannot share their backlogs.
+async function staysInContainer(t, { size, reloads, hasGroups }) {
+    const node = await startMember(t, 'max_memory: 192mb, write_deadline: "10m"');
+    const stalled = await Promise.all(times(20, (i) => stall(node, `flood.${i}${hasGroups ? ' group' : ''}`)));
     const reloader = reloads && setInterval(() => node.signal('SIGHUP'), 10);
     t.after(() => clearInterval(reloader));
+    const burst = times(stalled.length, (i) => pub(`flood.${i}`, size).repeat(25)).join('');
     const publishers = await Promise.all(times(4, () => join(node)));
-    await Promise.all(publishers.map((publisher) => say(publisher, pub('flood', size).repeat(250))));
-    await node.logs('memory.closed');
-    t.diagnostic(`at most ${peakBytes(node) / MIB} MiB`);
-    assert.ok(peakBytes(node) < 256 * MIB, `${peakBytes(node) / MIB} MiB`);
+    await until(async () => {
+        await Promise.all(publishers.map((publisher) => say(publisher, burst)));
+        return node.log.includes('memory.closed');
+    }, 'the node closes a client', 120_000);
+    assertInContainer(t, node);
     stalled.forEach((socket) => socket.destroy());
 }
 
-it('keeps to its limit when a burst goes to thousands of sids', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000 }));
+it('keeps to its limit when bursts go to stalled subscribers', (t) => staysInContainer(t, { size: 4000 }));
 
-it('keeps to its limit when a burst goes to thousands of queue groups', (t) => staysInContainer(t, { clients: 700, sids: 3, size: 4000, hasGroups: true }));
+it('keeps to its limit when bursts go to stalled queue group members', (t) => staysInContainer(t, { size: 4000, hasGroups: true }));
 
-it('keeps to its limit when one batch goes to 100,000 sids', (t) => staysInContainer(t, { clients: 10, sids: 10_000, size: 240 }));
+it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { size: 2000, reloads: true }));
 
-it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { clients: 40, sids: 50, size: 2000, reloads: true }));
+// The sids share the messages, but each of them needs some memory for each batch.
+it('keeps to its limit when one batch goes to 100,000 sids', async (t) => {
+    const node = await startMember(t, 'max_memory: 192mb');
+    const subs = (client) => times(10_000, (i) => `SUB flood ${client * 10_000 + i}\r\n`).join('');
+    const stalled = await Promise.all(times(10, async (i) => (await join(node, BACKEND, subs(i))).pause()));
+    const publishers = await Promise.all(times(4, () => join(node)));
+    await Promise.all(publishers.map((publisher) => say(publisher, pub('flood', 240).repeat(250))));
+    await node.logs('memory.closed');
+    assertInContainer(t, node);
+    stalled.forEach((socket) => socket.destroy());
+});
 
 it('keeps to its limit when short messages go to thousands of clients with different sids', async (t) => {
     const node = await startMember(t, 'max_memory: 48mb');
@@ -249,7 +265,7 @@ async function keepsReaders(t, options, burst) {
     closeAll(readers);
 }
 
-it('closes no reader when a burst to thousands of sids takes half of its memory', (t) => keepsReaders(t, 'max_memory: 192mb', pub('flood', 200).repeat(140)));
+it('closes no reader when a burst of short messages goes to thousands of sids', (t) => keepsReaders(t, 'max_memory: 192mb', pub('flood', 200).repeat(140)));
 
 it('shares long payloads between thousands of sids', (t) => keepsReaders(t, 'max_memory: 64mb', pub('flood', 4000).repeat(20)));
 
@@ -302,13 +318,14 @@ it('closes slow subscribers instead of stalling the route that feeds them', asyn
     const nodes = [];
     await addNode(t, nodes, 'max_memory: 128mb');
     await addNode(t, nodes, '');
-    const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood ${i}\r\n`)));
+    const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood.${i} 1\r\n`)));
     const bystander = await join(nodes[0], {}, 'SUB other 1\r\n');
     const publisher = await join(nodes[1]);
-    await until(async () => await say(publisher, 'PUB flood 5\r\nfirst\r\n') && readers[4].tail.includes('first'));
+    await until(async () => await say(publisher, times(5, (i) => `PUB flood.${i} 5\r\nfirst\r\n`).join(''))
+        && readers.every(({ tail }) => tail.includes('first')));
     readers.forEach(readSlowly);
     while (!nodes[0].log.includes('memory.closed')) {
-        await say(publisher, pub('flood', 1000).repeat(1000));
+        await say(publisher, times(5, (i) => pub(`flood.${i}`, 1000).repeat(200)).join(''));
         const [{ pending_size: pending }] = (await nodes[1].page('routez')).routes;
         assert.ok(pending < 100 * MIB, `${pending} bytes wait for the route`);
     }

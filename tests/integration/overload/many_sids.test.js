@@ -1,12 +1,12 @@
 'use strict';
-// Hundreds of sids at a shard share the payloads of a batch. Each subscriber must still get its own exact bytes.
+// Hundreds of sids at a shard share one text of a batch. Each subscriber must still get its own exact bytes.
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { startMember, until } = require('../../support/harness');
 const { BACKEND, fill, join, say, times } = require('../../support/js/memory.js');
 
-const READERS = 700; // more than 256 at each of two shards
+const READERS = 700;
 
 it('delivers a batch with several subjects and sizes to hundreds of sids', async (t) => {
     const node = await startMember(t, '');
