@@ -543,12 +543,12 @@ static void evict_connection(struct pressure *pressure, struct connection *conn)
     }
 }
 
-/* Returns how much a connection must hold to be evicted: 1/16 of the budget at first, and half as much for each further
+/* Returns how much a connection must hold to be evicted: half of the budget at first, and half as much for each further
  * 1/256 by which the node exceeds it. Each shard sees only its own connections, so this lets the shards with the
  * largest ones act first. */
 static uint64_t victim_bytes_min(const struct pressure_end *end)
 {
-    return end->budget.bytes / RELEASABLE_PART_MIN >>
+    return end->budget.bytes / 2 >>
            min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63);
 }
 
