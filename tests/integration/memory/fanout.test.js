@@ -91,8 +91,9 @@ it('delivers short messages to 8,000 sids', (t) => burstReachesAll(t, { limitMib
 it('delivers long messages to 8,000 MQTT subscription ids', (t) =>
     burstReachesAll(t, { limitMib: 96, count: 8000, open: mqttReader, messages: 10, size: 4000 }));
 
+// Each shard has its own copy of the 16 MB, so four of them would fill 64 MiB if the readers got no CPU time.
 it('delivers a large burst from another node to ten sids', (t) =>
-    burstReachesAll(t, { limitMib: 64, count: 10, bytesPerSec: 20e6, hasRoute: true, messages: 16_000, size: 1000 }));
+    burstReachesAll(t, { limitMib: process.env.NATTER_SHARDS === '4' ? 96 : 64, count: 10, bytesPerSec: 20e6, hasRoute: true, messages: 16_000, size: 1000 }));
 
 // Each subscription id needs its own copy of a short message, so the node may close clients. Its container would have
 // a third more than max_memory. With several shards, most readers get the burst from another shard.
