@@ -48,11 +48,6 @@ struct authority {
     bool (*is_loading)(const struct shard *home, const char *account);
     /* All shards have new options. Afterwards no account may point into the old ones. */
     void (*reloaded)(struct shard *home);
-    /* These two run while the other shards are stopped. sweep() runs before idle accounts are freed, and may keep
-     * some by setting their <is_needed>. unload() must soon remove the rules of an idle account, such as last_value.
-     * Those rules count as interest, and would keep the account alive on other nodes. */
-    void (*sweep)(struct shard *home);
-    void (*unload)(struct account *account);
     /* Add members to /varz, and to an account in /accountz. The latter include "expired" and "complete". */
     void (*put_node)(struct doc *doc, const struct auth *auth);
     void (*put_account)(struct doc *doc, struct account *account);

@@ -191,8 +191,6 @@ struct options {
     int64_t ping_max;                /* unanswered PINGs before the connection is closed as stale */
     int64_t queue_member_timeout_ns; /* see keepalive_watch(); 0: off */
     int64_t write_deadline_ns;
-    /* Until an unused account is freed: see account/accounts.h; 0: never. */
-    int64_t account_idle_ns;
     int64_t lame_duck_duration_ns;
     int64_t lame_duck_grace_period_ns;
     int64_t drain_timeout_ns; /* 0: SIGTERM stops the node at once */

@@ -269,15 +269,16 @@ static bool put_accounts(struct request *request)
 {
     struct accstatz *accstatz = request->state;
     struct account_traffic *traffic = &accstatz->traffic;
-    enum account_set set = accstatz->shows_unused ? ACCOUNTS_ALL : ACCOUNTS_LOCAL;
 
-    for (; accstatz->next != NULL; accstatz->next = accounts_next_in(accstatz->next, set)) {
+    for (; accstatz->next != NULL; accstatz->next = accstatz->shows_unused
+                                                        ? accounts_next(accstatz->next)
+                                                        : accounts_next_local(accstatz->next)) {
         struct account *a = accstatz->next;
         uint32_t index = a->local_index;
 
         if (request_must_pause(request))
             return false;
-        if (account_is_in(a, set) && index < traffic->count &&
+        if (index < traffic->count &&
             (accstatz->shows_unused ||
              atomic_load(&a->connections) + atomic_load(&a->leafnodes) > 0) &&
             is_named(accstatz->names, a) && takes_next(accstatz, request->doc.out)) {

@@ -133,8 +133,6 @@ void subsz_write(struct request *request)
 
     if (listing == NULL || !read_parameters(request, listing))
         return;
-    if (listing->account[0] == '\0')
-        interest.added = request->facts.broker->accounts.freed_inserts;
     for (struct account *a = request->facts.broker->accounts.first; a != NULL;
          a = accounts_next(a)) {
         if (matches_account(listing, a)) {

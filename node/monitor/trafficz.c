@@ -35,9 +35,6 @@ struct trafficz {
     uint64_t limit;
     uint32_t written; /* rows of the current list */
     double seconds;
-    /* Rows point to accounts, so the request raises accounts->readers, which keeps all of them from being freed.
-     * NULL: it has not done so yet. */
-    struct accounts *accounts;
 };
 
 static void free_rows(void *state)
@@ -46,8 +43,6 @@ static void free_rows(void *state)
 
     for (size_t i = 0; i < TRAFFIC_LISTS; i++)
         free(z->lists[i].items);
-    if (z->accounts != NULL)
-        z->accounts->readers--;
 }
 
 /* --- collecting -------------------------------------------------------------------------------- */
@@ -240,8 +235,6 @@ void trafficz_write(struct request *request)
         .window = is_recent ? TRAFFIC_RECENT : TRAFFIC_LONG,
         .account = accounts_find(&facts->broker->accounts, bytes_of_str(account)),
         .now_ns = facts->now_ns};
-    z->accounts = facts->broker->global.all;
-    z->accounts->readers++;
     z->seconds = window_seconds(facts, z->query.window);
     request_begin(request);
     doc_flag(&request->doc, "enabled", !facts->options->no_traffic_stats);

@@ -148,7 +148,7 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
         .connections = atomic_load(&broker->connections),
         .total_connections = atomic_load(&broker->total_connections),
         .subscriptions = atomic_load(&broker->accounts.subscriptions),
-        .accounts = broker->accounts.sizes[ACCOUNTS_ALL],
+        .accounts = broker->accounts.count,
         .routes = broker->cluster == NULL ? 0 : broker->cluster->registered_count,
         .leafnodes = leafnodes_count(broker->leafnodes),
         .broker = broker,

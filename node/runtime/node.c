@@ -68,57 +68,11 @@ static void on_addresses_changed(void *arg)
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
-/* Every account_idle_time, the node searches for unused accounts (idle_accounts.h). There can be very many accounts,
- * so a search takes several steps, with this pause between them. */
-#define IDLE_STEP_SECONDS 0.005 /* between the steps of a look at all accounts */
-
-/* Runs while all workers are stopped, because any shard may have cached pointers to these accounts. */
-static void free_idle_accounts(struct node *node, void *arg)
-{
-    uint64_t freed = node->broker.accounts.freed;
-    struct shard *shards[SHARDS_MAX];
-
-    (void)arg;
-    for (unsigned i = 0; i < node->worker_count; i++)
-        shards[i] = &node->workers[i].shard;
-    idle_accounts_free(&node->idle_accounts, shards, node->worker_count);
-    if (node->broker.accounts.freed != freed)
-        worker_trim_soon(&node->workers[SHARD_HOME]);
-}
-
-static void look_for_idle_accounts(struct ev_loop *loop, ev_timer *timer, int events)
-{
-    struct node *node = timer->data;
-    bool is_complete = idle_accounts_scan(&node->idle_accounts, &node->workers[SHARD_HOME].shard);
-
-    (void)events;
-    if (node->idle_accounts.count > 0)
-        stop_the_world(node, free_idle_accounts, NULL);
-    ev_timer_stop(loop, timer);
-    ev_timer_set(timer, is_complete ? timer->repeat : IDLE_STEP_SECONDS, timer->repeat);
-    ev_timer_start(loop, timer);
-}
-
-/* Restarts the timer of the search if account_idle_time has changed. 0 turns the search off. */
-static void follow_idle_time(struct node *node)
-{
-    double seconds = (double)node->options->account_idle_ns / 1e9;
-
-    if (seconds == node->idle_timer.repeat)
-        return;
-    ev_timer_stop(node->workers[0].loop, &node->idle_timer);
-    ev_timer_init(&node->idle_timer, look_for_idle_accounts, seconds, seconds);
-    node->idle_timer.data = node;
-    if (seconds > 0)
-        ev_timer_start(node->workers[0].loop, &node->idle_timer);
-}
-
 void node_make_accounts(struct node *node)
 {
     const struct options *options = node->options;
     struct accounts *accounts = &node->broker.accounts;
 
-    follow_idle_time(node);
     accounts->store_settings.retained_bytes_max = options->retained_bytes_max;
     if (options->auth == NULL ? !account_configure(&node->broker.global, NULL)
                               : !accounts_configure(accounts, options->auth))
@@ -465,7 +419,6 @@ void node_stop(struct node *node)
     leaf_io_stop(&node->leaf_io);
     pressure_stop(&node->pressure, node->workers[0].loop);
     balance_stop(&node->balance);
-    ev_timer_stop(node->workers[0].loop, &node->idle_timer);
     for (unsigned i = 0; i < node->worker_count; i++)
         node->workers[i].is_stopping = true;
     password_verifier_stop(&node->password_verifier);

@@ -14,7 +14,6 @@
 
 #include "lib/net/interfaces.h"
 #include "lib/process/file_watch.h"
-#include "node/broker/session/idle_accounts.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/options.h"
 #include "node/monitor/monitor.h"
@@ -61,8 +60,6 @@ struct node {
     struct pressure pressure;
     struct meter meter;
     struct monitor monitor;
-    struct idle_accounts idle_accounts;
-    ev_timer idle_timer; /* starts the next step of the search for unused accounts */
     bool is_leaving;
     bool is_flushing;            /* waits for the answers to cluster_flush() */
     bool has_left_cluster;       /* its routes have been closed */

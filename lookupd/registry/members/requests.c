@@ -3,7 +3,6 @@
 #include "lib/base/buffer.h"
 #include "lib/base/list.h"
 #include "lib/base/random.h"
-#include "lib/nats/nkey.h"
 #include "lib/nats/parser.h"
 #include "lib/nats/version.h"
 #include "lookupd/registry/members/member.h"
@@ -55,8 +54,7 @@ static bool is_account(const void *item, const void *key)
 }
 
 /* Subscribes to the answers in <account> until the member leaves. A repeated RS+ does no harm, so the account need not
- * be remembered if there are too many, or memory runs out. It must not be remembered if it is a key: a node frees such
- * an account when it is idle, and the subscription with it. */
+ * be remembered if there are too many, or memory runs out. */
 static void open_inbox(struct registry *registry, struct member *member, struct bytes account)
 {
     char memory[SUBJECTS_ACCOUNT_MAX + 256];
@@ -68,9 +66,7 @@ static void open_inbox(struct registry *registry, struct member *member, struct 
     BUFFER_FORMAT(&line, "RS+ % " CLIENT_INBOX "%." SERVER_INFO_LOOKUPD_INBOX "*\r\n", account,
                   bytes_of_str(registry->server_id));
     server_session_send(member->session, buffer_bytes(&line));
-    name = table_count(&member->inboxes) < INBOXES_MAX && account.len != NKEY_TEXT_LEN
-               ? bytes_dup(account)
-               : NULL;
+    name = table_count(&member->inboxes) < INBOXES_MAX ? bytes_dup(account) : NULL;
     if (name != NULL && !table_add(&member->inboxes, bytes_hash(account), name))
         free(name);
 }

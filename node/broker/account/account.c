@@ -12,17 +12,13 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-void account_clear(struct account *account, const struct lock_callbacks *locks)
-{
-    *account = (struct account){.lock.callbacks = locks};
-    account->max_connections = account->max_leafnodes = -1;
-    account->max_subscriptions = account->max_payload = -1;
-}
-
-bool account_set_name(struct account *account, struct bytes name)
+bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks)
 {
     char *copy = bytes_dup(name);
 
+    *account = (struct account){.lock.callbacks = locks};
+    account->max_connections = account->max_leafnodes = -1;
+    account->max_subscriptions = account->max_payload = -1;
     if (copy == NULL || !interest_init(&account->interest, offsetof(struct subscription, text))) {
         free(copy);
         return false;
@@ -30,12 +26,6 @@ bool account_set_name(struct account *account, struct bytes name)
     account->name = copy;
     account->name_len = (uint32_t)name.len;
     return true;
-}
-
-bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks)
-{
-    account_clear(account, locks);
-    return account_set_name(account, name);
 }
 
 void account_fini(struct account *account)
@@ -109,7 +99,7 @@ static void list_if_changed(struct account *account)
     account->next_changed = atomic_load_explicit(&all->changed, memory_order_relaxed);
     while (!atomic_compare_exchange_weak(&all->changed, &account->next_changed, account))
         continue;
-    atomic_store_explicit(&account->interest_count, ++account->listings, memory_order_release);
+    atomic_fetch_add_explicit(&account->interest_count, 1, memory_order_release);
 }
 
 /* The source of each subscription of this node's clients. */
@@ -386,7 +376,6 @@ enum status account_add_from(struct account *account, struct subscription *sub,
     note_retaining(account, sub);
     account_note_member(account, sub, true);
     count_subscription(account, source, 1);
-    account_note_use(account);
     list_if_changed(account);
     return STATUS_OK;
 }
@@ -517,15 +506,4 @@ const char *account_name_tag(const struct account *account)
     size_t len = label == NULL ? 0 : strnlen(label, AUTH_ACCOUNT_NAME_MAX + 1);
 
     return len > 0 && len <= AUTH_ACCOUNT_NAME_MAX ? label : account->name;
-}
-
-void account_ref(struct account *account)
-{
-    atomic_fetch_add(&account->refs, 1);
-    account_note_use(account);
-}
-
-void account_unref(struct account *account)
-{
-    atomic_fetch_sub(&account->refs, 1);
 }

@@ -132,15 +132,13 @@ struct leaf_view {
 struct account {
     char *name;
     uint32_t name_len;
-    uint32_t index;           /* its place in accounts.h; a later account may get it again */
+    uint32_t index;           /* its place in accounts.h */
     struct interest interest; /* subscriptions of this node's clients and of other nodes */
     struct local_interest local_interest; /* what other nodes are told */
     bool has_cluster; /* the node may have routes, so maintain <local_interest> */
-    /* <listings> counts how often the account has entered all->changed; a new account with the same index continues the
-     * count. <interest_count> is the copy that other shards read, and 0 until the first change. A lane uses it so
-     * that a message does not overtake an earlier RS+: see cluster/lane.h. */
+    /* How often the account has entered all->changed. A lane uses it so that a message does not overtake an earlier
+     * RS+: see cluster/lane.h. */
     _Atomic uint64_t interest_count;
-    uint64_t listings;                  /* see above */
     struct leaf_interest leaf_interest; /* what leaf nodes and hubs are told */
     struct account_lock lock;
     _Atomic(void *) states[MODULES_MAX]; /* of the modules */
@@ -184,28 +182,22 @@ struct account {
     const struct auth_account *configured; /* for the home shard; NULL until account_configure() */
     struct table unannounced;              /* subscriptions: see account_set_announced() */
 
-    _Atomic uint32_t refs;        /* see account_ref() */
-    _Atomic bool is_idle;         /* it has not been used since the last look of idle_accounts.h */
     _Atomic uint8_t sets;         /* one bit for each enum account_set */
-    _Atomic uint32_t local_index; /* see <local_count> in accounts.h; it stays with the struct */
+    _Atomic uint32_t local_index; /* see <local_count> in accounts.h */
     struct accounts *all;         /* NULL: it belongs to no node */
-    struct account *next_in_bucket; /* or the next vacant one */
+    struct account *next_in_bucket;
     struct account *next_changed;
     struct account *next_locked; /* these two are for accounts_lock_several() */
     bool is_locked;
-    bool is_listed;             /* is in all->changed, or was just taken from it; under <lock> */
-    bool is_owned;              /* accounts_fini() frees it */
-    _Atomic bool is_configured; /* it is in the configuration: see accounts_configure() */
+    bool is_listed;     /* is in all->changed, or was just taken from it; under <lock> */
+    bool is_owned;      /* accounts_fini() frees it */
+    bool is_configured; /* it is in the configuration: see accounts_configure() */
 };
 
 /* Returns false if memory runs out; account_fini() is then not needed, but safe. <locks> may be NULL,
  * and must outlive the account. */
 bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks);
 void account_fini(struct account *account); /* call it after all clients have left */
-
-/* The two halves of account_init(). Until the second has succeeded, the account has no name and no interest. */
-void account_clear(struct account *account, const struct lock_callbacks *locks);
-bool account_set_name(struct account *account, struct bytes name);
 
 static inline struct bytes account_name(const struct account *account)
 {

@@ -1,6 +1,5 @@
 #include "node/broker/account/accounts.h"
 
-#include "lib/base/poison.h"
 #include "node/broker/account/subscription.h"
 #include "node/config/auth.h"
 #include "node/config/imports.h"
@@ -10,16 +9,6 @@
 
 static_assert(AUTH_ACCOUNT_NAME_MAX <= ACCOUNT_NAME_MAX, "configured names are valid");
 static_assert(AUTH_ACCOUNTS_MAX <= ACCOUNTS_MAX / 4, "configured accounts always have room");
-
-/* Each page but the first has its accounts in one piece. Vacant accounts that were scattered over the heap would keep
- * most of it from returning to the system. */
-struct further_page {
-    struct account_page page; /* first */
-    struct account accounts[ACCOUNTS_PER_PAGE];
-};
-
-/* The members of a vacant account that nobody may use. Cursors and caches still read its index and its sets. */
-#define VACANT_BYTES (offsetof(struct account, refs) - offsetof(struct account, interest))
 
 void accounts_init(struct accounts *accounts, const struct lock_callbacks *locks)
 {
@@ -46,12 +35,11 @@ void accounts_fini(struct accounts *accounts)
     for (uint32_t i = 0; i < accounts->count; i++) {
         struct account *account = accounts_at(accounts, i);
 
-        UNPOISON(&account->interest, VACANT_BYTES);
         free_stores(account);
-        if (account->is_owned)
+        if (account->is_owned) {
             account_fini(account);
-        if (account->is_owned && i < ACCOUNTS_PER_PAGE)
             free(account);
+        }
     }
     for (size_t i = 1; i < ACCOUNTS_MAX / ACCOUNTS_PER_PAGE; i++)
         free(accounts->pages[i]);
@@ -126,7 +114,7 @@ static void join_set(struct account *account, enum account_set set)
 
 void account_add_to(struct account *account, enum account_set set)
 {
-    if (!account_is_in(account, ACCOUNTS_ALL) || account_is_in(account, set))
+    if (account->all == NULL || account_is_in(account, set))
         return;
     if (set == ACCOUNTS_LOCAL)
         account_lock_write(&account->all->lock);
@@ -144,82 +132,49 @@ static _Atomic(struct account *) *bucket_of(const struct account *account)
                : &account->all->more_buckets[hash % ACCOUNTS_MORE_BUCKETS];
 }
 
-/* Gives the account the next index, whose page must exist. */
-static void add_place(struct accounts *accounts, struct account *account)
+/* Gives the account the next index, whose page must exist. Walks and lookups take no lock, so the account must be
+ * complete before <count> and its bucket reveal it. */
+static void publish_account(struct accounts *accounts, struct account *account)
 {
     account->all = accounts;
     account->index = atomic_load(&accounts->count);
+    account->has_cluster = accounts->has_cluster;
+    account->leaf_interest.is_kept = accounts->has_leafnodes;
+    account->next_in_bucket = atomic_load(bucket_of(account));
     accounts->pages[account->index / ACCOUNTS_PER_PAGE]->items[account->index % ACCOUNTS_PER_PAGE] =
         account;
     atomic_fetch_add(&accounts->count, 1);
-}
-
-/* Publishes the account last, so that lookups without a lock only see complete accounts. */
-static void publish_account(struct accounts *accounts, struct account *account)
-{
-    _Atomic(struct account *) *bucket = bucket_of(account);
-
-    account->has_cluster = accounts->has_cluster;
-    account->leaf_interest.is_kept = accounts->has_leafnodes;
-    account->next_in_bucket = atomic_load(bucket);
-    join_set(account, ACCOUNTS_ALL);
-    atomic_store(bucket, account);
+    atomic_store(bucket_of(account), account);
 }
 
 void accounts_adopt(struct accounts *accounts, struct account *account)
 {
     if (accounts->first == NULL)
         accounts->first = account;
-    add_place(accounts, account);
     publish_account(accounts, account);
     join_set(account, ACCOUNTS_LOCAL);
     join_set(account, ACCOUNTS_TROUBLED);
 }
 
-static void leave_vacant(struct accounts *accounts, struct account *account)
-{
-    account->is_owned = true;
-    account->next_in_bucket = accounts->vacant;
-    accounts->vacant = account;
-    POISON(&account->interest, VACANT_BYTES);
-}
-
-/* Adds one more struct to the vacant ones, with a new page if needed. False at the limit, or when out of memory. */
-static bool add_vacant(struct accounts *accounts)
+/* Adds a page if needed. NULL at the limit, or when out of memory. */
+static struct account *create_account(struct accounts *accounts, struct bytes name)
 {
     struct account_page **page;
     struct account *account;
 
     if (accounts->count >= accounts->count_max)
-        return false;
+        return NULL;
     page = &accounts->pages[accounts->count / ACCOUNTS_PER_PAGE];
     if (*page == NULL && accounts->more_buckets == NULL)
         accounts->more_buckets = calloc(ACCOUNTS_MORE_BUCKETS, sizeof *accounts->more_buckets);
     if (*page == NULL && accounts->more_buckets != NULL)
-        /* The page comes first: NOLINTNEXTLINE(clang-analyzer-unix.MallocSizeof) */
-        *page = calloc(1, sizeof(struct further_page));
-    if (*page == NULL)
-        return false;
-    account = accounts->count < ACCOUNTS_PER_PAGE
-                  ? malloc(sizeof *account)
-                  : &((struct further_page *)*page)->accounts[accounts->count % ACCOUNTS_PER_PAGE];
-    if (account == NULL)
-        return false;
-    account_clear(account, accounts->lock.callbacks);
-    leave_vacant(accounts, account);
-    add_place(accounts, account);
-    return true;
-}
-
-/* Turns the first vacant struct into the account <name>. NULL when out of memory. */
-static struct account *take_vacant(struct accounts *accounts, struct bytes name)
-{
-    struct account *account = accounts->vacant;
-
-    UNPOISON(&account->interest, VACANT_BYTES);
-    if (!account_set_name(account, name))
+        *page = calloc(1, sizeof **page);
+    account = *page == NULL ? NULL : malloc(sizeof *account);
+    if (account == NULL || !account_init(account, name, accounts->lock.callbacks)) {
+        free(account);
         return NULL;
-    accounts->vacant = account->next_in_bucket;
+    }
+    account->is_owned = true;
     publish_account(accounts, account);
     return account;
 }
@@ -231,44 +186,11 @@ struct account *accounts_take(struct accounts *accounts, struct bytes name)
     if (account == NULL && account_name_is_good(name)) {
         account_lock_write(&accounts->lock);
         account = accounts_find(accounts, name); /* another shard may have created it */
-        if (account == NULL && (accounts->vacant != NULL || add_vacant(accounts)))
-            account = take_vacant(accounts, name);
+        if (account == NULL)
+            account = create_account(accounts, name);
         account_lock_write_end(&accounts->lock);
     }
-    if (account != NULL)
-        account_note_use(account);
     return account;
-}
-
-void accounts_free(struct accounts *accounts, struct account *account)
-{
-    struct account *before;
-    uint32_t index = account->index;
-    uint32_t local_index = account->local_index;
-    uint64_t listings = account->listings;
-
-    account_configure(account, NULL);
-    free_stores(account);
-    accounts->freed_inserts += account->interest.added_count;
-    before = atomic_load(bucket_of(account));
-    while (before != account && before->next_in_bucket != account)
-        before = before->next_in_bucket;
-    if (before == account)
-        atomic_store(bucket_of(account), account->next_in_bucket);
-    else
-        before->next_in_bucket = account->next_in_bucket;
-    for (enum account_set set = 0; set < ACCOUNT_SETS; set++) {
-        accounts->sizes[set] -= account_is_in(account, set);
-        atomic_fetch_and(word_of(account, set), ~(UINT64_C(1) << index % 64));
-    }
-    account_fini(account);
-    account_clear(account, accounts->lock.callbacks);
-    account->all = accounts;
-    account->index = index;
-    account->local_index = local_index;
-    account->listings = listings;
-    leave_vacant(accounts, account);
-    accounts->freed++;
 }
 
 /* --- configuration --------------------------------------------------------------------------- */
@@ -472,8 +394,5 @@ void accounts_check(const struct accounts *accounts)
     for (struct account *a = atomic_load(&accounts->changed); a != NULL; a = a->next_changed)
         listed--;
     assert(listed == 0);
-    assert(count == atomic_load(&accounts->sizes[ACCOUNTS_ALL]));
-    for (struct account *a = accounts->vacant; a != NULL; a = a->next_in_bucket, count++)
-        assert(a->sets == 0 && a->refs == 0 && a->name == NULL);
     assert(count == atomic_load(&accounts->count));
 }

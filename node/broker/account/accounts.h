@@ -3,9 +3,7 @@
  * An account is created when it is first named: by the configuration, or by another node that has subscribers
  * in it. So a node already knows the interest of other nodes when the first client of an account connects.
  *
- * session/idle_accounts.h frees accounts that are unused. Their structs stay, vacant, and the next new accounts take
- * them, with their indexes. So a walk may pause at an account that is freed meanwhile. It must then ask
- * account_is_in(), and can go on from there. Everybody else who keeps a pointer must call account_ref().
+ * An account stays until the node ends, as in nats-server, so any thread may keep a pointer to it.
  *
  * Each account has an index. An account is found by its index in *pages* of ACCOUNTS_PER_PAGE, and by its name in two
  * hash tables: a small one for the first page, and a large one that is allocated with the second page. Pages and
@@ -37,9 +35,8 @@
 #define ACCOUNTS_MORE_BUCKETS (ACCOUNTS_MAX / 2)
 
 /* Most accounts of a large cluster have nothing here but the interest of other nodes. So frequent walks take only a
- * part of the accounts. An account stays in its sets until it is freed. The first account is in all sets. */
+ * part of the accounts. An account never leaves a set. The first account is in all sets. */
 enum account_set {
-    ACCOUNTS_ALL,      /* it is not vacant */
     ACCOUNTS_LOCAL,    /* it has had a connection, a configuration or a plan on this node */
     ACCOUNTS_TROUBLED, /* it has lost messages */
     ACCOUNT_SETS
@@ -56,24 +53,18 @@ struct accounts {
     bool has_cluster;
     bool has_leafnodes;     /* accounts that are added keep their leaf_interest from the start */
     uint32_t count_max;     /* ACCOUNTS_MAX; tests may lower it */
-    _Atomic uint32_t count; /* with vacant ones: all indexes are below it */
+    _Atomic uint32_t count; /* all indexes are below it */
     /* Large items for each account are kept by <local_index>, which is below this. Accounts that have never been local
      * share the index 0. */
     _Atomic uint32_t local_count;
     _Atomic uint32_t sizes[ACCOUNT_SETS];
-    uint64_t freed;           /* since the start */
-    uint64_t freed_inserts;   /* the subscriptions that these accounts have had */
     _Atomic uint64_t ignored; /* names from other nodes, because there are too many accounts */
     struct account *first;
-    struct account *vacant;         /* linked by <next_in_bucket> */
     _Atomic uint64_t subscriptions; /* in all accounts, without the interest of other nodes */
     /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
     _Atomic(struct account *) changed;
     struct store_settings store_settings;
-    void *store_state; /* of the module with the store */
-    /* Monitoring requests in progress that keep pointers to accounts. No account is freed meanwhile. Only for the
-     * home shard. */
-    uint32_t readers;
+    void *store_state;    /* of the module with the store */
     bool has_new_options; /* the home shard has yet to call account_configured() of the modules */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
@@ -94,16 +85,6 @@ struct account *accounts_find(const struct accounts *accounts, struct bytes name
  * runs out, or if the name is invalid (account_name_is_good()). */
 struct account *accounts_take(struct accounts *accounts, struct bytes name);
 
-/* Frees an account that is unused and has no references. Only while all shards are stopped: see
- * session/idle_accounts.h. */
-void accounts_free(struct accounts *accounts, struct account *account);
-
-/* Begins the idle time of the account again. Any shard. */
-static inline void account_note_use(struct account *account)
-{
-    atomic_store_explicit(&account->is_idle, false, memory_order_relaxed);
-}
-
 /* Whether the name has 1 to ACCOUNT_NAME_MAX bytes, without spaces and control characters. */
 bool account_name_is_good(struct bytes name);
 
@@ -115,8 +96,8 @@ static inline bool account_is_in(const struct account *account, enum account_set
     return (atomic_load(&account->sets) >> set & 1) != 0;
 }
 
-/* Adds an account to a set, unless it is vacant. ACCOUNTS_LOCAL takes <lock> the first time, so the caller must hold no
- * lock. Therefore no account becomes local between accounts_lock_several() and its end. Any shard. */
+/* Adds an account to a set. ACCOUNTS_LOCAL takes <lock> the first time, so the caller must hold no lock.
+ * Therefore no account becomes local between accounts_lock_several() and its end. Any shard. */
 void account_add_to(struct account *account, enum account_set set);
 
 static inline void account_make_local(struct account *account)
@@ -128,20 +109,23 @@ static inline void account_make_local(struct account *account)
 /* Iterate over a set in the order of the indexes, beginning with accounts->first. NULL at the end. Any shard. */
 struct account *accounts_next_in(const struct account *account, enum account_set set);
 
-static inline struct account *accounts_next(const struct account *account)
-{
-    return accounts_next_in(account, ACCOUNTS_ALL);
-}
-
 static inline struct account *accounts_next_local(const struct account *account)
 {
     return accounts_next_in(account, ACCOUNTS_LOCAL);
 }
 
-/* Returns the account with an index below <count>. It may be vacant. */
+/* Returns the account with an index below <count>. */
 static inline struct account *accounts_at(const struct accounts *accounts, uint32_t index)
 {
     return accounts->pages[index / ACCOUNTS_PER_PAGE]->items[index % ACCOUNTS_PER_PAGE];
+}
+
+/* Iterates over all accounts, like accounts_next_in(). */
+static inline struct account *accounts_next(const struct account *account)
+{
+    uint32_t index = account->index + 1;
+
+    return index < atomic_load(&account->all->count) ? accounts_at(account->all, index) : NULL;
 }
 
 /* Locks several accounts for writing, for rare changes that the plans of all of them depend on. Call the first function

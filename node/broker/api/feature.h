@@ -91,14 +91,7 @@ struct account_view {
 /* Any shard. */
 struct account_view account_view(const struct account *account);
 
-/* An account that has been unused for the option account_idle_time is freed, unless it is in the configuration. That
- * happens only between two turns of all shards. So a pointer from accounts_find() or accounts_take() is valid until the
- * caller's turn ends, or as long as a connection of the account exists. To keep it longer, take a reference. Call
- * account_ref() on a shard, and account_unref() on any thread. */
-void account_ref(struct account *account);
-void account_unref(struct account *account);
-
-/* Returns NULL if the node has no such account. */
+/* Returns NULL if the node has no such account. An account stays until the node ends. */
 struct account *shard_find_account(const struct shard *shard, struct bytes name);
 
 /* --- losses and traces ------------------------------------------------------------------------ */
@@ -137,7 +130,7 @@ enum announcement { ANNOUNCE_TO_ALL, ANNOUNCE_TO_NODES, ANNOUNCE_TO_NOBODY };
  * compares its subject with all. The module owns the struct and its texts, and keeps them constant while subscribed. */
 struct node_subscription {
     struct shard *shard;
-    struct account *account; /* it stays until node_unsubscribe() */
+    struct account *account;
     const char *pattern;
     /* NULL: none. In a queue group, the node gets a message if another server chooses it, or if a client finds no other
      * member. Only on the home shard, and in the system account. */

@@ -59,11 +59,10 @@ void login_keep_reason(struct peer *p, const char *reason);
 
 /* --- accounts that the configuration does not list -------------------------------------------- */
 
-/* A reload leaves such an account alone. The module embeds the struct, and keeps it until account_freed(). */
+/* A reload leaves such an account alone. The module embeds the struct, and keeps it until its fini(). */
 struct account_load {
     /* Its name for humans; may be "". NULL: it admits nobody. The text must stay until the next accounts_renew(). */
     _Atomic(const char *) label;
-    bool is_needed; /* see sweep() in struct authority */
     /* account_apply() sets it. Set it in the importers of these streams, too. */
     bool has_new_streams;
     struct account_load *next; /* for accounts_renew() */
@@ -88,9 +87,5 @@ bool account_apply(struct shard *home, struct account_load *load,
 /* Checks the connections of these accounts as after a reload, and waits for the other shards meanwhile. Afterwards no
  * shard uses the previous options. */
 void accounts_renew(struct shard *home, struct account_load *first);
-
-/* Whether the account has not been used since the last scan for idle accounts, and has neither references nor
- * connections. Only for sweep(). */
-bool account_is_idle(const struct account_load *load);
 
 #endif

@@ -34,13 +34,6 @@ struct store_callbacks;
 struct subscription;
 struct unsupported_option;
 
-/* A module can keep the node from freeing an account without connections. */
-enum account_use {
-    ACCOUNT_UNUSED,
-    ACCOUNT_HAS_RULES, /* only the module's subscriptions; an operator's account then loses its rules */
-    ACCOUNT_IN_USE
-};
-
 /* In this order. A node that stops without lame duck mode has only the last. */
 enum drain_stage {
     DRAIN_PORTS,   /* its ports are closed, so a client that it closes goes elsewhere */
@@ -93,9 +86,7 @@ struct module {
     /* The account has new options, which are valid until the next call. The home shard; nothing is locked. */
     void (*account_configured)(struct shard *home, struct account *account,
                                const struct auth_account *options);
-    /* These two get the module's state in an account, unless that is NULL. The first runs on the home shard, and the
-     * second while the shards are stopped or gone. */
-    enum account_use (*account_use)(const void *state);
+    /* The node ends, and its shards are gone. Gets the module's state in an account, unless that is NULL. */
     void (*account_freed)(void *state);
     /* Only for a client in which the feature has a state. Its subscriptions have ended. Its shard; do not publish. */
     void (*client_freed)(struct client *client);

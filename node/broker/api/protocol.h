@@ -175,7 +175,7 @@ void client_charge(struct client *client, int64_t bytes);
 void client_set_format_flag(struct client *client, bool *flag, bool value);
 
 /* Keeps a closed client, so that it can publish a delayed will. Call it only in end(). The client leaves as usual, and
- * counts towards no limit of connections. But its state, account and user stay on its shard until
+ * counts towards no limit of connections. But its state and user stay on its shard until
  * client_end_lingering(), and a node that stops in order waits for that. Returns the estimated bytes that stay. The
  * caller must limit their sum. */
 size_t client_linger(struct client *client);

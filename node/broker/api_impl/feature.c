@@ -105,7 +105,6 @@ bool node_subscribe(struct node_subscription *sub)
 {
     if (!account_add_node_subscription(sub))
         return false;
-    account_ref(sub->account);
     sub->shard->has_new_interest = true;
     return true;
 }
@@ -115,7 +114,6 @@ void node_unsubscribe(struct node_subscription *sub)
     if (!sub->is_subscribed)
         return;
     account_remove_node_subscription(sub);
-    account_unref(sub->account);
     sub->shard->has_new_interest = true;
 }
 

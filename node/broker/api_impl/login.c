@@ -49,11 +49,6 @@ struct account *account_load(struct shard *home, const char *name, struct accoun
     return load->account;
 }
 
-bool account_is_idle(const struct account_load *load)
-{
-    return load->account->is_idle && load->account->refs == 0 && table_count(&load->peers) == 0;
-}
-
 bool account_apply(struct shard *home, struct account_load *load,
                    const struct auth_account *options)
 {

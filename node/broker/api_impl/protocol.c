@@ -769,7 +769,6 @@ size_t client_linger(struct client *c)
     size_t user_bytes = 0;
 
     c->is_lingering = true;
-    account_ref(c->account);
     tokens_count_subscriptions(user, 0);
     count_lingering(c, 1);
     if (c->permission_cache != NULL)
@@ -781,8 +780,6 @@ size_t client_linger(struct client *c)
 
 void client_end_lingering(struct client *c, void (*last)(struct client *c))
 {
-    struct account *account = c->account;
-
     c->peer.flow = &c->peer.shard->ready.unauthenticated;
     client_set_checks(c); /* a reload may have changed its account */
     run_after_end(c, last);
@@ -790,7 +787,6 @@ void client_end_lingering(struct client *c, void (*last)(struct client *c))
     peer_unmark(&c->peer); /* a slow receiver may have paused it */
     count_lingering(c, -1);
     client_free_rest(c);
-    account_unref(account);
 }
 
 static struct peer_kind kinds[PORT_KINDS];

@@ -603,7 +603,6 @@ enum status client_join(struct client *c, struct account *account)
 {
     assert(table_count(&c->subs) == 0);
     account_make_local(account);
-    account_note_use(account);
     if (!account_enter(account))
         return STATUS_ACCOUNT_FULL;
     if (!login_enter_account(&c->peer, account)) {

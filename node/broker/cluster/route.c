@@ -51,7 +51,7 @@ bool route_ensure_account(struct route *route, struct bytes name, struct account
     if (*out != NULL)
         return true;
     if (!account_name_is_good(name) ||
-        atomic_load(&accounts->sizes[ACCOUNTS_ALL]) >= accounts->count_max / 4 * 3) {
+        atomic_load(&accounts->count) >= accounts->count_max / 4 * 3) {
         ignore_account(route, name);
         return true;
     }

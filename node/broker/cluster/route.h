@@ -69,7 +69,6 @@ struct route {
     struct route_queue queue;     /* messages that do not fit into the outbox yet */
     struct server_info info;      /* of the other node; its strings are NULL until INFO arrives */
     struct account *last_account; /* the account in the last line; NULL: none yet */
-    uint64_t freed_accounts; /* accounts.freed, when <last_account> was last known to be valid */
     /* interest in unknown accounts was ignored because there are too many; logged once */
     bool has_refused_accounts;
     /* The number of clients on the other node, by account index. max_connections of an account counts them, too. */

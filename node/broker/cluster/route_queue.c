@@ -14,7 +14,7 @@ struct account_queue {
     struct account_queue *newer;
     struct account_queue *next; /* of similar length */
     struct account_queue **back;
-    struct account *account;          /* the queue has a reference to it */
+    const struct account *account;
     struct pending_interest interest; /* sent before the messages */
     struct outbox messages;
     size_t before_pong; /* bytes of its messages that must precede the next PONG */
@@ -77,8 +77,7 @@ static struct account_queue *begin_waiting(struct route_queue *queue, const stru
         free(waiting);
         return NULL;
     }
-    waiting->account = (struct account *)(uintptr_t)account;
-    account_ref(waiting->account);
+    waiting->account = account;
     QUEUE_ADD(queue, waiting);
     add_by_length(queue, waiting);
     return waiting;
@@ -213,7 +212,6 @@ static void end_waiting(struct route_queue *queue, struct account_queue *waiting
 {
     remove_by_length(queue, waiting);
     table_remove(&queue->accounts, waiting->account->index, waiting);
-    account_unref(waiting->account);
     free(waiting);
 }
 

@@ -28,7 +28,7 @@ struct pending_request {
 
 /* The pending requests of one account's clients. */
 struct requester {
-    struct account *account; /* referenced while there are any */
+    const struct account *account;
     struct pending_request *oldest;
     struct pending_request *newest;
     uint32_t count;
@@ -37,8 +37,6 @@ struct requester {
 
 /* The subscription to replies in one account. */
 struct listener {
-    struct deadline deadline; /* first; see on_listener_due() */
-    uint64_t needed_until_ns; /* the last timeout of its requests */
     struct account *account;
     struct subscription *sub;
 };
@@ -105,17 +103,6 @@ static bool is_listener_in(const void *item, const void *key)
     return ((const struct listener *)item)->account == key;
 }
 
-/* Lets the subscription in <account> stay for a request. False if there is none. */
-static bool keep_listener(struct service_replies *r, const struct account *account,
-                          uint64_t until_ns)
-{
-    struct listener *listener = table_find(&r->listeners, account->index, is_listener_in, account);
-
-    if (listener != NULL && listener->needed_until_ns < until_ns)
-        listener->needed_until_ns = until_ns;
-    return listener != NULL;
-}
-
 /* --- removing requests ------------------------------------------------------------------------ */
 
 static void free_request(struct requester *requester, struct pending_request *request)
@@ -127,8 +114,7 @@ static void free_request(struct requester *requester, struct pending_request *re
     table_remove(&r->requests, bytes_hash(bytes_of(request->subject, sizeof request->subject)),
                  request);
     requester->reply_bytes -= request->return_path.reply.len;
-    if (--requester->count == 0)
-        account_unref(requester->account);
+    requester->count--;
     free(request);
 }
 
@@ -164,8 +150,6 @@ void service_reply_extend(struct shard *shard, struct bytes subject)
     QUEUE_ADD(request->requester, request);
     timers_set(&shard->timers, &request->deadline.timer,
                shard->now_ns + (uint64_t)request->return_path.threshold_ns);
-    keep_listener(request->service_replies, request->return_path.from,
-                  request->deadline.timer.due_ns);
 }
 
 /* --- subscribing to replies ------------------------------------------------------------------- */
@@ -202,59 +186,25 @@ static struct service_replies *service_replies_of(struct shard *shard)
     return r;
 }
 
-static void free_listener(struct shard *shard, struct listener *listener)
-{
-    timers_cancel(&shard->timers, &listener->deadline.timer);
-    account_unsubscribe(listener->account, listener->sub);
-    subscription_free(listener->sub);
-    free(listener);
-}
-
-static void watch_listener(struct shard *shard, struct listener *listener)
-{
-    if (shard->options->account_idle_ns > 0) /* if this fails, the account stays */
-        timers_set(&shard->timers, &listener->deadline.timer,
-                   shard->now_ns + (uint64_t)shard->options->account_idle_ns);
-}
-
-/* Ends the subscription once all its requests have timed out. Otherwise it would keep an unused account from being
- * freed, also on other nodes. A configured account is never freed, so its subscription stays. */
-static void on_listener_due(struct deadline *deadline, uint64_t now_ns)
-{
-    struct listener *listener = (struct listener *)deadline;
-    struct shard *shard = listener->sub->peer->shard;
-
-    if (now_ns <= listener->needed_until_ns || listener->account->is_configured) {
-        watch_listener(shard, listener);
-        return;
-    }
-    table_remove(&shard->delivery->service_replies->listeners, listener->account->index, listener);
-    free_listener(shard, listener);
-    shard->has_new_interest = true;
-}
-
 /* Subscribes to the shard's replies in <account>, if it has not yet. False when out of memory. */
-static bool subscribe_in(struct service_replies *r, struct account *account, uint64_t until_ns)
+static bool subscribe_in(struct service_replies *r, struct account *account)
 {
     char pattern[LISTEN_PREFIX_LEN + 1] = {0};
     struct subscription_request request = {.pattern = bytes_of(pattern, sizeof pattern)};
     struct listener *listener;
 
-    if (keep_listener(r, account, until_ns))
+    if (table_find(&r->listeners, account->index, is_listener_in, account) != NULL)
         return true;
     memcpy(pattern, r->prefix, sizeof r->prefix);
     pattern[LISTEN_PREFIX_LEN] = '>';
     listener = malloc(sizeof *listener);
     if (listener == NULL)
         return false;
-    *listener = (struct listener){.deadline.act = on_listener_due,
-                                  .needed_until_ns = until_ns,
-                                  .account = account,
-                                  .sub = subscription_new(&r->internal_peer, &request)};
+    *listener =
+        (struct listener){.account = account, .sub = subscription_new(&r->internal_peer, &request)};
     if (listener->sub != NULL && table_add(&r->listeners, account->index, listener)) {
         if (account_subscribe(account, listener->sub) == STATUS_OK) {
             r->shard->has_new_interest = true;
-            watch_listener(r->shard, listener);
             return true;
         }
         table_remove(&r->listeners, account->index, listener);
@@ -272,7 +222,7 @@ static bool is_requester(const void *item, const void *key)
 }
 
 /* Returns the requests of an account, created if needed. NULL when out of memory. */
-static struct requester *requester_of(struct service_replies *r, struct account *account)
+static struct requester *requester_of(struct service_replies *r, const struct account *account)
 {
     struct requester *requester = table_find(&r->requesters, account->index, is_requester, account);
 
@@ -313,7 +263,7 @@ bool service_reply_add(struct shard *shard, const struct service_reply *return_p
     struct requester *requester = r == NULL ? NULL : requester_of(r, return_path->to);
     struct pending_request *request;
 
-    if (requester == NULL || !subscribe_in(r, return_path->from, due_ns))
+    if (requester == NULL || !subscribe_in(r, return_path->from))
         return false;
     request = calloc(1, sizeof *request + return_path->reply.len);
     if (request == NULL)
@@ -334,8 +284,7 @@ bool service_reply_add(struct shard *shard, const struct service_reply *return_p
         return false;
     }
     QUEUE_ADD(requester, request);
-    if (requester->count++ == 0)
-        account_ref(requester->account);
+    requester->count++;
     requester->reply_bytes += return_path->reply.len;
     memcpy(subject, request->subject, sizeof request->subject);
     return true;
@@ -357,8 +306,11 @@ void service_replies_free(struct shard *shard)
         free(requester);
     }
     table_fini(&r->requesters);
-    for (uint32_t at = 0; (listener = table_next(&r->listeners, &at)) != NULL;)
-        free_listener(shard, listener);
+    for (uint32_t at = 0; (listener = table_next(&r->listeners, &at)) != NULL;) {
+        account_unsubscribe(listener->account, listener->sub);
+        subscription_free(listener->sub);
+        free(listener);
+    }
     table_fini(&r->listeners);
     table_fini(&r->requests);
     free(r);

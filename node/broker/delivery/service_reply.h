@@ -4,8 +4,7 @@
  * there to "_R_.<shard>.>", so responses reach it from every shard and node. It looks up the request and
  * publishes the response in the account of the client, to the original reply subject.
  *
- * Owns      the pending requests, and one subscription in each account that received requests. Unless the account
- *           is configured, that subscription ends some time after the timeout of its last request.
+ * Owns      the pending requests, and one subscription in each account that received requests.
  * Threads   the shard's. Other shards see the subscriptions when they build plans.
  * Memory    one allocation for each request.
  * Limits    SERVICE_REPLY_MAX pending requests from each account in a shard, and SERVICE_REPLY_BYTES_MAX for

@@ -36,8 +36,6 @@ void link_fini(struct link *link)
 {
     leave_list(link);
     peer_fini(&link->peer);
-    if (link->account != NULL)
-        account_unref(link->account);
 }
 
 void link_limit_unauthenticated(struct link *link, struct link **others)
@@ -64,10 +62,8 @@ void link_register(struct link *link, struct account *account, const struct inte
     link->is_registered = true;
     link->account = account;
     link->source = *source;
-    if (account != NULL) {
+    if (account != NULL)
         account_make_local(account);
-        account_ref(account);
-    }
 }
 
 bool link_check_protocol(struct link *link, int64_t natter_proto)

@@ -256,19 +256,15 @@ void link_replace_interest(struct link *from, struct link *to)
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
-void link_forget_account(struct link *link, struct account *account)
+static void remove_interest_in(struct link *link, struct account *account)
 {
+    const struct table *table = link_interest(link, account);
     struct subscription *sub;
-    struct table *table;
 
-    if (table_count(link_interest(link, account)) == 0)
-        return;
-    table = &link->interest[table_index(link, account)];
     account_write(account);
     for (uint32_t at = 0; (sub = table_next(table, &at)) != NULL;)
         remove_interest(link, account, sub);
     account_write_end(account);
-    table_fini(table);
 }
 
 static void remove_all_interest(struct link *link)
@@ -278,8 +274,8 @@ static void remove_all_interest(struct link *link)
     stream_import_remove_all(&importer);
     for (uint32_t i = 0; i < link->interest_cap; i++) {
         if (table_count(&link->interest[i]) > 0)
-            link_forget_account(link, link->account != NULL ? link->account
-                                                            : accounts_at(importer.accounts, i));
+            remove_interest_in(link, link->account != NULL ? link->account
+                                                           : accounts_at(importer.accounts, i));
         table_fini(&link->interest[i]);
     }
     free(link->interest);

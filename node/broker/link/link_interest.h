@@ -24,9 +24,6 @@ struct interest_source link_interest_source(const struct subscription *sub);
 enum status link_set_interest(struct link *link, struct account *account,
                               const struct interest_change *change, bool is_full);
 
-/* Removes all interest of a route in one account. */
-void link_forget_account(struct link *link, struct account *account);
-
 /* Call it after a reload. Errors are those of stream_import_rebuild(). */
 enum status link_rebuild_imports(struct link *link);
 

@@ -278,18 +278,6 @@ static enum status on_route_other(struct link *link, const struct route_event *e
 
 /* --- the functions of a peer ------------------------------------------------------------------ */
 
-/* The route caches the account of its last line. That pointer may be stale if any account was freed since. */
-static size_t route_session_input(struct peer *p, struct bytes in, struct block *input_block)
-{
-    struct route *route = (struct route *)p;
-
-    if (route->freed_accounts != p->shard->broker->accounts.freed) {
-        route->freed_accounts = p->shard->broker->accounts.freed;
-        route->last_account = NULL;
-    }
-    return link_session_input(p, in, input_block);
-}
-
 static size_t route_session_need(const struct peer *p, struct bytes rest)
 {
     return route_parser_need(&p->limits, rest);
@@ -395,7 +383,7 @@ static struct ping_rules route_session_ping_rules(const struct peer *p)
 }
 
 static const struct link_kind route_kind = {
-    .peer = {LINK_PEER_KIND, .input = route_session_input, .type = PEER_ROUTE, .name = "route",
+    .peer = {LINK_PEER_KIND, .input = link_session_input, .type = PEER_ROUTE, .name = "route",
              .need = route_session_need, .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
@@ -448,7 +436,7 @@ static size_t lane_session_input(struct peer *p, struct bytes in, struct block *
 {
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
-    size_t taken = route_session_input(p, in, input_block);
+    size_t taken = link_session_input(p, in, input_block);
 
     p->shard->stats.lane_in_msgs += p->in_msgs - msgs_before;
     p->shard->stats.lane_in_bytes += p->in_bytes - bytes_before;

@@ -130,7 +130,7 @@ void broker_fini(struct broker *broker);
 /* Calls open() of all modules, until one fails. */
 bool broker_open_modules(struct shard *home);
 
-/* Returns the account, and creates it if needed. See account_ref() for how long it lives. Returns NULL if
+/* Returns the account, and creates it if needed. It lives until broker_fini(). Returns NULL if
  * there is no room or the name is invalid: see accounts_take(). Any thread. */
 struct account *broker_account(struct broker *broker, struct bytes name);
 

@@ -7,8 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Flows are allocated in groups, because they outlive their accounts. Single flows all over the heap would keep its
- * pages from returning to the system. */
+/* Flows are allocated in groups, which never move, because peers point to their flow. */
 #define GROUP_FLOWS 64
 
 void flows_fini(struct flows *flows)

@@ -144,8 +144,6 @@ void lost_take_unsent(struct peer *p, struct unsent *out)
                            .cid = p->cid,
                            .out_msgs = p->out_msgs,
                            .unconfirmed = p->out_msgs - p->confirmed_msgs};
-    if (out->account != NULL)
-        account_ref(out->account);
     p->outbox = (struct outbox){0};
     p->confirmed_msgs = p->pinged_msgs = p->out_msgs; /* so that nothing is counted twice */
 }
@@ -168,9 +166,6 @@ static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct
     }
     shard_discard(shard, &unsent->outbox);
     unsent->unconfirmed = 0;
-    if (unsent->account != NULL)
-        account_unref(unsent->account);
-    unsent->account = NULL;
 }
 
 void lost_drop_unsent(struct shard *shard, struct unsent *unsent)

@@ -45,7 +45,7 @@ struct unsent {
     enum loss reason; /* if something is left */
     enum peer_type type;
     bool is_broken;          /* the other side may not have read what was written */
-    struct account *account; /* has a reference until lost_drop_unsent(); NULL for a route */
+    struct account *account; /* NULL for a route */
     uint64_t cid;
     uint64_t out_msgs;    /* as in struct peer */
     uint64_t unconfirmed; /* messages since the last PONG, written or not */

@@ -379,21 +379,6 @@ void traffic_count(struct peer *from, const struct traffic_sample *sample)
     choose_next_sample(shard->traffic, from);
 }
 
-void traffic_forget_freed(struct shard *shard)
-{
-    for (size_t i = 0; i < TRAFFIC_LISTS && shard->traffic != NULL; i++) {
-        const struct list *list = &shard->traffic->lists[i];
-
-        for (uint32_t at = 0; at < list->bucket_count * WAYS; at++) {
-            struct bucket *bucket = &list->buckets[at / WAYS];
-            unsigned way = at % WAYS;
-
-            if (bucket->keys[way] != 0 && !account_is_in(bucket->cells[way].account, ACCOUNTS_ALL))
-                bucket->ranks[way] = bucket->keys[way] = 0;
-        }
-    }
-}
-
 /* --- reading ---------------------------------------------------------------------------------- */
 
 uint64_t traffic_window_ns(enum traffic_window window, uint64_t now_ns)

@@ -56,9 +56,6 @@ struct traffic_sample {
 /* Counts a sample, unless the option no_traffic_stats is set, and chooses the peer's next one. */
 void traffic_count(struct peer *from, const struct traffic_sample *sample);
 
-/* Removes the rows of accounts that have just been freed. */
-void traffic_forget_freed(struct shard *shard);
-
 /* --- reading ---------------------------------------------------------------------------------- */
 
 enum traffic_list {

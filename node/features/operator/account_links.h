@@ -26,11 +26,6 @@ bool account_links_make(struct loaded_account *entry, struct account_claims *cla
  * and indirect importers of the account's streams as changed, and sets <passes_new_streams> in their entries. */
 void account_links_pass_on_streams(struct loaded_account *entry);
 
-/* The broker calls this before it frees idle accounts. It marks the accounts in use and their direct and indirect
- * exporters as needed. All other accounts with imports lose their claims and release their exporters. Reference counts
- * alone would never free two accounts that import from each other. */
-void account_links_sweep(struct shard *home);
-
 /* Call the first function for each entry when the node stops, and the second before the entry is freed then. */
 void account_links_stop(struct loaded_account *entry);
 void account_links_free(struct loaded_account *entry);

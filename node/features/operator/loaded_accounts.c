@@ -46,14 +46,6 @@ static bool is_flawed(const struct account_claims *claims)
     return claims != NULL && claims->flaw != NULL;
 }
 
-static void drop_claims(struct loaded_account *entry)
-{
-    entry->all->flawed_count -= is_flawed(entry->claims);
-    account_claims_unref(entry->claims);
-    entry->claims = NULL;
-    linked_account_fini(&entry->linked);
-}
-
 static void send_task(struct loaded_accounts *all)
 {
     if (!all->is_task_sent)
@@ -61,12 +53,13 @@ static void send_task(struct loaded_accounts *all)
     all->is_task_sent = true;
 }
 
-/* Removes an entry that nothing refers to. on_changes_due() frees it later, so the callers' pointers stay valid. */
-static void remove_if_needless(struct loaded_account *entry)
+/* Removes an entry without references and without an account. on_changes_due() frees it later, so the callers' pointers
+ * stay valid. */
+void loaded_accounts_unref(struct loaded_account *entry)
 {
     struct loaded_accounts *all = entry->all;
 
-    if (entry->refs > 0 || entry->uses > 0 || entry->account != NULL)
+    if (--entry->refs > 0 || entry->account != NULL)
         return;
     timers_cancel(shard_view(all->home).timers, &entry->deadline.timer);
     table_remove(&all->by_key, bytes_hash(bytes_of_str(entry->key)), entry);
@@ -83,46 +76,6 @@ static void free_removed(struct loaded_accounts *all)
     }
 }
 
-void loaded_accounts_unref(struct loaded_account *entry)
-{
-    entry->refs--;
-    remove_if_needless(entry);
-}
-
-static void begin_use(struct loaded_account *entry)
-{
-    if (entry->uses++ == 0 && entry->account != NULL)
-        account_ref(entry->account);
-}
-
-static void end_use(struct loaded_account *entry)
-{
-    if (--entry->uses == 0 && entry->account != NULL)
-        account_unref(entry->account);
-    remove_if_needless(entry);
-}
-
-void loaded_accounts_publish(struct loaded_account *entry, struct account_claims *claims)
-{
-    entry->load.label = claims == NULL ? NULL : claims->name;
-    entry->current = claims;
-}
-
-void loaded_accounts_note_freed(void *state)
-{
-    struct loaded_account *entry = state;
-
-    if (entry->all->resolver == NULL) /* the node has stopped */
-        return;
-    loaded_accounts_publish(entry, NULL);
-    entry->ending = STATUS_OK;
-    timers_cancel(shard_view(entry->all->home).timers, &entry->deadline.timer);
-    drop_claims(entry);
-    account_links_note_claims(entry, NULL);
-    entry->account = NULL;
-    remove_if_needless(entry);
-}
-
 bool loaded_accounts_is_outage(const char *reason)
 {
     return reason == resolver_no_answer || reason == no_room || reason == node_stops;
@@ -135,7 +88,7 @@ static void call_waiters(struct loaded_account *entry, const char *reason)
 
         entry->waiters = waiter->next;
         waiter->done(waiter, entry, reason);
-        end_use(entry);
+        loaded_accounts_unref(entry);
     }
 }
 
@@ -147,7 +100,7 @@ void loaded_accounts_change(struct loaded_account *entry)
 
     if (entry->is_changed)
         return;
-    begin_use(entry);
+    entry->refs++;
     entry->is_changed = true;
     entry->next_changed = all->changed;
     all->changed = entry;
@@ -162,7 +115,7 @@ static void configure_account(struct loaded_account *entry)
     entry->retired = entry->linked;
     is_complete =
         account_links_make(entry, entry->claims != NULL ? entry->claims : entry->retired.claims);
-    if (entry->is_unloaded) {
+    if (entry->is_removed) {
         entry->linked.account.last_value.rule_count = 0;
         entry->linked.account.last_value.retains_nothing = true;
         memset(entry->linked.account.of_modules, 0, sizeof entry->linked.account.of_modules);
@@ -172,8 +125,10 @@ static void configure_account(struct loaded_account *entry)
                         entry->key);
     if (entry->load.has_new_streams)
         account_links_pass_on_streams(entry);
-    if (!entry->awaits_exporters || entry->current != NULL)
-        loaded_accounts_publish(entry, entry->claims);
+    if (!entry->awaits_exporters || entry->current != NULL) {
+        entry->load.label = entry->claims == NULL ? NULL : entry->claims->name;
+        entry->current = entry->claims;
+    }
 }
 
 static void finish_change(struct loaded_account *entry)
@@ -181,7 +136,7 @@ static void finish_change(struct loaded_account *entry)
     linked_account_fini(&entry->retired);
     if (entry->claims == NULL ? !entry->is_fetching : !entry->awaits_exporters)
         call_waiters(entry, "the account has ended");
-    end_use(entry);
+    loaded_accounts_unref(entry);
 }
 
 /* Takes the next entry from the list of changed ones; *link is the cursor. Once the budget <imports_left> is used up,
@@ -315,17 +270,15 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     struct account_claims *before = entry->claims;
     const char *reason = NULL;
 
-    begin_use(entry);
+    entry->refs++;
     if (claims != NULL && !account_claims_are_current(claims, loaded_account_now_s(entry))) {
         reason = "the account's token has expired, or is not valid yet";
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = account_load(entry->all->home, entry->key, &entry->load);
-        if (entry->account == NULL) {
+        if (entry->account == NULL)
             reason = no_room;
-        } else {
+        else
             account_view(entry->account).states[operator_slot] = entry;
-            account_ref(entry->account);
-        }
     }
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL && entry->account != NULL)
@@ -335,11 +288,11 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
         loaded_accounts_change(entry);
     entry->all->flawed_count += is_flawed(claims) - is_flawed(before);
     entry->claims = claims;
-    entry->is_unloaded &= claims == NULL;
+    entry->is_removed &= claims == NULL;
     set_deadline(entry);
     account_links_note_claims(entry, before);
     account_claims_unref(before);
-    end_use(entry);
+    loaded_accounts_unref(entry);
     return reason;
 }
 
@@ -349,7 +302,7 @@ static void fetch(struct loaded_account *entry, uint64_t network)
         return;
     entry->is_fetching = resolver_fetch(entry->all->resolver, entry->key, network);
     if (entry->is_fetching)
-        begin_use(entry);
+        entry->refs++;
 }
 
 static void on_fetched(void *all, const char *key, struct account_claims *claims,
@@ -366,7 +319,7 @@ static void on_fetched(void *all, const char *key, struct account_claims *claims
         if (entry->claims == NULL)
             call_waiters(entry, refusal != NULL ? refusal : reason);
     }
-    end_use(entry);
+    loaded_accounts_unref(entry);
 }
 
 /* Applies a new token at once. The resolver answers a push only afterwards, so its sender can rely on the change. */
@@ -381,32 +334,16 @@ static void on_changed(void *all, struct account_claims *claims)
 }
 
 /* Takes the claims away, and also the last values and work queues. An account that has only expired keeps those. */
-static void unload(struct loaded_account *entry, bool is_withdrawn)
-{
-    entry->is_unloaded = true;
-    if (entry->account != NULL)
-        loaded_accounts_change(entry);
-    set_claims(entry, NULL, is_withdrawn);
-}
-
-void loaded_accounts_unload(struct account *account)
-{
-    struct loaded_account *entry = loaded_account_of(account);
-
-    if (entry == NULL)
-        return;
-    loaded_accounts_publish(entry,
-                            NULL); /* at once, so that the next login loads the account again */
-    unload(entry, false);
-    entry->ending = STATUS_OK;
-}
-
 static void on_removed(void *all, const char *key, bool is_deleted)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
-    if (entry != NULL)
-        unload(entry, !is_deleted);
+    if (entry != NULL) {
+        entry->is_removed = true;
+        if (entry->account != NULL)
+            loaded_accounts_change(entry);
+        set_claims(entry, NULL, !is_deleted);
+    }
     apply_changes(all, IMPORTS_PER_TURN);
 }
 
@@ -430,8 +367,8 @@ static void on_deadline(struct deadline *deadline, uint64_t now_ns)
     fetch(entry, 0);
 }
 
-static struct loaded_account *use_and_fetch(struct loaded_accounts *all, const char *key,
-                                            uint64_t network)
+struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
+                                           uint64_t network)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
@@ -445,39 +382,27 @@ static struct loaded_account *use_and_fetch(struct loaded_accounts *all, const c
         entry->deadline.act = on_deadline;
         memcpy(entry->key, key, NKEY_TEXT_LEN);
     }
-    begin_use(entry);
+    entry->refs++;
     fetch(entry, network);
     if (entry->claims != NULL || entry->is_fetching)
         return entry;
-    end_use(entry);
+    loaded_accounts_unref(entry);
     return NULL;
 }
 
 void loaded_accounts_load(struct shard *home, const char *key)
 {
     struct loaded_account *entry =
-        use_and_fetch(loaded_accounts_of(home), key, RESOLVER_BACKGROUND);
+        loaded_accounts_ref(loaded_accounts_of(home), key, RESOLVER_BACKGROUND);
 
     if (entry != NULL)
-        end_use(entry);
-}
-
-struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
-                                           uint64_t network)
-{
-    struct loaded_account *entry = use_and_fetch(all, key, network);
-
-    if (entry != NULL) {
-        entry->refs++;
-        end_use(entry);
-    }
-    return entry;
+        loaded_accounts_unref(entry);
 }
 
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter)
 {
-    struct loaded_account *entry = use_and_fetch(all, key, network);
+    struct loaded_account *entry = loaded_accounts_ref(all, key, network);
 
     if (entry == NULL)
         return false;
@@ -492,15 +417,15 @@ bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t
 
 static void pin(struct loaded_accounts *all, const char *key)
 {
-    struct loaded_account *entry = use_and_fetch(all, key, 0);
+    struct loaded_account *entry = loaded_accounts_ref(all, key, 0);
 
     if (entry != NULL && entry->is_pinned)
-        end_use(entry);
+        loaded_accounts_unref(entry);
     else if (entry != NULL)
         entry->is_pinned = true;
 }
 
-/* Keeps the accounts loaded that the node itself needs, even if no login asks for them. */
+/* Loads the accounts that the node itself needs, even if no login asks for them. */
 static void pin_configured(struct loaded_accounts *all)
 {
     const struct options *options = shard_view(all->home).options;
@@ -547,7 +472,7 @@ void loaded_accounts_reload(struct shard *home)
     resolver_reload(all->resolver);
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
         loaded_accounts_change(entry);
-        entry->uses -= entry->is_pinned; /* drop the pin. The pending change keeps <uses> above 0 */
+        entry->refs -= entry->is_pinned; /* drop the pin. The pending change keeps <refs> above 0 */
         entry->is_pinned = false;
     }
     pin_configured(all);
@@ -563,7 +488,7 @@ void loaded_accounts_stop(struct loaded_accounts *all)
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
         timers_cancel(shard_view(all->home).timers, &entry->deadline.timer);
         account_links_stop(entry);
-        begin_use(entry);
+        entry->refs++;
         call_waiters(entry, node_stops);
     }
 }
@@ -573,7 +498,8 @@ void loaded_accounts_fini(struct loaded_accounts *all)
     struct loaded_account *entry;
 
     for (uint32_t at = 0; (entry = table_next(&all->by_key, &at)) != NULL;) {
-        drop_claims(entry);
+        account_claims_unref(entry->claims);
+        linked_account_fini(&entry->linked);
         account_links_free(entry);
         free(entry);
     }

@@ -12,7 +12,7 @@
  * If an exporter has many importers, most of them are linked again in the following turns.
  *
  * Ownership  Owns an entry for each key that is fetched, referenced, or has an account. An entry has a reference to its
- *            claims, and ends when its account is freed (account/accounts.h).
+ *            claims, and once it has an account, it stays until the node ends.
  * Threads    The home shard's. It waits for the other shards while they check the connections of changed accounts.
  * Limits     Those of resolver.h for fetches. */
 #ifndef NATTER_NODE_FEATURES_OPERATOR_LOADED_ACCOUNTS_H
@@ -58,24 +58,22 @@ struct loaded_account {
     struct account_claims *claims; /* trusted and not expired; NULL: there are none */
     struct account *account;       /* NULL until it has had claims */
     struct account_links *links;   /* its imports and importers; NULL: none */
-    uint32_t refs;                 /* see loaded_accounts_ref() */
+    uint32_t refs; /* of importers, waiters, a running fetch, a pending change and the pin */
     /* The first logins wait for the tokens of the account's exporters. */
     bool awaits_exporters;
     bool is_fetching;
     struct account_load load;
     /* The claims that apply to logins. Any shard may use them until its turn ends, or take a reference. */
     _Atomic(struct account_claims *) current;
-    /* Why <current> has become NULL. STATUS_OK if the account was idle, or has never had claims. */
+    /* Why <current> has become NULL. STATUS_OK if the account has never had claims. */
     _Atomic(enum status) ending;
 
     /* for loaded_accounts.c */
-    /* Counts the waiters, a running fetch, a pending change and the pin. Unlike <refs>, uses also keep the broker from
-     * freeing <account>. */
-    uint32_t uses;
-    /* It stays loaded, because it is the system account or that of a leaf remote. This is not
+    /* The system account, or that of a leaf remote: it is fetched until it has a token. This is not
      * resolver_pinned_accounts. */
     bool is_pinned;
-    bool is_unloaded; /* it was deleted or idle, and gets no rules of last_value or work_queues */
+    bool
+        is_removed; /* it was deleted or withdrawn, and gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */
     bool is_changed;
@@ -98,14 +96,9 @@ static inline int64_t loaded_account_now_s(const struct loaded_account *entry)
  * account, and those of leafnodes.remotes. False if the resolver cannot be opened. */
 bool loaded_accounts_open(struct shard *home);
 
-/* For struct authority and struct module. */
+/* For struct authority. */
 void loaded_accounts_load(struct shard *home, const char *key);
 void loaded_accounts_reload(struct shard *home);
-void loaded_accounts_unload(struct account *account);
-void loaded_accounts_note_freed(void *state);
-
-/* Sets entry->current, and tells the broker. <claims> may be NULL. */
-void loaded_accounts_publish(struct loaded_account *entry, struct account_claims *claims);
 
 /* Call the first after the shards have stopped, and the second after all peers and accounts are freed. */
 void loaded_accounts_stop(struct loaded_accounts *all);
@@ -118,14 +111,14 @@ struct loaded_account *loaded_accounts_find(const struct loaded_accounts *all, c
 bool loaded_accounts_is_loading(const struct shard *home, const char *key);
 
 /* Returns the entry, and fetches the token unless it has claims or a fetch is running. The entry stays until
- * loaded_accounts_unref(), and gets each later token, also if the account is unknown now. Its account may still be
- * freed; the entry then has no claims. NULL if <key> is no key of an account, or memory runs out. */
+ * loaded_accounts_unref(), and gets each later token, also if the account is unknown now. NULL if <key> is no key
+ * of an account, or memory runs out. */
 struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
                                            uint64_t network);
 void loaded_accounts_unref(struct loaded_account *entry);
 
-/* Like loaded_accounts_ref(), but keeps the entry and its account only until it has called the <waiter>, which may be
- * at once. <network> is that of the peer. Returns false if <key> is invalid or memory runs out. */
+/* Like loaded_accounts_ref(), but keeps the entry only until it has called the <waiter>, which may be at once.
+ * <network> is that of the peer. Returns false if <key> is invalid or memory runs out. */
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter);
 

@@ -31,8 +31,6 @@ static void free_login(struct task *task)
 {
     struct operator_login *l = (struct operator_login *)task;
 
-    if (l->account != NULL)
-        account_unref(l->account);
     user_claims_fini(&l->claims);
     secret_free(l->token);
     secret_free(l->signature);
@@ -140,7 +138,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
 
     l->is_unavailable = entry->claims == NULL && loaded_accounts_is_outage(reason);
     if (entry->claims != NULL)
-        account_ref(l->account = entry->account);
+        l->account = entry->account;
     else
         snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
     task_send(entry->all->home, &l->slow.task, l->shard);

@@ -145,8 +145,6 @@ static const struct authority authority = {.make_id = make_keys,
                                            .load = loaded_accounts_load,
                                            .is_loading = loaded_accounts_is_loading,
                                            .reloaded = loaded_accounts_reload,
-                                           .sweep = account_links_sweep,
-                                           .unload = loaded_accounts_unload,
                                            .put_node = operator_put_node,
                                            .put_account = operator_put_account};
 
@@ -159,7 +157,6 @@ const struct module operator_module = {.section = "Operator mode",
                                        .open = loaded_accounts_open,
                                        .stop = stop_operator,
                                        .fini = fini_operator,
-                                       .account_freed = loaded_accounts_note_freed,
                                        .authority = &authority,
                                        .unready = find_unreadiness,
                                        .is_needed_for_logins = true, /* it may lack revocations */

@@ -126,7 +126,7 @@ bool exchange_delays_readiness(struct store *store, uint64_t now_ns);
 /* Frees the partners whose links have closed. */
 void exchange_free_closed(struct values *node);
 
-/* Frees the exchanges of a store that is being freed. Takes no lock, since the shards are stopped or gone. */
+/* Frees the exchanges of a store that is being freed. Takes no lock, since the shards are gone. */
 void exchange_free_all(struct store *store);
 
 /* The first appends "LVSYNC account word". The second ends that line if there is one, sends it, and frees it. */

@@ -69,7 +69,6 @@ static void leave_store(struct reader *reader)
     version_vector_clear(&reader->position);
     search_drop(store, &reader->search);
     LIST_REMOVE(reader);
-    account_unref(store->account);
     reader->store = NULL;
 }
 
@@ -238,7 +237,6 @@ static void join_store(struct reader *reader, struct store *store)
     reader->store = store;
     reader->refresh_turn =
         (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS);
-    account_ref(store->account);
     LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], reader);
     store_write(store, shard_of(reader));
     begin_sequence(store);

@@ -268,7 +268,6 @@ struct values {
     uint64_t stalled_ns; /* when the first transfers count as stalled, unless they make progress */
     _Atomic bool is_stopping;
     struct buffer loading; /* names of accounts that a joining node waits for, each with its NUL */
-    struct figures freed;  /* the counters of former stores */
     uint64_t peak_bytes;
     _Atomic uint64_t protected_bytes; /* of all stores */
     uint64_t skipped_nodes;

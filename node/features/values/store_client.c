@@ -30,7 +30,6 @@ struct publisher *store_client_get_publisher(struct client *client, struct store
     if (pub != NULL) {
         *pub = (struct publisher){.sibling = sc->publishers, .store = store, .owner = sc};
         sc->publishers = pub;
-        account_ref(store->account);
     }
     return pub;
 }
@@ -47,7 +46,6 @@ void store_client_free(struct client *client)
         store_write(pub->store, shard);
         presence_leave(pub->store, &pub->holder, VALUE_CLIENT_GONE);
         store_write_end(pub->store, shard);
-        account_unref(pub->store->account);
         free(pub);
     }
     if (sc->back != NULL)

@@ -10,8 +10,7 @@
  * the functions of arrivals.c and replay.c, which serve publishers and subscribers.
  *
  * Ownership  The client owns its store_client, in the module's slot. The slot is NULL until a role needs it, so
- *            other clients pay nothing. Each publisher has a reference to the account of its store, which keeps the
- *            store alive.
+ *            other clients pay nothing.
  * Threads    The client's shard. The functions take the locks that they need, unless noted. */
 #ifndef NATTER_NODE_FEATURES_VALUES_STORE_CLIENT_H
 #define NATTER_NODE_FEATURES_VALUES_STORE_CLIENT_H

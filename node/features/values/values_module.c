@@ -76,19 +76,6 @@ static void take_woken(struct values *node, uint64_t now_ns)
     }
 }
 
-static enum account_use find_use(const void *state)
-{
-    struct store *store = (struct store *)state;
-    bool is_empty;
-
-    account_lock_read(&store->lock);
-    is_empty = store->subjects == NULL && store->notices == NULL && store->bulk.first == NULL;
-    account_lock_read_end(&store->lock);
-    if (!is_empty)
-        return ACCOUNT_IN_USE;
-    return store->rules_digest != 0 ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
-}
-
 static void free_store(void *state)
 {
     struct store *store = state;
@@ -96,9 +83,6 @@ static void free_store(void *state)
 
     take_woken(node, 0);
     timers_cancel(&node->timers, &store->timer);
-    node->freed.evicted += store->figures.evicted;
-    node->freed.refused += store->figures.refused;
-    node->freed.fetched += store->figures.fetched;
     exchange_free_all(store);
     presence_free(store);
     entries_free(store);
@@ -332,7 +316,7 @@ static void put_figures(const void *state, const struct account *account, struct
     bool has_any = false;
 
     for (size_t i = 0; i < FIGURES; i++) {
-        sums[i] = account == NULL ? metrics_read(&figures[i].metric, &node->freed) : 0;
+        sums[i] = 0;
         for (struct store *store = account == NULL ? node->stores : store_of(account);
              store != NULL; store = account == NULL ? store->next : NULL)
             sums[i] += read_figure(store, &figures[i]);
@@ -442,7 +426,6 @@ const struct module values_module = {
     .fini = free_node,
     .turn_end = maintain_stores,
     .due_ns = find_due_ns,
-    .account_use = find_use,
     .account_freed = free_store,
     .client_freed = store_client_free,
     .on_note = on_note,

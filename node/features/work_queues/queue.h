@@ -237,7 +237,6 @@ struct work_account {
     struct account_lock *lock;
     struct shard *home;
     struct work_node *node;
-    bool has_rules;
     struct work_queue *queues; /* locked */
     struct table flying;       /* the oldest job with each digest */
     struct table clients;

@@ -220,7 +220,6 @@ static bool apply_rules(struct work_account *all, const struct work_queue_option
 {
     bool is_complete = true;
 
-    all->has_rules = option != NULL;
     account_lock_write(all->lock);
     for (uint32_t i = 0; option != NULL && i < option->rule_count; i++)
         is_complete &= apply_rule(all, &option->rules[i]);
@@ -252,20 +251,6 @@ static bool has_jobs(const struct work_queue *q)
 {
     return q->stats.depth + q->stats.in_flight > 0 || q->arriving.oldest != NULL ||
            q->failed.oldest != NULL;
-}
-
-/* Tells the broker whether it may free an account that has no connections. */
-static enum account_use find_use(const void *state)
-{
-    const struct work_account *all = state;
-
-    for (const struct work_queue *q = all->queues; q != NULL; q = q->next) {
-        if (!all->has_rules || has_jobs(q))
-            return ACCOUNT_IN_USE;
-    }
-    if (all->receipts.oldest != NULL)
-        return ACCOUNT_IN_USE;
-    return all->has_rules ? ACCOUNT_HAS_RULES : ACCOUNT_UNUSED;
 }
 
 /* --- the end of a turn ------------------------------------------------------------------------ */
@@ -598,7 +583,6 @@ const struct module work_queues_module = {
     .turn_end = serve_queues,
     .due_ns = find_due_ns,
     .account_configured = configure_queues,
-    .account_use = find_use,
     .account_freed = free_account,
     .client_freed = workers_client_freed,
     .finish_client = workers_finish_client,

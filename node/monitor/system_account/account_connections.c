@@ -69,7 +69,7 @@ static char *write_event(struct system_account *system, struct account *account,
 char *account_connections_write(struct system_account *system, struct account *account)
 {
     struct account_traffic traffic = {0};
-    struct account_notes *notes = system_account_notes(system, account, true);
+    struct account_notes *notes = system_account_notes(account, true);
     char *text;
 
     count_traffic(system, &traffic);
@@ -169,7 +169,7 @@ static unsigned report_account(struct system_account *system, struct account *ac
     uint32_t count = atomic_load(&account->logged_in);
     uint32_t leafnodes = atomic_load(&account->leafnodes);
     bool asks = report->asks && atomic_load(&account->max_connections) >= 0;
-    struct account_notes *notes = system_account_notes(system, account, count + leafnodes > 0);
+    struct account_notes *notes = system_account_notes(account, count + leafnodes > 0);
     bool is_reported = notes != NULL && (count != notes->reported_connections ||
                                          leafnodes != notes->reported_leafnodes ||
                                          (report->repeats && count + leafnodes > 0));
@@ -210,9 +210,7 @@ static void on_report_due(struct deadline *deadline, uint64_t now_ns)
     if (report->next == NULL)
         begin_report(system, now_ns);
     do {
-        /* It may have been freed since the last step. */
-        events =
-            account_is_in(report->next, ACCOUNTS_ALL) ? report_account(system, report->next) : 0;
+        events = report_account(system, report->next);
         report->next = accounts_next_local(report->next);
     } while (report->next != NULL &&
              !step_is_over(system->home, events > 0 ? STEP_VISITS_PER_CLOCK_CHECK : 1));
@@ -229,15 +227,6 @@ void account_connections_changed(struct system_account *system)
 
     if (count_interest(&system->home->broker->system).current > 0)
         schedule_report(system, now_ns > c->next_report_ns ? now_ns : c->next_report_ns);
-}
-
-enum account_use account_connections_use(const void *state)
-{
-    const struct account_notes *notes = state;
-    bool owes_report = (notes->reported_connections | notes->reported_leafnodes) != 0 &&
-                       count_interest(&notes->system->home->broker->system).current > 0;
-
-    return owes_report || notes->requests.count > 0 ? ACCOUNT_IN_USE : ACCOUNT_UNUSED;
 }
 
 /* --- the numbers of other nodes ---------------------------------------------------------------- */
@@ -258,7 +247,7 @@ static int64_t count_excess(const struct account *account)
 static uint32_t count_surplus(struct system_account *system, struct account *account)
 {
     const struct broker *broker = system->home->broker;
-    struct account_notes *notes = system_account_notes(system, account, false);
+    struct account_notes *notes = system_account_notes(account, false);
     int64_t excess = count_excess(account);
     int64_t own = atomic_load(&account->connections);
 
@@ -286,9 +275,9 @@ static void close_surplus(struct system_account *system, struct account *account
     system_commands_close_newest(system->home, account, surplus);
 }
 
-static void tolerate(struct system_account *system, struct account *account, int64_t count)
+static void tolerate(struct account *account, int64_t count)
 {
-    struct account_notes *notes = system_account_notes(system, account, count > 0);
+    struct account_notes *notes = system_account_notes(account, count > 0);
 
     if (notes != NULL)
         notes->tolerated_connections = (uint32_t)count;
@@ -300,7 +289,7 @@ void account_connections_limit_changed(struct shard *home, struct account *accou
 
     if (system->home == NULL)
         return;
-    tolerate(system, account, 0);
+    tolerate(account, 0);
     close_surplus(system, account);
     if (account->max_connections >= 0 && system->home->broker->has_routes)
         ask_others(system, account);
@@ -408,7 +397,7 @@ void account_connections_options_changed(struct shard *home)
     if (system->home == NULL)
         return;
     for (struct account *a = home->broker->accounts.first; a != NULL; a = accounts_next_local(a))
-        tolerate(system, a, count_excess(a));
+        tolerate(a, count_excess(a));
     update_subscriptions(system);
 }
 

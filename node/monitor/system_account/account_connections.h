@@ -64,9 +64,6 @@ void account_connections_close(struct system_account *system);
 /* Clients have come or gone, or there may be new subscribers. */
 void account_connections_changed(struct system_account *system);
 
-/* Keeps an account while an answer or an event about it is still to come. <state> is its account_notes. */
-enum account_use account_connections_use(const void *state);
-
 /* Accounts may have other limits. */
 void account_connections_options_changed(struct shard *home);
 

@@ -19,15 +19,12 @@ struct system_account *system_account_of(const struct shard *shard)
     return module_state(shard, system_account_slot);
 }
 
-struct account_notes *system_account_notes(struct system_account *system, struct account *account,
-                                           bool is_needed)
+struct account_notes *system_account_notes(struct account *account, bool is_needed)
 {
     struct account_notes *notes = account->states[system_account_slot];
 
-    if (notes == NULL && is_needed && (notes = malloc(sizeof *notes)) != NULL) {
-        *notes = (struct account_notes){.system = system};
+    if (notes == NULL && is_needed && (notes = calloc(1, sizeof *notes)) != NULL)
         account->states[system_account_slot] = notes;
-    }
     return notes;
 }
 
@@ -244,7 +241,6 @@ const struct module system_account_module = {
     .state_bytes = sizeof(struct system_account),
     .stop = on_stop,
     .turn_end = on_turn_end,
-    .account_use = account_connections_use,
     .account_freed = free,
     .reloaded = account_connections_options_changed,
     .limit_changed = account_connections_limit_changed,

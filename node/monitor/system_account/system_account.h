@@ -58,7 +58,6 @@ struct system_account {
 
 /* Its state in an account. */
 struct account_notes {
-    struct system_account *system;
     uint32_t reported_connections; /* what other nodes were told last */
     uint32_t reported_leafnodes;
     uint32_t tolerated_connections; /* connected before a reload set a lower limit */
@@ -69,8 +68,7 @@ struct account_notes {
 struct system_account *system_account_of(const struct shard *shard);
 
 /* Returns the notes about <account>, and creates them if <is_needed>. NULL: there are none, or memory has run out. */
-struct account_notes *system_account_notes(struct system_account *system, struct account *account,
-                                           bool is_needed);
+struct account_notes *system_account_notes(struct account *account, bool is_needed);
 
 /* Call it before the shards run, and after membership_init(). */
 void system_account_open(struct shard *home, const struct system_callbacks *callbacks);

@@ -444,7 +444,7 @@ static void choose_queue(struct waiting_request *request)
         return;
     request->queue = &requests->queues[ACCOUNT_QUEUE];
     account = accounts_find(&broker->accounts, request->account);
-    notes = account == NULL ? NULL : system_account_notes(request->system, account, true);
+    notes = account == NULL ? NULL : system_account_notes(account, true);
     request->share = notes == NULL ? &request->queue->only : &notes->requests;
 }
 

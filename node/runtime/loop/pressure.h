@@ -2,8 +2,8 @@
  *
  * Workers count the memory of the *messages* that wait at them, or are on their way to another shard. Several times per
  * second, one of them reads the rest of the process's memory from the system, and what the kernel holds in sockets. The
- * *base memory* is all that stays when no message waits: the binary, connections, subscriptions, and the part that is
- * reserved for last values. There are three rules:
+ * *base memory* is all that stays when no message waits: the binary, accounts, connections, subscriptions, and the part
+ * that is reserved for last values. There are three rules:
  *
  *     refuse   As the base memory fills, the node refuses new clients (login_has_memory()) and subscriptions. It also
  *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.

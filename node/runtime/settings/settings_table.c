@@ -349,11 +349,6 @@ static const struct option options_table[] = {
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
      .help = "Disconnect a client as a slow consumer if it has received nothing for this long "
              "while data is pending. Redis and MQTT clients are exempt"},
-    {"account_idle_time", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION, FIELD(account_idle_ns),
-     .default_number = 5 * MINUTES, .min = 0, .max = DURATION_MAX, .is_reloadable = true,
-     .is_unstable = true,
-     .help = "Free an account that has been unused for this long, unless it is configured. 0 means "
-             "never"},
     {"lame_duck_duration", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
      FIELD(lame_duck_duration_ns), .default_number = 2 * MINUTES, .min = SECONDS,
      .max = DURATION_MAX, .zero_is_default = true,

@@ -252,7 +252,7 @@ it('an end user cannot publish to a wildcard, which a browser could take for any
 async function expectValueAfter(t, disturb) {
     const operator = await Operator.create();
     const shop = await accountWithUsers(operator, 'shop');
-    const text = 'last_value: price\naccount_idle_time: "5ms"';
+    const text = 'last_value: price';
     const start = (routes) => operatorServer(t, operator, { resolver: 'MEMORY', preload: operator.accounts, text, isEmpty: true, routes });
     const nodes = await grow([], 2, start);
     const writer = await login(t, nodes[0], shop.ann);

@@ -101,7 +101,7 @@ it('opens a port that nobody has named only on its host', async (t) => {
 });
 
 it('accepts 0 for durations that can be off', (t) => startServer({ stopAfter: t, config: `
-    queue_member_timeout: 0, account_idle_time: 0, drain_timeout: 0, lame_duck_grace_period: 0
+    queue_member_timeout: 0, drain_timeout: 0, lame_duck_grace_period: 0
     last_value: [ { subject: a, max_age: 0 } ]
     authorization { limits { max_last_value_age: 0 } }` }));
 

@@ -242,25 +242,21 @@ itAlone('retained messages cross a leaf connection as far as its permissions all
     await untilRetained(hub, '#', ['open/b=1', 'open/c=1', 'secret/a=1', 'secret/b=1']);
 });
 
-itAlone('a node that loads an account later gets its retained messages, and an idle account keeps them', async (t) => {
+itAlone('a node that loads an account later gets its retained messages', async (t) => {
     const operator = await Operator.create();
-    const accounts = [await operator.account('shop'), await operator.account('bank')];
+    const account = await operator.account('shop');
     const nodes = [];
     for (let i = 0; i < 2; i++) {
         const mqttPort = await freePort();
-        const text = `mqtt { listen: "127.0.0.1:${mqttPort}" }\naccount_idle_time: 20ms\ndebug: true`;
+        const text = `mqtt { listen: "127.0.0.1:${mqttPort}" }`;
         const options = { resolver: 'MEMORY', preload: operator.accounts, text, isEmpty: true, routes: [...nodes] };
         nodes.push(Object.assign(await resolvers.operatorServer(t, operator, options), { mqttPort, t }));
     }
-    const [shop, bank] = await Promise.all(accounts.map(async (account) =>
-        ({ password: (await account.user('device', { bearer_token: true })).jwt })));
-    for (const [login, payload] of [[shop, '1'], [bank, '']]) {
-        const device = await join(nodes[0], 'device', login);
-        device.publish('r/a', payload, { retain: payload !== '' });
-        await device.sync();
-        device.close();
-    }
-    await nodes[0].logs(new RegExp(`account.freed.*${accounts[1].public}`));
+    const shop = { password: (await account.user('device', { bearer_token: true })).jwt };
+    const publisher = await join(nodes[0], 'device', shop);
+    publisher.publish('r/a', '1', RETAIN);
+    await publisher.sync();
+    publisher.close();
     const device = await join(nodes[1], 'device', shop);
     await device.subscribe('r/#');
     assert.equal(describe(await device.next()), 'r/a=1');

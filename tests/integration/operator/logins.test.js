@@ -413,18 +413,14 @@ it('fetches an account once for all waiting logins, and creates none for invente
     web.closeAllConnections();
 });
 
-it('loads the account of a remote at the start, and loads a freed account again', async () => {
+it('loads the account of a remote at the start', async () => {
     const operator = await Operator.create();
     const edge = await operator.account('edge', { mappings: { old: [{ subject: 'new', weight: 100 }] } });
-    const [core, rare] = [await operator.account('core'), await operator.account('rare', { limits: { payload: 1 } })];
+    const core = await operator.account('core');
     fs.writeFileSync(file('leaf.creds'), (await core.user('leaf')).creds);
     const hub = await operatorNode(() => operator.config());
-    const leaf = await operatorNode(() => `${operator.config()}account_idle_time: "100ms"`,
+    const leaf = await operatorNode(() => operator.config(),
         `{ url: "nats://127.0.0.1:${hub.leafPort}", account: ${edge.public}, credentials: "${file('leaf.creds')}" }`);
-    for (let round = 0; round < 2; round++) {
-        assert.match(await (await join(leaf.port, await rare.user('ann'))).ask('PUB a 2\r\n'), /Maximum Payload Violation/);
-        await until(async () => !(await leaf.accounts()).includes(rare.public));
-    }
     const [atHub, atLeaf] = [await join(hub.port, await core.user('bob')), await join(leaf.port, await edge.user('eve'))];
     await atLeaf.ask('SUB new 1\r\n');
     await until(async () => await atHub.ask('PUB old 0\r\n\r\n') && atLeaf.text.includes('MSG new 1 0'));

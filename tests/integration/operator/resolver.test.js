@@ -266,7 +266,7 @@ describe('resolver', { concurrency: 4 }, () => {
     it('with MEMORY, keeps a push until the next reload', async (t) => {
         const shop = await newAccount('shop');
         const preload = [operator.system, { ...shop }];
-        const node = await operatorServer(t, operator, { resolver: 'MEMORY', preload, text: 'account_idle_time: "10ms"' });
+        const node = await operatorServer(t, operator, { resolver: 'MEMORY', preload });
         await revoke(shop, shop.ann);
         const unknown = await newAccount('unknown');
         assert.equal((await node.admin.push(unknown.jwt, unknown.public)).data.message, 'jwt update skipped');
@@ -275,7 +275,6 @@ describe('resolver', { concurrency: 4 }, () => {
         assert.equal(await isAccepted(t, node, shop.ann), false);
         node.reload(preload);
         await until(() => isAccepted(t, node, shop.ann), 'the preload applies');
-        await until(async () => !(await (await node.fetch('accountz')).text()).includes(shop.public), 'the account is freed');
         assert.equal((await node.admin.push(shop.jwt, shop.public)).data.message, 'jwt updated');
         assert.equal(await isAccepted(t, node, shop.ann), false);
         node.reload(preload);

@@ -45,6 +45,16 @@ describe('resolver with a URL', { concurrency: 3 }, () => {
         await until(() => isAccepted(t, node, shop.ann), 'the user is accepted');
     });
 
+    it('accepts the users of an account without connections while the URL fails', async (t) => {
+        const shop = await accountWithUsers(operator, 'shop');
+        let requests = 0;
+        const node = await nodeWithResolver(t, await startUrl(t, (_, response) => (++requests === 1 ? response.end(shop.jwt) : response.destroy())));
+        assert.equal(await isAccepted(t, node, shop.ann), true);
+        await until(async () => (await node.page('connz')).num_connections === 0, 'the client has left');
+        assert.equal(await isAccepted(t, node, shop.bob), true);
+        assert.equal(requests, 1);
+    });
+
     // The token of "shop" is slow. The local account is that one, or imports from it.
     async function connectsAfterToken(t, isImported) {
         const shop = await operator.account('shop', { exports: [{ name: 'a', subject: 'a', type: 'stream' }] });

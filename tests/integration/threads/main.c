@@ -2,7 +2,6 @@
 #include "lib/base/clock.h"
 #include "tests/integration/threads/clients.h"
 #include "tests/integration/threads/nodes.h"
-#include "tests/integration/threads/nomads.h"
 #include "tests/integration/threads/proxy.h"
 #include "tests/integration/threads/require.h"
 #include "tests/integration/threads/traffic.h"
@@ -235,8 +234,6 @@ int main(void)
     lost_at_start = nodes_count_lost().total;
     for (unsigned long long i = 0; i < cycles; i++) {
         open_lanes();
-        if (i == 0)
-            nomads_wander(run_round);
         traffic_flood();
         run_rounds(FEW_ROUNDS);
         wait_for_messages();

@@ -37,7 +37,7 @@ static const char hub_config[] =
     "    last_value: [ \"t.value.>\", { subject: \"t.history.>\", keep: 100000 } ]\n"
     "    work_queues: [ { subject: \"t.job.>\", group: workers, max_in_flight: 16, max_work: 1h,\n"
     "                     max_wait: 10m, max_pending: 60mb } ] }\n"
-    "  MILL { users: [ { user: mill, password: mill }, { user: nomad, password: nomad } ] }\n"
+    "  MILL { users: [ { user: mill, password: mill } ] }\n"
     "  WEB {\n"
     "    users: [ { user: web, password: web } ]\n"
     "    imports: [ { stream: { account: SHOP, subject: \"exported.>\" }, prefix: shop }\n"
@@ -52,7 +52,6 @@ struct test_node {
 };
 
 static struct test_node nodes[NODES];
-static const char *idle_time = "0s";
 
 /* --- running functions on a node ------------------------------------------------------------- */
 
@@ -97,8 +96,7 @@ static void write_config(unsigned index, const char *lanes)
 
     require(file != NULL, "cannot write %s", nodes[index].path);
     nodes[index].lanes = lanes;
-    fprintf(file, "server_name: n%u, account_idle_time: \"%s\"\n%s", index, idle_time,
-            common_config);
+    fprintf(file, "server_name: n%u\n%s", index, common_config);
     if (index == LEAF) {
         fprintf(file,
                 "accounts { SHOP { users: [ { user: shop, password: shop } ] }\n"
@@ -247,36 +245,6 @@ void nodes_set_lanes(unsigned index, const char *lanes)
     unlink(nodes[index].path);
 }
 
-void nodes_set_idle_time(const char *duration)
-{
-    idle_time = duration;
-    for (unsigned i = 0; i < HUB_NODES; i++) {
-        write_config(i, nodes[i].lanes);
-        call_node(i, (struct call){.act = reload});
-        unlink(nodes[i].path);
-    }
-}
-
-static void move_nomads(struct node *node, void *name)
-{
-    struct account *account = broker_account(&node->broker, bytes_of_str(name));
-
-    for (unsigned i = 0; i < SHARDS; i++) {
-        for (struct peer *p = node->workers[i].shard.peers; p != NULL; p = p->next) {
-            struct client *c = client_of(p);
-
-            if (c != NULL && c->login.user != NULL && strcmp(c->login.user->name, "nomad") == 0)
-                require(client_join(c, account) == STATUS_OK, "a nomad cannot move");
-        }
-    }
-}
-
-void nodes_move_nomads(char *account)
-{
-    for (unsigned i = 0; i < HUB_NODES; i++)
-        call_node(i, (struct call){.act = move_nomads, .arg = account, .stops_workers = true});
-}
-
 /* --- looking at the nodes -------------------------------------------------------------------- */
 
 struct links {
@@ -325,20 +293,6 @@ uint64_t nodes_count_pauses(void)
 
     for (unsigned i = 0; i < NODES; i++)
         call_node(i, (struct call){.act = add_pauses, .arg = &sum, .stops_workers = true});
-    return sum;
-}
-
-static void add_freed(struct node *node, void *sum)
-{
-    *(uint64_t *)sum += node->broker.accounts.freed;
-}
-
-uint64_t nodes_count_freed(void)
-{
-    uint64_t sum = 0;
-
-    for (unsigned i = 0; i < HUB_NODES; i++)
-        call_node(i, (struct call){.act = add_freed, .arg = &sum});
     return sum;
 }
 

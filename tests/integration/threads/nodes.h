@@ -35,15 +35,6 @@ void nodes_move_connections(unsigned index, struct random *random, struct move_c
 /* Reloads a node of the cluster with this value of cluster.lanes, unless it has that value. Keeps the pointer. */
 void nodes_set_lanes(unsigned index, const char *lanes);
 
-/* Reloads the cluster with this account_idle_time. Keeps the pointer. */
-void nodes_set_idle_time(const char *duration);
-
-/* Puts the clients of the user "nomad" into this account. They must have no subscriptions. */
-void nodes_move_nomads(char *account);
-
-/* Returns how many accounts the cluster has freed. */
-uint64_t nodes_count_freed(void);
-
 /* Returns 0 if a route or the leaf connection is missing. Otherwise returns a number that changes whenever one of them
  * is replaced. */
 uint64_t nodes_identify_links(void);

@@ -266,20 +266,6 @@ Test(lists, invalid_parameters_get_the_errors_of_nats_server)
 
 /* --- /subsz ------------------------------------------------------------------------------------ */
 
-Test(lists, subsz_totals_do_not_fall_when_an_account_is_freed)
-{
-    struct account *shop = broker_account(&fixture.broker, bytes_of_str("shop"));
-    struct client *c = join(0);
-
-    cr_assert_eq(client_join(c, shop), STATUS_OK);
-    say(c, "SUB a 1\r\nSUB b 2\r\n");
-    leave(c);
-    accounts_free(&fixture.broker.accounts, shop);
-    expect_number(get_json("/subsz"), "num_inserts", 2);
-    expect_number(get_json("/subsz"), "num_removes", 2);
-    expect_number(get_json("/subsz?acc=$G"), "num_inserts", 0);
-}
-
 Test(lists, subsz_counts_and_lists_subscriptions)
 {
     const json_t *page;

@@ -1,7 +1,9 @@
 #include "node/broker/account/accounts.h"
 
+#include "lib/base/minmax.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/beside_b.h"
+#include "tests/unit/features/values/store_probe.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -81,6 +83,23 @@ Test(accounts, number_of_accounts_is_limited)
     cr_expect_null(get_account("one.more"));
     cr_expect_not_null(get_account("a77"), "existing accounts are still found");
     accounts_check(&fixture.broker.accounts);
+}
+
+Test(accounts, walks_cover_several_pages)
+{
+    enum { COUNT = 3 * ACCOUNTS_PER_PAGE };
+    unsigned all = 0;
+    unsigned local = 0;
+
+    for (int i = 0; i < COUNT; i++)
+        cr_assert_not_null(get_account(text_of("a%d", i)));
+    join_account(0, "a1400");
+    for (struct account *a = fixture.broker.accounts.first; a != NULL; a = accounts_next(a))
+        all++;
+    for (struct account *a = fixture.broker.accounts.first; a != NULL; a = accounts_next_local(a))
+        local++;
+    cr_expect_eq(all, 2 + COUNT);
+    cr_expect_eq(local, 3);
 }
 
 /* ---- isolation ---- */
@@ -321,6 +340,27 @@ Test(accounts_over_routes, lost_route_removes_its_interest_in_all_accounts)
     cr_expect_eq(fixture.broker.system.interest.entry_count, 0);
     say(shop, "SUB in 1\r\nPUB foo in 0\r\n\r\n");
     cr_expect_eq(count_of(heard(shop), "NATS/1.0 503"), 1);
+}
+
+Test(accounts_over_shards, removed_account_releases_its_values_and_jobs_and_others_keep_theirs)
+{
+    const char *rules = "{ last_value: { subject: a, keep: 5 }, work_queues: { subject: j, group: "
+                        "w, max_wait: 30s } }";
+    struct client *c;
+
+    configure(text_of("accounts { first %s, shop %s, last %s }", rules, rules, rules));
+    c = join_account(1, "shop");
+    say(c, "PUB a 5\r\nlarge\r\nPUB j 1\r\n1\r\n");
+    leave(c);
+    say(join_account(1, "last"), "PUB a 1\r\n2\r\n");
+    configure(text_of("accounts { first %s, last %s }", rules, rules));
+    pass(1);
+    cr_expect_eq(probe_figures(get_account("shop")).values, 0);
+    cr_expect_eq(fixture.shards[SHARD_HOME]->waiting_bytes, 0);
+    c = join_account(2, "last");
+    say(c, "PUB a 1\r\n3\r\nSUB a 1\r\n");
+    pass(2);
+    cr_expect_eq(count_of(heard(c), "\r\n3\r\n"), 1);
 }
 
 Test(accounts_over_routes, other_nodes_can_create_a_limited_number_of_accounts)

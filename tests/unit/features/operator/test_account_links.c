@@ -1,7 +1,6 @@
 /* Imports between the accounts of an operator, while their tokens change. The test plays the resolver. */
 #include "node/features/operator/account_links.h"
 
-#include "node/broker/session/idle_accounts.h"
 #include "node/features/operator/operator_state.h"
 #include "node/features/operator/resolver/resolver.h"
 #include "tests/unit/broker/auth_cases.h"
@@ -205,17 +204,6 @@ static bool exists(const char *name)
     return accounts_find(&fixture.broker.accounts, bytes_of_str(test_key(name))) != NULL;
 }
 
-static void free_unused(void)
-{
-    struct idle_accounts idle = {0};
-
-    for (int looks = 0; looks < 2;) {
-        wait_for(0.1);
-        looks += idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
-        idle_accounts_free(&idle, fixture.shards, SHARDS);
-    }
-}
-
 /* --- loading ---------------------------------------------------------------------------------- */
 
 Test(account_links, the_first_request_of_an_account_passes_a_whole_chain)
@@ -372,7 +360,7 @@ Test(account_links, an_import_ends_when_the_limits_of_the_exporter_forbid_its_ex
     cr_expect_str_empty(heard(shop));
 }
 
-Test(account_links, a_flawed_importer_no_longer_counts_when_it_is_freed)
+Test(account_links, a_flawed_importer_no_longer_counts_when_it_is_deleted)
 {
     const struct loaded_accounts *all = loaded_accounts_of(fixture.shards[SHARD_HOME]);
 
@@ -380,7 +368,7 @@ Test(account_links, a_flawed_importer_no_longer_counts_when_it_is_freed)
     push_with("Aweb", "", test_json("'signing_keys':['none'],'imports':[%s]", both("Ashop", "a")));
     leave(log_in(1, "Aweb", ""));
     cr_assert_eq(all->flawed_count, 1);
-    free_unused();
+    listener.removed(listener.arg, test_key("Aweb"), true);
     cr_expect_eq(all->flawed_count, 0);
 }
 
@@ -428,44 +416,7 @@ Test(account_links, an_exporter_with_endless_chains_takes_nothing_from_other_imp
     cr_expect_gt(fixture.broker.losses.by_reason[LOSS_IMPORT_FAILED], 0);
 }
 
-/* --- freeing ---------------------------------------------------------------------------------- */
-
-Test(account_links, exporters_stay_while_an_importer_is_in_use_and_a_cycle_is_freed_afterwards)
-{
-    struct client *web;
-
-    push("Aa", test_json("%s,%s", both("Ab", "b"), both("Aunknown", "u")));
-    push("Ab", test_json("%s,%s", both("Aa", "a"), both("Ab", "self")));
-    push("Aweb", both("Aa", "b"));
-    web = log_in(1, "Aweb", "");
-    free_unused();
-    free_unused();
-    cr_expect(exists("Aa") && exists("Ab"));
-    leave(web);
-    free_unused();
-    cr_expect(!exists("Aweb") && !exists("Aa") && !exists("Ab"));
-    cr_expect_eq(table_count(&loaded_accounts_of(fixture.shards[SHARD_HOME])->by_key), 0);
-}
-
-Test(account_links, an_importer_that_outlives_its_exporter_loads_it_again)
-{
-    struct account *account;
-    struct client *web;
-
-    push("Ashop", "");
-    push("Aweb", both("Ashop", "a"));
-    web = log_in(1, "Aweb", "");
-    account = web->account;
-    leave(web);
-    account->is_idle = true;
-    account_links_sweep(fixture.shards[SHARD_HOME]);
-    account_ref(account);
-    free_unused();
-    account_unref(account);
-    cr_assert(exists("Aweb") && !exists("Ashop"));
-    web = log_in(1, "Aweb", "SUB a 1\r\n");
-    cr_expect_eq(arrivals(log_in(2, "Ashop", ""), "a", web), 1);
-}
+/* --- rules, and lack of memory ---------------------------------------------------------------- */
 
 static void start_with_rules(void)
 {
@@ -498,26 +449,15 @@ static size_t count_kept(const char *name)
     return count;
 }
 
-Test(account_rules, rules_keep_only_an_account_that_has_values_or_jobs)
+Test(account_rules, an_account_without_clients_keeps_its_values_and_jobs)
 {
-    push("Avalue", "");
-    push("Ajob", "");
-    push("Aempty", both("Avalue", "b"));
-    leave(log_in(1, "Avalue", "PUB a 1\r\n1\r\n"));
-    leave(log_in(1, "Ajob", "PUB j 1\r\n1\r\n"));
-    leave(log_in(1, "Aempty", ""));
-    free_unused();
-    leave(log_in(1, "Aempty", "PUB a 1\r\n1\r\n"));
-    cr_expect_eq(count_kept("Aempty"), 1, "it has got its rules again");
-    push("Aother", "");
-    leave(log_in(1, "Aother", ""));
-    free_unused();
-    free_unused();
-    cr_expect_not(exists("Aother"));
-    cr_expect_eq(count_kept("Avalue") + count_kept("Ajob"), 2);
+    push("Ashop", "");
+    leave(log_in(1, "Ashop", "PUB a 1\r\n1\r\nPUB j 1\r\n1\r\n"));
+    wait_for(60);
+    cr_expect_eq(count_kept("Ashop"), 2);
 }
 
-Test(account_rules, a_deleted_account_loses_its_values_and_jobs_and_is_freed)
+Test(account_rules, a_deleted_account_loses_its_values_and_jobs)
 {
     for (int round = 0; round < 2; round++) {
         push("Ashop", "");
@@ -526,8 +466,6 @@ Test(account_rules, a_deleted_account_loses_its_values_and_jobs_and_is_freed)
         listener.removed(listener.arg, test_key("Ashop"), true);
         wait_for(0.1);
     }
-    free_unused();
-    cr_expect_not(exists("Ashop"));
 }
 
 Test(account_rules, an_expired_account_keeps_its_values_for_its_next_token)
@@ -539,7 +477,6 @@ Test(account_rules, an_expired_account_keeps_its_values_for_its_next_token)
         EXPORTS_ALL);
     leave(log_in(1, "Ashop", "PUB a 1\r\n1\r\n"));
     wait_for(7);
-    free_unused();
     push("Ashop", "");
     cr_expect_eq(count_kept("Ashop"), 1);
 }
@@ -547,12 +484,11 @@ Test(account_rules, an_expired_account_keeps_its_values_for_its_next_token)
 Test(account_links, lack_of_memory_during_a_change_leaves_no_link_behind)
 {
     bool has_failed = true;
-    struct client *web;
 
     push("Ashop", "");
     push("Abank", "");
     push("Aweb", "");
-    web = log_in(1, "Aweb", "");
+    log_in(1, "Aweb", "");
     for (uint32_t nth = 1; has_failed; nth++) {
         struct account_claims *claims;
 
@@ -564,30 +500,12 @@ Test(account_links, lack_of_memory_during_a_change_leaves_no_link_behind)
         has_failed = out_of_memory_end();
         settle();
     }
-    leave(web);
-    free_unused();
-    cr_expect_eq(table_count(&loaded_accounts_of(fixture.shards[SHARD_HOME])->by_key), 0);
-}
-
-Test(account_links, an_importer_with_a_client_stays_loaded_after_memory_ran_out)
-{
-    struct loaded_accounts *all = loaded_accounts_of(fixture.shards[SHARD_HOME]);
-    bool has_failed = true;
-
-    push("Ashop", "");
     push("Aweb", "");
-    log_in(1, "Aweb", "");
-    for (uint32_t nth = 1; has_failed; nth++) {
-        struct account_claims *claims;
+    for (size_t i = 0; i < stored_count; i++) {
+        const struct loaded_account *entry =
+            loaded_accounts_find(loaded_accounts_of(fixture.shards[SHARD_HOME]), stored[i]->key);
 
-        push("Aweb", "");
-        claims = store("Aweb", "", test_json("'imports':[%s]", both("Ashop", "a")));
-        out_of_memory_begin(nth, false);
-        listener.changed(listener.arg, claims);
-        has_failed = out_of_memory_end();
-        settle();
-        account_links_sweep(fixture.shards[SHARD_HOME]);
-        cr_assert_not_null(loaded_accounts_find(all, test_key("Aweb"))->claims, "number %u", nth);
+        cr_expect(entry == NULL || (entry->links == NULL && entry->refs == 0));
     }
 }
 

@@ -1,5 +1,4 @@
 /* Versions and the exchange of last values, line by line. tests/sim plays them between whole nodes. */
-#include "node/broker/session/idle_accounts.h"
 #include "tests/unit/features/values/value_lines.h"
 #include "tests/unit/protocols/mqtt/device.h"
 
@@ -616,21 +615,9 @@ Test(value_exchange, importing_account_gets_no_fetched_value)
     cr_expect_str_eq(bodies(c), "");
 }
 
-/* --- freed accounts --------------------------------------------------------------------------- */
+/* --- removed rules ---------------------------------------------------------------------------- */
 
-static bool is_shop_freed(void)
-{
-    for (int i = 0; i < 2; i++) {
-        struct idle_accounts idle = {0};
-
-        settle();
-        idle_accounts_scan(&idle, fixture.shards[SHARD_HOME]);
-        idle_accounts_free(&idle, fixture.shards, fixture.shard_count);
-    }
-    return accounts_find(&fixture.broker.accounts, bytes_of_str("shop")) == NULL;
-}
-
-Test(value_exchange, account_is_freed_during_its_exchange_and_later_lines_are_still_answered)
+Test(value_exchange, account_loses_its_rules_during_its_exchange_and_later_lines_are_still_answered)
 {
     struct fake_route *b;
 
@@ -640,7 +627,7 @@ Test(value_exchange, account_is_freed_during_its_exchange_and_later_lines_are_st
     settle();
     cr_assert(is_asked(b));
     configure("");
-    cr_assert(is_shop_freed());
+    settle();
     fake_route_heard(b);
     fake_route_say(b, "LVSYNC shop DONE 0\r\nLVSYNC shop WANT all 0\r\nLVSYNC shop CHECK 7\r\n");
     cr_expect_str_eq(fake_route_heard(b), "LVSYNC shop HAVE reply 0 0\r\nLVSYNC shop GOT 7\r\n");

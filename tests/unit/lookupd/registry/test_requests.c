@@ -148,12 +148,3 @@ Test(requests, dropped_request_to_a_leaf_node_calls_nobody)
     requests_drop(&fixture.registry, fixture.registry.requests.newest);
     cr_expect_str_eq(calls, "");
 }
-
-Test(requests, inbox_is_renewed_in_an_account_that_the_node_may_have_freed)
-{
-    static const char key[] = "ADYCF3KNYSLCMXWUZ56FZX3WAFSCSO4P7CUUZR33CN6RUAAN6SBKMRF6";
-    struct server *a = server_registers_with("a", "shop", NATTER);
-
-    ask_in(a, key);
-    cr_expect_eq(count_of(ask_in(a, key), "RS+ "), 1);
-}
