@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "node/features/operator/account_links.h"
 #include "node/features/operator/claims/operator.h"
+#include "node/features/operator/claims/user_claims.h"
 #include "node/features/operator/operator_state.h"
 #include "node/features/operator/resolver/resolver.h"
 
@@ -305,13 +306,26 @@ static void fetch(struct loaded_account *entry, uint64_t network)
         entry->refs++;
 }
 
+/* Anybody can sign a user token that names an account's public key, and an account stays once it is created. So a login
+ * creates one only if a key of that account has signed the user's token. */
+static bool may_create(const struct loaded_account *entry, const struct account_claims *claims)
+{
+    for (const struct account_waiter *w = entry->waiters; w != NULL; w = w->next) {
+        if (user_claims_is_signer(claims, w->issuer))
+            return true;
+    }
+    return entry->is_needed;
+}
+
 static void on_fetched(void *all, const char *key, struct account_claims *claims,
                        const char *reason)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
     entry->is_fetching = false;
-    if (claims != NULL ? lacks_token(entry) : entry->claims == NULL) {
+    if (claims != NULL && entry->account == NULL && !may_create(entry, claims)) {
+        call_waiters(entry, "the issuer is not a signing key of the account");
+    } else if (claims != NULL ? lacks_token(entry) : entry->claims == NULL) {
         struct account_claims *provisional = claims == NULL ? new_provisional(entry) : NULL;
         const char *refusal = set_claims(entry, claims != NULL ? claims : provisional, false);
 
@@ -367,8 +381,8 @@ static void on_deadline(struct deadline *deadline, uint64_t now_ns)
     fetch(entry, 0);
 }
 
-struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
-                                           uint64_t network)
+static struct loaded_account *ref_and_fetch(struct loaded_accounts *all, const char *key,
+                                            uint64_t network)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
@@ -390,6 +404,16 @@ struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const ch
     return NULL;
 }
 
+struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const char *key,
+                                           uint64_t network)
+{
+    struct loaded_account *entry = ref_and_fetch(all, key, network);
+
+    if (entry != NULL)
+        entry->is_needed = true;
+    return entry;
+}
+
 void loaded_accounts_load(struct shard *home, const char *key)
 {
     struct loaded_account *entry =
@@ -402,7 +426,7 @@ void loaded_accounts_load(struct shard *home, const char *key)
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter)
 {
-    struct loaded_account *entry = loaded_accounts_ref(all, key, network);
+    struct loaded_account *entry = ref_and_fetch(all, key, network);
 
     if (entry == NULL)
         return false;

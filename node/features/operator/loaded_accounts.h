@@ -30,6 +30,7 @@ struct loaded_account;
 /* A login that waits for an account. */
 struct account_waiter {
     struct account_waiter *next;
+    char issuer[NKEY_TEXT_LEN + 1]; /* the key that has signed the user's token */
     /* Called once. If entry->claims is NULL, the account cannot be used, and <reason> says why. */
     void (*done)(struct account_waiter *waiter, struct loaded_account *entry, const char *reason);
 };
@@ -72,8 +73,8 @@ struct loaded_account {
     /* The system account, or that of a leaf remote: it is fetched until it has a token. This is not
      * resolver_pinned_accounts. */
     bool is_pinned;
-    bool
-        is_removed; /* it was deleted or withdrawn, and gets no rules of last_value or work_queues */
+    bool is_needed; /* by the node itself, an importer or another node; not only by logins */
+    bool is_removed; /* it was deleted, and gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */
     bool is_changed;
@@ -118,6 +119,7 @@ struct loaded_account *loaded_accounts_ref(struct loaded_accounts *all, const ch
 void loaded_accounts_unref(struct loaded_account *entry);
 
 /* Like loaded_accounts_ref(), but keeps the entry only until it has called the <waiter>, which may be at once.
+ * It creates the account only if the waiter's <issuer> may sign its users.
  * <network> is that of the peer. Returns false if <key> is invalid or memory runs out. */
 bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t network,
                           struct account_waiter *waiter);

@@ -163,6 +163,7 @@ static void on_at_home(struct task *task, struct shard *home)
  * CONNECT again, which cannot change meanwhile, and so needs no second check of its signature. */
 static void wait_for_account(struct operator_login *l, struct shard *shard)
 {
+    snprintf(l->waiter.issuer, sizeof l->waiter.issuer, "%s", l->claims.jwt.issuer);
     nats_jwt_fini(&l->claims.jwt);
     if (l->source == TOKEN_OF_CONNECT) {
         secret_free(l->token);
