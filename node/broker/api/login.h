@@ -44,10 +44,15 @@ struct peer *shard_find(const struct shard *shard, uint64_t cid);
  * task until one of the two has happened. A second call replaces the task. */
 void login_wait(struct peer *p, struct slow_task *task);
 
+/* Whether the node has memory for this new connection. If not, this counts and logs the refusal, and the caller closes
+ * the peer with STATUS_NODE_FULL. */
+bool login_has_memory(struct peer *p);
+
 /* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
  *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
+ *   STATUS_NODE_FULL      the node has no room for its account. The caller logs that
  *   STATUS_AUTH_UNAVAILABLE
  *                         the check was not completed. Only nats.py gets an error, because other libraries give up
  *                         after two. It counts as no failed login */

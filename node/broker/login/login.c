@@ -386,6 +386,8 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
         return STATUS_TOO_MANY_CONNECTIONS;
     if (result == STATUS_AUTH_UNAVAILABLE)
         return refuse_unavailable(p, reason);
+    if (result == STATUS_NODE_FULL)
+        return result;
     current = result == STATUS_OK ? find_current(p, user) : NULL;
     if (result == STATUS_OK && current == NULL && user != NULL && user->kind == AUTH_JWT)
         /* A reload has changed what the node reads from tokens, so the client must connect again. */

@@ -167,17 +167,16 @@ bool login_enter_address(struct peer *p, uint64_t network);
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);
 
-/* Whether the node has memory for a new connection, whose user is known. If not, this counts and logs the refusal, and
- * the caller closes the peer with STATUS_NODE_FULL.
+/* For login_has_memory() in api/login.h.
  *
  * The limits are in percent of the node's budget, for the memory that stays when no message waits. The system account
  * always gets in. A leaf node serves many clients, so its limit is above all those for clients. */
 #define FULL_FOR_END_USERS_PERCENT 75
 #define FULL_FOR_BACKENDS_PERCENT 80
 #define FULL_FOR_LEAFS_PERCENT 110
-bool login_has_memory(struct peer *p);
 
-/* The same for a further subscription of a client, since many small leaks can fill a node, too. It logs a refusal. */
+/* Like login_has_memory(), for a further subscription of a client, since many small leaks can fill a node, too.
+ * It logs a refusal. */
 #define FULL_FOR_SUBSCRIPTIONS_PERCENT 95
 bool login_has_memory_to_subscribe(const struct peer *p);
 

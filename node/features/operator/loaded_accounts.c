@@ -77,9 +77,12 @@ static void free_removed(struct loaded_accounts *all)
     }
 }
 
-bool loaded_accounts_is_outage(const char *reason)
+enum status loaded_accounts_status_of(const char *reason)
 {
-    return reason == resolver_no_answer || reason == no_room || reason == node_stops;
+    if (reason == no_room)
+        return STATUS_NODE_FULL;
+    return reason == resolver_no_answer || reason == node_stops ? STATUS_AUTH_UNAVAILABLE
+                                                                : STATUS_NOT_AUTHORIZED;
 }
 
 static void call_waiters(struct loaded_account *entry, const char *reason)
@@ -276,10 +279,14 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
         reason = "the account's token has expired, or is not valid yet";
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = account_load(entry->all->home, entry->key, &entry->load);
-        if (entry->account == NULL)
+        entry->all->is_full = entry->account == NULL;
+        if (entry->account == NULL) {
             reason = no_room;
-        else
+            log_ratelimited(LOG_ERROR, "account.refused", "account=%s reason=\"%s\"", entry->key,
+                            reason);
+        } else {
             account_view(entry->account).states[operator_slot] = entry;
+        }
     }
     claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL && entry->account != NULL)

@@ -35,9 +35,9 @@ struct account_waiter {
     void (*done)(struct account_waiter *waiter, struct loaded_account *entry, const char *reason);
 };
 
-/* Whether such a <reason> is a failure of the node or its resolver, which says nothing about the account. Pass the
- * pointer that done() has received, and not a copy of the text. */
-bool loaded_accounts_is_outage(const char *reason);
+/* Returns the status for login_answer() that belongs to such a <reason>. Pass the pointer that done() has received, and
+ * not a copy of the text. */
+enum status loaded_accounts_status_of(const char *reason);
 
 /* A zeroed struct is that of a node without an operator. */
 struct loaded_accounts {
@@ -49,6 +49,7 @@ struct loaded_accounts {
     struct loaded_account *removed;
     struct task task; /* applies these changes, and frees these entries */
     bool is_task_sent;
+    bool is_full;     /* the node had no room for the latest new account */
     int flawed_count; /* entries whose claims have a <flaw> */
 };
 

@@ -23,7 +23,7 @@ struct operator_login {
     struct user_claims claims;
     char key[NKEY_TEXT_LEN + 1]; /* of its account */
     struct account *account;     /* the account that it has waited for; or NULL */
-    bool is_unavailable;         /* the node cannot tell whether its account exists */
+    enum status failure;         /* the answer if the account cannot be used */
     char refusal[160];           /* for the log; or empty */
 };
 
@@ -123,8 +123,7 @@ static void on_back_from_home(struct task *task, struct shard *shard)
             NATS_JWT_USER);
     }
     if (reason != NULL) {
-        end_login(l, shard, l->is_unavailable ? STATUS_AUTH_UNAVAILABLE : STATUS_NOT_AUTHORIZED,
-                  NULL, reason);
+        end_login(l, shard, l->failure, NULL, reason);
     } else {
         admit_to_account(l, p, account);
     }
@@ -136,11 +135,12 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
     struct operator_login *l =
         (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
 
-    l->is_unavailable = entry->claims == NULL && loaded_accounts_is_outage(reason);
-    if (entry->claims != NULL)
+    if (entry->claims != NULL) {
         l->account = entry->account;
-    else
+    } else {
+        l->failure = loaded_accounts_status_of(reason);
         snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
+    }
     task_send(entry->all->home, &l->slow.task, l->shard);
 }
 
@@ -154,7 +154,8 @@ static void on_at_home(struct task *task, struct shard *home)
         loaded_accounts_need(loaded_accounts_of(home), l->key, l->slow.network, &l->waiter))
         return;
     snprintf(l->refusal, sizeof l->refusal, "out of memory");
-    l->is_unavailable = nkey_is_valid(NKEY_ACCOUNT, l->key);
+    if (nkey_is_valid(NKEY_ACCOUNT, l->key))
+        l->failure = STATUS_AUTH_UNAVAILABLE;
     task_send(home, task, l->shard);
 }
 
@@ -219,6 +220,9 @@ static void on_token_read(struct task *task, struct shard *shard)
         end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
     else if (claims != NULL)
         admit_to_account(l, p, claims);
+    else if (!login_has_memory(
+                 p)) /* checked first, since the account would outlast a later refusal */
+        end_login(l, shard, STATUS_NODE_FULL, NULL, NULL);
     else
         wait_for_account(l, shard);
 }
@@ -235,6 +239,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         .cid = login_view(p).cid,
         .shard = shard_view(login_view(p).shard).index,
         .source = source,
+        .failure = STATUS_NOT_AUTHORIZED,
         .token = bytes_dup(bytes_of_str(token)),
         .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
     if (l->token == NULL || (signature != NULL && l->signature == NULL)) {

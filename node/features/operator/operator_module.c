@@ -124,6 +124,8 @@ static const char *find_problem(const struct shard *home)
 {
     const char *problem = resolver_find_problem(loaded_accounts_of(home)->resolver);
 
+    if (loaded_accounts_of(home)->is_full)
+        return "The node has no room for more accounts. A restart frees the unused ones.";
     if (problem != NULL || loaded_accounts_of(home)->flawed_count == 0)
         return problem;
     return "Part of an account JWT is unusable. Search the node's log for \"resolver.unusable\".";

@@ -5,8 +5,8 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { freePort, tcpResponse, until } = require('../../support/harness');
 const mqtt = require('../../support/js/mqtt.js');
-const { Key, Operator, signToken } = require('../../support/js/operator.js');
-const { ask, isAccepted, login, operatorServer } = require('../../support/js/resolvers.js');
+const { Key, Operator, payloadOf, signToken } = require('../../support/js/operator.js');
+const { ask, isAccepted, login, newDirectory, operatorServer, writeTokens } = require('../../support/js/resolvers.js');
 
 const countAccounts = async (node) => Number((await node.metrics()).match(/^natter_accounts (\d+)/m)[1]);
 
@@ -79,4 +79,27 @@ it('nobody creates an account without credentials, on any port', async (t) => {
 
     assert.equal(await isAccepted(t, node, await shop.user('ann', {}, { signer })), true);
     assert.equal(await countAccounts(node), before + 1);
+});
+
+it('accounts without clients fill the base memory, and the node then refuses new ones', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const operator = await Operator.create();
+    const dir = newDirectory();
+    const node = await operatorServer(t, operator, { dir, text: 'max_memory: 60mb' });
+    const tryLargeAccount = async () => {
+        const account = await operator.account('large');
+        account.jwt = signToken({ ...payloadOf(account.jwt), padding: 'x'.repeat(400_000) }, operator.key);
+        writeTokens(dir, [account]);
+        return login(t, node, await account.user('ann')).then((nc) => nc.close().then(() => 'accepted'), (error) => error.message);
+    };
+
+    await until(async () => await tryLargeAccount() !== 'accepted', 'the node is full');
+    await node.logs(/memory.full/);
+    // The node may still return some memory to the system, and then has room for a few more.
+    await until(async () => {
+        const before = await countAccounts(node);
+        const result = await tryLargeAccount();
+        assert.match(result, /accepted|maximum connections exceeded/);
+        return result !== 'accepted' && await countAccounts(node) === before;
+    }, 'a refused login loads no account');
+    assert.equal(await isAccepted(t, node, operator.admin), true);
 });

@@ -247,6 +247,17 @@ Test(account_links, an_unknown_exporter_is_fetched_again)
     cr_expect(exists("Ashop"));
 }
 
+Test(account_links, a_node_at_its_limit_refuses_new_accounts_and_serves_the_others)
+{
+    push("Ashop", "");
+    push("Aweb", "");
+    leave(log_in(1, "Ashop", ""));
+    fixture.broker.accounts.count_max = fixture.broker.accounts.count;
+    cr_expect_eq(count_of(heard(begin_login(2, "Aweb")), "-ERR 'maximum connections exceeded'"), 1);
+    cr_expect(!exists("Aweb"));
+    log_in(1, "Ashop", "");
+}
+
 /* --- changes ---------------------------------------------------------------------------------- */
 
 Test(account_links, subscriptions_follow_a_change_at_the_far_end_of_a_chain)
