@@ -63,6 +63,19 @@ describe('resolver', { concurrency: 4 }, () => {
         assert.equal(await next.admin.lookup('/etc/passwd'), '');
     });
 
+    for (const resolver of [undefined, 'MEMORY']) {
+        it(`refuses a push that is not valid yet, and keeps the clients (${resolver ?? 'full'})`, async (t) => {
+            const shop = await newAccount('shop');
+            const node = await operatorServer(t, operator, { resolver, preload: [operator.system, shop] });
+            const ann = await login(t, node, shop.ann);
+            const { error } = await node.admin.push(signToken({ ...payloadOf(shop.jwt), nbf: FUTURE }, operator.key), shop.public);
+            assert.equal(error?.description, 'jwt update resulted in error - the token is not valid yet');
+            await ann.flush();
+            assert.equal(await isAccepted(t, node, shop.bob), true);
+            if (resolver === undefined) assert.equal(storedToken(node.dir, shop), shop.jwt);
+        });
+    }
+
     it('takes its first pushes with an empty directory', async (t) => {
         const shop = await newAccount('shop');
         const node = await operatorServer(t, operator, { preload: [] });

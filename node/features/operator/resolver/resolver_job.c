@@ -1,5 +1,6 @@
 #include "node/features/operator/resolver/resolver_job.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "node/features/operator/claims/account_claims.h"
 
@@ -27,6 +28,10 @@ bool resolver_job_read(struct resolver_job *job, struct bytes token)
     struct nats_jwt jwt;
 
     job->error = resolver_job_peek(job, token, &jwt);
+    /* The push would replace the valid token at once, and lock the account's users out until this one begins. */
+    if (job->error == NULL && job->kind == JOB_UPDATE &&
+        jwt.begins_s > (int64_t)(clock_wall_ns() / CLOCK_NS_PER_SEC))
+        job->error = "the token is not valid yet";
     nats_jwt_fini(&jwt);
     /* So far the token only claims to have a trusted issuer. account_claims_read() verifies the signature. */
     if (job->error != NULL || (job->claims = account_claims_read(token, &job->error)) == NULL)

@@ -79,7 +79,8 @@ struct resolver_job {
  * otherwise the reason. Fills in a key that is "". Call nats_jwt_fini() in any case. */
 const char *resolver_job_peek(struct resolver_job *job, struct bytes token, struct nats_jwt *jwt);
 
-/* Sets <claims> or <error>. True if a trusted key has signed the token for this account. */
+/* Sets <claims> or <error>. True if a trusted key has signed the token for this account. An UPDATE also fails
+ * if the token is not valid yet. */
 bool resolver_job_read(struct resolver_job *job, struct bytes token);
 
 /* In resolver.c, on the home shard: ends a request to the URL or to other servers. <token> is empty if they have
