@@ -59,21 +59,27 @@ static void rest(struct password_thread *thread, uint64_t ns)
     pthread_mutex_unlock(&thread->lock);
 }
 
-static bool has_digest(const struct fair_item *item, const void *digest)
+/* All unknown users have the same decoy hash. If different names shared a wrong result, two of them would be refused
+ * faster if neither exists. */
+static bool has_same_result(const struct fair_item *item, const void *key)
 {
-    return memcmp(&((const struct password_check *)item)->digest, digest,
-                  sizeof(struct password_digest)) == 0;
+    const struct password_check *waiting = (const struct password_check *)item;
+    const struct password_check *checked = key;
+
+    return memcmp(&waiting->digest, &checked->digest, sizeof checked->digest) == 0 &&
+           (checked->result == PASSWORD_RIGHT || text_equal(waiting->name, checked->name));
 }
 
-/* Remembers a right password. Returns the waiting checks of the same password, linked by <next>. */
-static struct fair_item *remember(struct password_thread *thread,
-                                  const struct password_digest *digest)
+/* Remembers the password if it is right. Returns the waiting checks that have the same result, linked by <next>. */
+static struct fair_item *share_result(struct password_thread *thread,
+                                      const struct password_check *check)
 {
     struct fair_item *same;
 
     pthread_mutex_lock(&thread->lock);
-    known_passwords_add(&thread->known, digest);
-    same = fair_queue_take_all(&thread->queue, has_digest, digest);
+    if (check->result == PASSWORD_RIGHT)
+        known_passwords_add(&thread->known, &check->digest);
+    same = fair_queue_take_all(&thread->queue, has_same_result, check);
     pthread_mutex_unlock(&thread->lock);
     return same;
 }
@@ -88,11 +94,13 @@ static void *check_passwords(void *arg)
         bool is_right = check->verify != NULL ? check->verify(check)
                                               : password_fits_hash(check->hash, check->given);
         uint64_t spent_ns = clock_thread_ns() - before_ns;
-        struct fair_item *same =
-            is_right && check->verify == NULL ? remember(thread, &check->digest) : NULL;
+        enum password_result result = is_right ? PASSWORD_RIGHT : PASSWORD_WRONG;
+        struct fair_item *same;
 
-        finish(check, is_right ? PASSWORD_RIGHT : PASSWORD_WRONG);
-        finish_all(same, PASSWORD_RIGHT);
+        check->result = result;
+        same = check->verify == NULL ? share_result(thread, check) : NULL;
+        check->done(check); /* may free it */
+        finish_all(same, result);
         if (!is_right && thread->rest > 0)
             rest(thread, spent_ns * thread->rest);
     }

@@ -9,7 +9,8 @@
  * clients by one check at most, and a thousand for one user delay other users at that address by one.
  *
  * A password that has fitted its hash is remembered (known_passwords.h), and then accepted at once. So a thousand
- * clients with the same password need one check. A wrong password always takes a full one.
+ * clients with the same password need one check. A wrong password is not remembered, but the checks that are waiting
+ * with the same name and password share its result, so clients with an old password do not delay the others.
  *
  * Ownership  It owns its thread, which starts with the first password. The caller owns the checks and their texts,
  *            which must stay valid until done().
@@ -36,6 +37,7 @@ struct password_check {
     struct password_digest digest; /* set by password_thread_add() */
     const char *hash;
     const char *given;
+    const char *name; /* the user name that has selected <hash>, as the client sent it; or NULL */
     /* If set, the thread calls it in place of bcrypt, and remembers nothing. Returns whether <given> is right. */
     bool (*verify)(struct password_check *check);
     enum password_result result;

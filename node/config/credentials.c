@@ -80,6 +80,7 @@ static enum credentials_verdict check_user(const struct auth *auth, const struct
 {
     if (!text_is_set(c->user))
         return CREDENTIALS_WRONG;
+    out->name = c->user;
     /* Without the decoy hash, the response time would show which users exist. */
     if (user == NULL || !secret_is_equal(user->name, c->user) ||
         (user->password[0] == '\0' && !auth_accepts_name(auth, user, c->type)))

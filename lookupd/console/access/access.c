@@ -187,6 +187,7 @@ static struct login *login_new(struct access *access, const char *hash,
     login->password = bytes_dup(bytes_of_str(credentials->secret));
     login->check.hash = login->hash;
     login->check.given = login->password;
+    login->check.name = login->name;
     login->check.done = on_checked;
     if (login->hash != NULL && login->name != NULL && login->password != NULL)
         return login;

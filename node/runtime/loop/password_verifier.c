@@ -21,6 +21,7 @@ struct verification {
     const struct user *user; /* the answer, if the password is right */
     char *hash;
     char *given;
+    char *name;
     /* Only for a token. <user> then begins as a placeholder that keeps the issuer alive, and verify_token() replaces
      * it. */
     struct token_login token;
@@ -48,6 +49,7 @@ static void verification_free(struct task *task)
 
     user_unref(v->user);
     free(v->hash);
+    free(v->name);
     secret_free(v->given);
     free(v);
 }
@@ -147,17 +149,20 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
 {
     struct password_verifier *verifier = arg;
     struct verification *v = calloc(1, sizeof *v);
+    const char *name = claim->name != NULL ? claim->name : "";
 
     if (v == NULL)
         return NULL;
     v->slow.task = (struct task){.done = report_verdict, .discard = verification_free};
     v->thread = claim->token != NULL ? &verifier->token_thread : &verifier->thread;
     v->slow.shard = shard;
-    v->slow.login_bytes = sizeof *v + strlen(claim->given);
+    v->slow.login_bytes = sizeof *v + strlen(claim->given) + strlen(name);
     v->cid = cid;
     v->user = user_ref(claim->user);
     v->hash = bytes_dup(bytes_of_str(claim->hash));
     v->given = bytes_dup(bytes_of_str(claim->given));
+    v->name = bytes_dup(bytes_of_str(name));
+    v->slow.check.name = v->name;
     v->slow.check.hash = v->hash;
     v->slow.check.given = v->given;
     v->slow.check.done = post_result;
@@ -166,7 +171,7 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
         v->fetched_ns = v->token.issuer->keys->fetched_ns;
         v->slow.check.verify = verify_token;
     }
-    if (v->hash != NULL && v->given != NULL &&
+    if (v->hash != NULL && v->given != NULL && v->name != NULL &&
         password_thread_add(v->thread, &v->slow.check, address_network(shard_find(shard, cid)->ip)))
         return v;
     verification_free(&v->slow.task);

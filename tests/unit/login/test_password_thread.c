@@ -108,7 +108,7 @@ Test(password_thread, many_clients_with_one_password_cost_one_check)
     stop();
 }
 
-Test(password_thread, each_wrong_password_costs_a_check)
+Test(password_thread, wrong_password_is_not_remembered)
 {
     struct password_check right = check_of("sesame");
     struct password_check wrong[3] = {check_of("sesamf"), check_of("sesamf"), check_of("sesam")};
@@ -116,11 +116,11 @@ Test(password_thread, each_wrong_password_costs_a_check)
     password_thread_init(&thread, 10, 0);
     cr_assert(password_thread_add(&thread, &right, 1));
     await(1);
-    for (int i = 0; i < 3; i++)
+    for (int i = 0; i < 3; i++) {
         cr_assert(password_thread_add(&thread, &wrong[i], 1));
-    await(3);
-    for (int i = 0; i < 3; i++)
+        await(1);
         cr_expect_eq(wrong[i].result, PASSWORD_WRONG);
+    }
     cr_expect_eq(checked, 4);
     stop();
 }

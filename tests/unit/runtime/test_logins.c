@@ -68,17 +68,68 @@ static void await_waiting_passwords(uint32_t count)
         sched_yield();
 }
 
-/* The second wrong password is being checked until nothing waits any more. */
+/* Counts the checks. The second guess is being checked until nothing waits any more. */
+static _Atomic int checked;
+
 bool __real_password_fits_hash(const char *hash, const char *given);
 bool __wrap_password_fits_hash(const char *hash, const char *given);
 
 bool __wrap_password_fits_hash(const char *hash, const char *given)
 {
-    static _Atomic int wrong;
-
-    if (strcmp(given, "wrong") == 0 && ++wrong == 2)
+    checked++;
+    if (strcmp(given, "guess1") == 0)
         await_waiting_passwords(0);
     return __real_password_fits_hash(hash, given);
+}
+
+/* Returns when the password is the <nth> one that waits. */
+static void queue_password(struct stream *client, const char *user, const char *password, int nth)
+{
+    char connect[128];
+
+    snprintf(connect, sizeof connect, "CONNECT {\"user\":\"%s\",\"pass\":\"%s\"}\r\nPING\r\n", user,
+             password);
+    dial(client);
+    say(client, connect);
+    await_waiting_passwords((uint32_t)nth);
+}
+
+Test(logins, clients_with_an_old_password_cost_one_check, .timeout = TIMEOUT)
+{
+    struct stream clients[21];
+
+    start_node_with_hash(HASH);
+    block_password_thread();
+    for (int i = 0; i < 21; i++)
+        queue_password(&clients[i], "ali", i < 20 ? "old" : "sesame", i + 1);
+    checked = 0;
+    unblock_password_thread();
+    for (int i = 0; i < 21; i++) {
+        read_until(&clients[i], i < 20 ? "Authorization Violation" : "PONG");
+        stream_close(&clients[i]);
+    }
+    cr_expect_eq(checked, 2);
+    stop_node();
+}
+
+Test(logins, each_name_costs_one_check_whether_or_not_its_user_exists, .timeout = TIMEOUT)
+{
+    static const char *const names[] = {"ali", "bob", "nobody", "no one"};
+    struct stream clients[8];
+
+    start_node_with("authorization { users: [ { user: ali, password: \"" HASH "\" }\n"
+                    "{ user: bob, password: \"" HASH "\" } ] }\n");
+    block_password_thread();
+    for (int i = 0; i < 8; i++)
+        queue_password(&clients[i], names[i % 4], "old", i + 1);
+    checked = 0;
+    unblock_password_thread();
+    for (int i = 0; i < 8; i++) {
+        read_until(&clients[i], "Authorization Violation");
+        stream_close(&clients[i]);
+    }
+    cr_expect_eq(checked, 4);
+    stop_node();
 }
 
 Test(logins, passwords_of_a_blocked_address_are_not_checked, .timeout = TIMEOUT)
@@ -89,9 +140,10 @@ Test(logins, passwords_of_a_blocked_address_are_not_checked, .timeout = TIMEOUT)
                     "authorization { user: ali, password: \"" HASH "\" }\n");
     block_password_thread();
     for (int i = 0; i < 10; i++) {
-        dial(&clients[i]);
-        say(&clients[i], "CONNECT {\"user\":\"ali\",\"pass\":\"wrong\"}\r\n");
-        await_waiting_passwords((uint32_t)i + 1);
+        char guess[32];
+
+        snprintf(guess, sizeof guess, "guess%d", i);
+        queue_password(&clients[i], "ali", guess, i + 1);
     }
     unblock_password_thread();
     read_until(&clients[0], "Authorization Violation");

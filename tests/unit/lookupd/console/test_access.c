@@ -214,7 +214,7 @@ Test(access, wrong_passwords_that_are_checked_together_count)
     is_held = true;
     for (int i = 0; i < LOGIN_FAILURES_MAX + 5; i++) {
         fds[i] = dial();
-        send_request(fds[i], "/nodes", "Basic ", basic("admin", "sesamf"));
+        send_request(fds[i], "/nodes", "Basic ", basic("admin", (char[]){(char)('a' + i), 0}));
     }
     while (begun + waiting_passwords() < LOGIN_FAILURES_MAX + 5)
         turn();
@@ -224,6 +224,25 @@ Test(access, wrong_passwords_that_are_checked_together_count)
     for (int i = 0; i < LOGIN_FAILURES_MAX + 5; i++)
         limited += strcmp(receive_answer(fds[i]), "[limited nothing ]") == 0;
     cr_expect_eq(limited, 5);
+}
+
+Test(access, each_name_costs_one_check_whether_or_not_its_user_exists)
+{
+    static const char *const names[] = {"admin", "nobody", "no one"};
+    int fds[6];
+
+    tested.thread.rest = 0;
+    is_held = true;
+    for (int i = 0; i < 6; i++) {
+        fds[i] = dial();
+        send_request(fds[i], "/nodes", "Basic ", basic(names[i % 3], "old"));
+    }
+    while (begun == 0 || waiting_passwords() < 5)
+        turn();
+    is_held = false;
+    for (int i = 0; i < 6; i++)
+        cr_expect_str_eq(receive_answer(fds[i]), "[wrong nothing ]");
+    cr_expect_eq(checked, 3);
 }
 
 Test(access, right_passwords_do_not_count_as_failures)
