@@ -24,7 +24,7 @@ struct token_keys {
     const char *token_file;       /* only for the API server of Kubernetes; otherwise NULL */
     const char *issuer;           /* of the token in that file */
     struct jwt_keys *current;     /* NULL: the URL has not been fetched yet */
-    atomic_bool is_wanted;        /* a token has named an unknown key since the last fetch began */
+    atomic_bool is_wanted;        /* a token has fitted no key since the last fetch began */
     atomic_bool has_fetch_failed; /* the last one */
     _Atomic uint64_t fetched_ns;  /* when the last finished fetch began; set after its keys */
 };

@@ -13,8 +13,8 @@
 #define FETCH_SECONDS 5
 #define CHECK_SECONDS 0.1 /* interval of the checks whether a fetch is due */
 
-/* The time from the beginning of one fetch to the next: if a token has named an unknown key, if the last fetch has
- * failed, and otherwise. Anybody can send a token with an unknown key, so even that case has a pause. */
+/* The time from the beginning of one fetch to the next: if no key has verified a token, if the last fetch has
+ * failed, and otherwise. Anybody can send such a token, so even that case has a pause. */
 #define WANTED_NS (2 * CLOCK_NS_PER_SEC)
 #define RETRY_NS (10 * CLOCK_NS_PER_SEC)
 #define REFRESH_NS (300 * CLOCK_NS_PER_SEC)

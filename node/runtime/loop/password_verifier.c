@@ -93,12 +93,19 @@ static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int ev
     post_result(&v->slow.check);
 }
 
-/* Returns true if the token names an unknown key, and now waits for a fetch of jwks_url. The identity provider may
- * just have rotated its keys. So the token is only wrong if a fetch that began after the login has not brought the
- * key. */
+/* A new key may have no id, or the id of the key that it replaces, and it may be of another type. */
+static bool may_need_new_key(const char *reason)
+{
+    return reason == jwt_result_text(JWT_UNKNOWN_KEY) ||
+           reason == jwt_result_text(JWT_WRONG_ALGORITHM) ||
+           reason == jwt_result_text(JWT_WEAK_KEY) || reason == jwt_result_text(JWT_BAD_SIGNATURE);
+}
+
+/* Returns true if no key verifies the token, which now waits for a fetch of jwks_url. The identity provider may just
+ * have rotated its keys. So the token is only wrong if a fetch that began after the login has not brought the key. */
 static bool wait_for_keys(struct verification *v)
 {
-    if (v->slow.check.result != PASSWORD_WRONG || v->reason != jwt_result_text(JWT_UNKNOWN_KEY) ||
+    if (v->slow.check.result != PASSWORD_WRONG || !may_need_new_key(v->reason) ||
         v->token.issuer->keys->url == NULL)
         return false;
     if (v->fetched_ns >= v->token.now_ns) {

@@ -8,7 +8,7 @@
  * takes as long as a thousand signatures, so in one queue each would hold up the other. Slow tasks use the second
  * thread, too (task_work() in api/task.h). Those that may wait for a disk have a third thread.
  *
- * A token with an unknown key id waits for the next fetch of jwks_url (node/runtime/key_sources.h).
+ * A token that no key verifies waits for the next fetch of jwks_url (node/runtime/key_sources.h).
  *
  *     the worker            begin_verification()               report_verdict() --> login_answer()
  *     the checking thread            `--> the check --> post_result() --^

@@ -238,6 +238,27 @@ describe('sources of keys', { concurrency: true }, () => {
         await node.stop(); // while a login waits
     });
 
+    for (const [change, alg, kid] of [['has the same id', 'ES256', 'k'], ['has no id and another type', 'EdDSA', undefined]]) {
+        it(`a new key that ${change} applies at once, and forged tokens cause few fetches`, async () => {
+            const keyOf = (algorithm) => {
+                const made = makeKey(algorithm);
+                return { ...made, kid, jwk: { ...made.jwk, kid } };
+            };
+            let key = keyOf('ES256');
+            const web = await serve((request, response) => response.end(jwksOf(key)));
+            const began = Date.now();
+            const node = await nodeWithKeys(`new-${alg}`, { jwks_url: web.url });
+            const answerTo = (token) => until(() => logIn(node, token));
+            const old = await sign(key);
+            assert.equal(await answerTo(old), ACCEPTED);
+            key = keyOf(alg);
+            assert.equal(await answerTo(await sign(key)), ACCEPTED);
+            assert.deepEqual(new Set(await Promise.all(Array(50).fill(old).map(answerTo))), new Set([REFUSED]));
+            assert.ok(web.times.length <= 1 + (Date.now() - began) / 2000, `${web.times.length} requests`);
+            await node.stop();
+        });
+    }
+
     it('an OpenID provider changes its key during a flood of unknown key ids', async () => {
         const { default: Provider } = await import(require.resolve('oidc-provider'));
         const web = await serve(null, 'server.pem');
