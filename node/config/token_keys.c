@@ -138,10 +138,11 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
         reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
-    /* If the previous entry has the same ServiceAccount, use its keys, so that the node fetches them only once. Its CA
-     * file then applies, too. The new struct leaves the list, and is freed with the configuration. */
+    /* If the previous entry has the same ServiceAccount and CA, use its keys, so that the node fetches them only
+     * once. The new struct leaves the list, and is freed with the configuration. */
     if (keys->token_file != NULL && keys->next != NULL &&
-        text_equal(keys->token_file, keys->next->token_file))
+        text_equal(keys->token_file, keys->next->token_file) &&
+        text_equal(keys->ca_file, keys->next->ca_file))
         keys = r->auth->token_keys = keys->next;
     return r->errors == errors ? keys : NULL;
 }

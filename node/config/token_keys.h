@@ -33,7 +33,7 @@ struct token_keys {
 bool token_keys_is_key(const struct conf_value *value);
 
 /* Reads these members of <entry>, and ignores the others. Returns NULL after reporting an error. Consecutive
- * entries with the same "kubernetes" share their keys. */
+ * entries with the same "kubernetes" and "jwks_ca_file" share their keys. */
 struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry);
 
 /* Frees the current keys of <first> and of those that follow it. Accepts NULL. */

@@ -136,15 +136,16 @@ static void free_sources(struct key_source *source)
     }
 }
 
-/* Passes the keys of the configuration <before> on to the new entries with the same issuer or URL. Otherwise a
- * reload during an outage of the identity provider, or with a wrong URL, would lock everybody out. */
+/* Passes the keys of the configuration <before> on to the new entries with the same issuer, or the same URL and CA.
+ * Otherwise a reload during an outage of the identity provider, or with a wrong URL, would lock everybody out. */
 static void keep_keys_of_issuers(const struct auth *auth, const struct auth *before)
 {
     for (const struct token_issuer *now = auth->issuers; now != NULL; now = now->next) {
         for (const struct token_issuer *old = before->issuers; old != NULL; old = old->next) {
             if (now->keys->url != NULL && now->keys->current == NULL && tokens_are_slow(old) &&
                 (tokens_is_same_issuer(now, old) ||
-                 (old->keys->url != NULL && strcmp(old->keys->url, now->keys->url) == 0)))
+                 (text_equal(old->keys->url, now->keys->url) &&
+                  text_equal(old->keys->ca_file, now->keys->ca_file))))
                 jwt_keys_replace(&now->keys->current, jwt_keys_take(&old->keys->current));
         }
     }

@@ -321,3 +321,20 @@ it('the API server of Kubernetes gets the current token of the node, and no othe
     keys = jwksOf(next);
     await until(async () => await logIn(node, own) === ACCEPTED);
 });
+
+it('an entry does not get the keys that another has fetched with a different CA, even at a reload', async () => {
+    const key = makeKey('EdDSA');
+    const api = await serve((request, response) => response.end(jwksOf(key)), 'server.pem');
+    Object.assign(process.env, { KUBERNETES_SERVICE_HOST: 'localhost', KUBERNETES_SERVICE_PORT: api.address().port });
+    const token = await sign(key, 'cluster');
+    write('token', token);
+    const entries = (audience) => [{ audience, jwks_ca_file: inFolder('ca.pem') }, { jwks_ca_file: inFolder('others/ca.pem') }]
+        .map((entry) => ({ issuer: undefined, kubernetes: folder, ...entry }));
+    const node = await nodeWithKeys('two-cas', ...entries('first'));
+    await node.logs(/token_keys\.loaded/);
+    assert.equal(await logIn(node, token), CLOSED);
+    configure('two-cas', ...entries('second'));
+    node.signal('SIGHUP');
+    await node.logs(/token_keys\.loaded[^]*token_keys\.loaded/);
+    assert.equal(await logIn(node, token), CLOSED);
+});
