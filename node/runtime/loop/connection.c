@@ -216,6 +216,7 @@ void connection_abort(struct connection *conn)
     ev_io_stop(worker->loop, &conn->watcher);
     stream_close(&conn->stream);
     remove_from_worker(conn);
+    free(conn->proxy_ip);
     free(conn);
 }
 

@@ -34,6 +34,7 @@ struct connection {
     struct peer *peer;           /* NULL once the session has ended */
     struct ending *ending;       /* NULL until then */
     struct handshake *handshake; /* NULL: the stream carries NATS operations */
+    char *proxy_ip; /* of a trusted HTTP proxy, once the peer has its client's address; or NULL */
     /* Input that was read but not processed, or NULL. It is an operation that the end of a read has cut off, or the
      * input of a waiting peer. It has <cut_len> bytes. */
     struct block *cut;

@@ -74,11 +74,16 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     return true;
 }
 
-static void take_forwarded_address(struct peer *p, const struct http_request *request)
+/* False if memory runs out. */
+static bool take_forwarded_address(struct connection *conn, const struct http_request *request)
 {
+    struct peer *p = conn->peer;
+
+    conn->proxy_ip = bytes_dup(bytes_of_str(p->ip)); /* for a successor */
     http_request_client(request, p->shard->options->websocket_trusted_proxies, p->ip, sizeof p->ip);
     if (!login_enter_address(p, address_network(p->ip)))
         client_session_turn_away(client_of(p), STATUS_TOO_MANY_CONNECTIONS);
+    return conn->proxy_ip != NULL;
 }
 
 /* Returns PORT_NATS if no module claims the request. */
@@ -120,9 +125,9 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
         opening->claimed_by = find_claiming_protocol(conn->worker->shard.options, &request);
     if (opening->claimed_by != PORT_NATS)
         return STREAM_CLOSED;
-    if (result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
-        take_forwarded_address(conn->peer, &request);
     has_begun = !received->has_failed;
+    if (has_begun && result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
+        has_begun = take_forwarded_address(conn, &request);
     if (has_begun && client_protocols[client_of(conn->peer)->port_kind].is_http) {
         tcp_socket_limit_unacknowledged(conn->stream.fd, UNACKNOWLEDGED_MS);
         input_put_back(conn, buffer_bytes(received));
@@ -200,7 +205,8 @@ bool http_port_reopen(struct connection *conn)
         return false;
     }
     successor.is_from_proxy = login_of(conn->peer)->is_from_proxy;
-    snprintf(address.ip, sizeof address.ip, "%s", conn->peer->ip);
+    snprintf(address.ip, sizeof address.ip, "%s",
+             conn->proxy_ip != NULL ? conn->proxy_ip : conn->peer->ip);
     terms.received = buffer_bytes(&received);
     stream = connection_take_stream(conn);
     connection_abort(conn);

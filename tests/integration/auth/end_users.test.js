@@ -401,3 +401,15 @@ it('counts the guesses of each browser behind a trusted proxy', async (t) => {
     for (const jwt of [undefined, 'other', 'guess']) await logIn(node.port, { user: 'backend', pass: 'guess', jwt, auth_token: tokenOf('eve', { exp: 1 }) });
     await listen(dial(node.port)).hears(/maximum connections/);
 });
+
+it('counts a proxied request that names no client towards the proxy, not towards the previous client', async (t) => {
+    const node = await startMember(t, `max_failed_logins_per_ip: 1\n${guideConfig()}`, [], '', 'trusted_proxies: [ "127.0.0.2" ]');
+    const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
+    const ask = async (headers) => {
+        const request = http.request({ host: '127.0.0.1', port: node.websocketPort, path: '/publish/chat.red', method: 'POST', agent,
+            localAddress: '127.0.0.2', headers });
+        return (await once(request.end(), 'response'))[0].resume().statusCode;
+    };
+    const ann = { 'x-forwarded-for': '192.0.2.1', ...bearer('ann') };
+    assert.deepEqual([await ask(ann), await ask({ authorization: 'Bearer x' }), await ask(ann), await ask(bearer('ann'))], [204, 401, 204, 429]);
+});
