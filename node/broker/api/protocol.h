@@ -214,6 +214,10 @@ bool client_is_abandoned(const struct client *client);
  * output may be pending. */
 void client_hand_over(struct client *client);
 
+/* With <is_http>: frees the TLS certificate that the client keeps for client_hand_over(). Call it when no further
+ * request can follow. */
+void client_forget_certificate(struct client *client);
+
 /* --- login ------------------------------------------------------------------------------------ */
 
 /* A text with NULL data was not sent. */

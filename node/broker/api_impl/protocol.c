@@ -258,6 +258,11 @@ void client_hand_over(struct client *c)
     peer_close(&c->peer, STATUS_PEER_CLOSED);
 }
 
+void client_forget_certificate(struct client *c)
+{
+    login_free_certificate(&c->login);
+}
+
 static void protocol_info_changed(struct peer *p)
 {
     struct client *c = client_of(p);

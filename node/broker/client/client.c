@@ -15,6 +15,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/certificate.h"
 #include "node/config/imports.h"
 #include "node/config/tokens.h"
 
@@ -274,6 +275,8 @@ size_t client_memory_bytes(const struct client *c)
 {
     size_t bytes = sizeof *c + c->peer.kind->extra_bytes + connect_text_bytes(&c->connect);
 
+    if (!c->login.has_refusal && c->login.certificate != NULL)
+        bytes += sizeof *c->login.certificate;
     return bytes + (c->permission_cache == NULL ? 0 : permission_cache_bytes(c->permission_cache));
 }
 

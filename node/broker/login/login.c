@@ -22,8 +22,7 @@ static const struct auth *auth_of(struct peer *p)
     return p->kind->login->auth_of(p);
 }
 
-/* Frees the certificate, or the text of a refusal, which shares a union with it. */
-static void free_certificate(struct login *login)
+void login_free_certificate(struct login *login)
 {
     if (login->has_refusal)
         free(login->refusal);
@@ -189,7 +188,7 @@ void login_keep_reason(struct peer *p, const char *reason)
     if (!p->is_closing)
         return;
     buffer_printf(&text, "%s: %s", status_reason(p->status), reason);
-    free_certificate(login_of(p));
+    login_free_certificate(login_of(p));
     login_of(p)->refusal = buffer_finish(&text);
     login_of(p)->has_refusal = login_of(p)->refusal != NULL;
 }
@@ -454,7 +453,8 @@ void login_set_user(struct peer *p, const struct user *user)
     if (p->shard->step.sender == p) /* a new connection must not get around the limits */
         p->shard->step.is_over |= end_user_wait_ns(p, p->shard->now_ns) > 0;
     user_unref(before);
-    free_certificate(login);
+    if (login->type != CONNECTION_HTTP) /* a later request may need another login */
+        login_free_certificate(login);
     keepalive_expect(p, 0);
     set_expiry(p, user == NULL ? 0 : user->expires_wall_ns);
 }
@@ -631,7 +631,7 @@ void login_end(struct peer *p)
         login->task->is_abandoned = true;
     else if (login->verification != NULL)
         p->shard->password_verifier.abandon(login->verification);
-    free_certificate(login);
+    login_free_certificate(login);
     login_rate_limit_end(p);
     login_leave_node(p);
     user_unref(login->user);

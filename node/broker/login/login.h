@@ -40,7 +40,7 @@ struct login {
         struct slow_task *task;            /* with <has_task> */
     };
     union {
-        /* from the TLS handshake, until it has logged in; or NULL */
+        /* from the TLS handshake, until it has logged in, or with HTTP until it opens a stream; or NULL */
         struct certificate *certificate;
         char *refusal; /* with <has_refusal> */
     };
@@ -124,6 +124,9 @@ void login_end_handshake(struct peer *p);
 /* Stores a certificate (DER) that the TLS library has verified, if verify_and_map or an auth callout may need it. Only
  * that of a client can name a user. An unreadable one is treated like none. */
 void login_show_certificate(struct peer *p, struct bytes der);
+
+/* Frees the certificate, if it has one, or the text of a refusal, which shares a union with it. */
+void login_free_certificate(struct login *login);
 
 /* Whether its configuration has users, a password or a token. */
 bool login_is_required(struct peer *p);

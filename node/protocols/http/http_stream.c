@@ -340,6 +340,7 @@ void http_open_stream(struct http_client *h, const struct http_request *request)
     if (!subscribe_all(h, request, false))
         return;
     http_begin_stream(h);
+    client_forget_certificate(h->client);
     client_catch_up(h->client); /* a node that drains ends the stream here */
     if (o->lifetime_seconds > 0)
         begin_lifetime(h, o->lifetime_seconds);

@@ -188,8 +188,6 @@ bool http_port_reopen(struct connection *conn)
 
     if (opening != NULL && opening->claimed_by != PORT_NATS) {
         successor.kind = opening->claimed_by;
-        successor.certificate = login_of(conn->peer)->certificate;
-        login_of(conn->peer)->certificate = NULL;
         /* The successor continues the same connection. So monitoring must not list a closed client, or count a
          * second connection. */
         client_of(conn->peer)->is_recorded = true;
@@ -203,6 +201,10 @@ bool http_port_reopen(struct connection *conn)
     }
     if (received.len == 0) {
         return false;
+    }
+    if (!login_of(conn->peer)->has_refusal) {
+        successor.certificate = login_of(conn->peer)->certificate;
+        login_of(conn->peer)->certificate = NULL;
     }
     successor.is_from_proxy = login_of(conn->peer)->is_from_proxy;
     snprintf(address.ip, sizeof address.ip, "%s",

@@ -4,7 +4,9 @@
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { spawnSync } = require('node:child_process');
+const { once } = require('node:events');
 const fs = require('node:fs');
+const https = require('node:https');
 const WebSocket = require('ws');
 const mqtt = require('../../support/js/mqtt.js');
 const { file, listen, programs, startMember, startNode, tlsBlock, until } = require('../../support/harness');
@@ -32,6 +34,24 @@ for (const [port, options] of [['MQTT', `mqtt { port: -1, ${tls('verify_and_map'
         if (port === 'MQTT') assert.ok(!(await logIn(node.port, { user: 'CN=door' })).isIn);
     });
 }
+
+it('maps the certificate of an HTTP connection at each login, and still checks the password of its user', async (t) => {
+    const node = await startNode(`${tls('verify_and_map')} authorization { timeout: 45
+        users: [ { user: "CN=client", password: x, permissions { publish: a } } ] }`, 'http: true', { killAfter: t });
+    const [ca, cert, key] = ['ca.pem', 'client.pem', 'client.key'].map((name) => fs.readFileSync(file(name)));
+    const agent = new https.Agent({ keepAlive: true, maxSockets: 1, ca, cert, key });
+    const sockets = new Set();
+    const ask = async (ip, subject, password) => {
+        const request = https.request({ host: '127.0.0.1', port: node.websocketPort, path: `/publish/${subject}`, method: 'POST', agent,
+            auth: `any:${password}`, headers: { 'x-forwarded-for': ip } });
+        const [response] = await once(request.end(), 'response');
+        sockets.add(request.socket);
+        return response.resume().statusCode;
+    };
+    assert.deepEqual([await ask('192.0.2.1', 'a', 'x'), await ask('192.0.2.2', 'a', 'x'), await ask('192.0.2.3', 'b', 'x'),
+        await ask('192.0.2.3', 'a', 'wrong')], [204, 204, 403, 401]);
+    assert.equal(sockets.size, 1);
+});
 
 it('keeps the no_auth_user of MQTT behind its certificate', async (t) => {
     const options = `${USERS} mqtt { port: -1, no_auth_user: lamp, ${tls('verify')} }\n`;
