@@ -236,7 +236,8 @@ struct login_request {
 /* Logs the client in, as the user of these credentials, of its certificate, or of clients without either.
  *   STATUS_MORE            the check takes long: stop, and call it again when input() gets the operation again
  *   STATUS_NOT_AUTHORIZED  only with <may_retry>; the client keeps the user that it had, if any
- *   STATUS_DENIED          the credentials are right, but the client is logged in as somebody else
+ *   STATUS_DENIED          the credentials are right, but the client is logged in as somebody else, and has
+ *                          subscriptions or has used credentials for that
  *   STATUS_PEER_CLOSED     the broker has closed the client, after send_error() */
 enum status client_login(struct client *client, const struct login_request *request);
 

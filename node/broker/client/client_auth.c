@@ -150,9 +150,9 @@ static const struct connect_options *connect_of_client(const struct peer *p)
     return &((const struct client *)p)->connect;
 }
 
-/* Gives the client the user of a login, which may be its second one. Only NATS clients may change their user, and only
- * if they are not end users, who could otherwise collect subscriptions under several names. A new token for the same
- * user is no such change. */
+/* Gives the client the user of a login, which may be its second one. End users may not change their user, because they
+ * could collect subscriptions under several names. Clients of other protocols than NATS may do so only if they have
+ * had no credentials, and have no subscriptions. A new token for the same user is no such change. */
 static enum status log_in_as(struct client *c, const struct user *user)
 {
     const struct user *now = c->login.user;
@@ -160,7 +160,8 @@ static enum status log_in_as(struct client *c, const struct user *user)
     bool is_other = is_other_user(c, user);
     enum status st;
 
-    if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in)
+    if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in &&
+        (c->had_credentials || client_subscription_count(c) > 0))
         return STATUS_DENIED;
     if (is_other && now->is_end_user)
         return STATUS_USER_CHANGED;

@@ -71,10 +71,21 @@ it('an auth callout decides', async (t) => {
     assert.equal(await talk(node, 'AUTH sesame', 'AUTH sesame', 'PING'), '+OK +OK +PONG');
 });
 
-it('redis.no_auth_user applies only to Redis clients, and only until their first command', async (t) => {
-    const node = await redisNode(t, `authorization { timeout: 45, users: [ { user: eve, password: x }
-        { user: guest, password: y, permissions { publish: a } } ] }`, 'no_auth_user: guest');
-    assert.equal(await talk(node, 'PUBLISH a x', 'PUBLISH b x', 'AUTH eve x'), '0 -NOPERM -ERR');
+it('redis.no_auth_user applies only to Redis clients, who can log in once while they have no subscriptions', async (t) => {
+    const node = await redisNode(t, `authorization { timeout: 45 }, accounts {
+        A { users: [ { user: eve, password: x }, { user: guest, password: y, permissions { publish: a } } ] }
+        B { users: [ { user: bob, password: "${HASH_OF_SECRET}" } ] } }`, 'no_auth_user: guest');
+    const bob = await resp.connect(node.redisPort);
+    t.after(() => bob.close());
+    await bob.call('AUTH', 'bob', 'secret');
+    await bob.call('SUBSCRIBE', 'a');
+    assert.equal(await talk(node, 'PUBLISH a x', 'AUTH eve no', 'PUBLISH b x', 'AUTH eve x', 'PUBLISH b x', 'AUTH guest y'),
+        '0 -WRONGPASS -NOPERM +OK 0 -ERR');
+    assert.equal(await talk(node, 'PUBLISH a x', 'AUTH bob no', 'PUBLISH a x', 'AUTH bob secret', 'PUBLISH a x', 'AUTH eve x'),
+        '0 -WRONGPASS 0 +OK 1 -ERR');
+    assert.equal(await talk(node, 'AUTH guest y', 'AUTH eve x'), '+OK -ERR');
+    assert.equal(await talk(node, 'HELLO 3', 'SUBSCRIBE a', 'AUTH eve x', 'PUBLISH b x', 'UNSUBSCRIBE a', 'AUTH eve x'),
+        'server subscribe -ERR -NOPERM unsubscribe +OK');
     assert.equal(await talk(node, 'HELLO 3', 'AUTH eve x', 'PUBLISH b x'), 'server +OK 0');
     await assert.rejects(startService({ servers: node.address }), /Authorization Violation/);
 });
