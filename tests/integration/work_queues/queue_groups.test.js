@@ -235,7 +235,7 @@ describe('waiting and new jobs reach a member without credit, and no plain subsc
         for (const pattern of ['jobs', '>']) {
             it(`but not for "${pattern}" behind a leaf node of ${name} whose user may not join the group`, async (t) => {
                 const options = `no_auth_user: app, authorization { timeout: 45, users: [ { user: app, password: x }
-                    { user: site, password: x, permissions { subscribe: [ jobs, "jobs mine", "_INBOX.>" ] } } ] }`;
+                    { user: site, password: x, permissions { subscribe: [ jobs, "jobs mine", "_INBOX.>", "probe.>" ] } } ] }`;
                 const nodes = await startNodes(t, 2, { options });
                 const config = `leafnodes { remotes: [ { url: "nats-leaf://site:x@127.0.0.1:${nodes[hub].leafPort}" } ] }`;
                 const atLeaf = await connectTo(t, await startServer({ config, killAfter: t }));
