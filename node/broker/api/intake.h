@@ -42,6 +42,11 @@ bool intake_set(struct intake *intake, enum intake_state state);
 bool delivery_publish_to_group(struct shard *home, struct account *account, struct bytes group,
                                const struct event *message);
 
+/* Returns the route to a natter node that has announced a member of <group> for <subject>, and neither drains nor
+ * stops. NULL if there is none. Hold no lock. */
+struct link *account_find_member_node(struct shard *home, struct account *account,
+                                      struct bytes subject, struct bytes group);
+
 /* Gives the publisher <cid> the result that on_confirmed_intake() has left open. Call it on the publisher's shard. The
  * publisher does not move to another shard while a result is open. */
 void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss);

@@ -10,6 +10,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
 #include "node/broker/cluster/route.h"
+#include "node/broker/cluster/route_permissions.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
@@ -91,6 +92,39 @@ bool delivery_publish_to_group(struct shard *home, struct account *account, stru
     p = plan_find(home, &from, message->subject);
     return p != NULL && may_pass_on(home, p, group) &&
            delivery_publish_at_once(home, &from, message, NULL) > 0;
+}
+
+struct member_search {
+    struct account *account;
+    struct bytes subject;
+    struct bytes group;
+    struct link *found;
+};
+
+static bool find_member_node(struct interest_entry *entry, void *arg)
+{
+    struct member_search *search = arg;
+    const struct subscription *sub = subscription_of(entry);
+    struct route *route = route_of(sub->peer);
+
+    if (route != NULL && route_is_natter(route) && !route->link.is_gone && !route->info.ldm &&
+        !route->info.stopping && bytes_equal(subscription_queue(sub), search->group) &&
+        route_permissions_other_imports(route, search->account, search->subject))
+        search->found = &route->link;
+    return search->found == NULL;
+}
+
+struct link *account_find_member_node(struct shard *home, struct account *account,
+                                      struct bytes subject, struct bytes group)
+{
+    struct member_search search = {.account = account, .subject = subject, .group = group};
+    uint32_t visited = INTEREST_VISITS_MAX; /* in: the limit; out: the visits made */
+
+    account_read(account);
+    interest_match(&account->interest, subject, find_member_node, &search, &visited);
+    account_read_end(account);
+    step_count(home, visited);
+    return search.found;
 }
 
 static bool stop_at_first(struct interest_entry *entry, void *arg)

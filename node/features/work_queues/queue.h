@@ -202,6 +202,8 @@ struct work_queue {
 
     struct queue_node *nodes; /* locked */
     struct queue_node *owner; /* NULL: this node */
+    /* Stands for all nodes that send jobs without sharing the queue, to keep these jobs in order. */
+    struct queue_node unshared;
     /* The state last sent in NODE lines, as rank * NODE_FLAGS + flags. -1: the queue is not shared. */
     int told;
     bool announces; /* this node sends interest in the group to other servers */

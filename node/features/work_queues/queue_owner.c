@@ -672,14 +672,14 @@ enum { FIELD_WORKER, FIELD_BIT, FIELD_REFUSED, FIELD_STAMP, FIELD_AGE, FIELD_FLA
 
 /* Converts the job's age to an arrival time on this node's clock. The network's delay varies, which could swap two jobs
  * of one sender. So a job with a later stamp than the previous one also gets a later time here. */
-static uint64_t arrival_of(const struct work_queue *q, struct queue_node *from,
+static uint64_t arrival_of(struct work_queue *q, struct queue_node *from,
                            const uint64_t numbers[FIELD_COUNT])
 {
     uint64_t now_ns = queue_now_ns(q);
     uint64_t arrived_ns = now_ns > numbers[FIELD_AGE] ? now_ns - numbers[FIELD_AGE] : 0;
 
     if (from == NULL)
-        return arrived_ns;
+        from = &q->unshared;
     if (numbers[FIELD_STAMP] >= from->last_stamp && arrived_ns <= from->last_arrived_ns)
         arrived_ns = from->last_arrived_ns + 1;
     from->last_stamp = numbers[FIELD_STAMP];

@@ -313,10 +313,12 @@ static void end_old_jobs(struct work_queue *q)
 }
 
 /* Empties a queue whose jobs cannot stay here. They go to the owner if that is another node, or else to the plain queue
- * group if the rule was removed. Otherwise the node is stopping, and they are lost. */
+ * group if the rule was removed. Otherwise the node is stopping, and no node shares the queue. A job then goes to any
+ * node with a member of its group, such as the queue of a rule with another subject, or else it is lost. */
 static void pass_on(struct work_queue *q)
 {
     struct shard *home = q->intake.home;
+    struct link *link;
     struct job *job;
 
     while ((job = q->waiting.oldest) != NULL && (q->owner == NULL || queue_has_time(q))) {
@@ -330,6 +332,12 @@ static void pass_on(struct work_queue *q)
             job_end_trace(q, job, LOSS_NONE, "is gone, and has left the job to the group", "");
             job_confirm(q, job, job_release(home, q->intake.account, q->intake.group, &e));
             job_free(q, job);
+        } else if ((link = account_find_member_node(home, q->intake.account, e.subject,
+                                                    q->intake.group)) != NULL) {
+            job->flags |= JOB_CONFIRMED;
+            job->refused = 0; /* that queue has other workers */
+            if (!queue_owner_send(q, &(struct queue_node){.cid = link_view(link).cid}, NULL, job))
+                return;
         } else {
             job_unlink(q, job);
             job_lose(q, job, LOSS_SHUTDOWN);

@@ -73,6 +73,34 @@ describe('work queues', () => {
         assert.deepEqual(sorted(await collect(cluster, 0, 50)), numbers(50));
     });
 
+    it('waiting jobs outlast a restart that changes the subject, and the others become dead letters', async (t) => {
+        const rule = (subject) => `work_queues: [
+            { subject: "${subject}", group: workers, max_work: 5m, max_wait: 5m, max_pending: 64mb, dead_letter: dead } ]`;
+        const cluster = await queueCluster(t, 0);
+        const old = await cluster.add(rule('jobs.>'));
+        await cluster.add(rule('jobs.do'));
+        const atOld = await connect({ servers: old.address, reconnect: false, timeout: TIMEOUT_MS });
+        const atNew = await cluster.connect(1);
+        const [held, dead, done] = [[], [], []];
+        atOld.subscribe('jobs.>', { queue: 'workers', callback: (_, job) => held.push(job) });
+        atNew.subscribe('dead', { callback: (_, m) => dead.push(m.string()) });
+        await settle([atOld, atNew]);
+        atOld.publish('jobs.do', 'in flight');
+        await until(() => held.length > 0);
+        atOld.publish('jobs.other', 'no longer a job');
+        for (const job of numbers(200)) atOld.publish('jobs.do', job.padEnd(100_000)); // more than a route takes at once
+        await atOld.flush();
+
+        old.signal('SIGINT');
+        await old.ended;
+        await until(() => dead.length > 0);
+        assert.equal(dead.length, 1);
+        await startWorker(atNew, 'jobs.do', (job) => { done.push(job.trim()); });
+        await until(() => done.length >= 200);
+        assert.deepEqual(done, numbers(200));
+        assert.deepEqual(dead, ['no longer a job']);
+    });
+
     it('workers get each job once while all nodes restart in turn', async (t) => {
         const cluster = await queueCluster(t, 3);
         await Promise.all((await connectEverywhere(cluster)).map((nc) => nc.close()));

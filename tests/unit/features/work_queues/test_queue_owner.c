@@ -167,6 +167,17 @@ Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_nex
     cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
 }
 
+Test(shared_queue, jobs_of_a_node_with_another_rule_stay_in_order_when_the_latency_varies)
+{
+    struct fake_route *b = natter_dials_in("b");
+
+    begin_with(RULE(""));
+    pass(1);
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 5 1000 1 0 1\r\n1\r\n"
+                      "MMSG $G jobs.a work_queues w 0 0 0 6 9000 1 0 1\r\n2\r\n");
+    cr_expect_str_eq(jobs_of(worker_on(0, "jobs.>")), "1");
+}
+
 Test(shared_queue, node_owns_the_queue_again_when_the_owner_is_out_of_reach)
 {
     struct fake_route *b;
