@@ -5,6 +5,8 @@
 #include "tests/sim/stores.h"
 
 #include <criterion/criterion.h>
+#include <stdlib.h>
+#include <string.h>
 
 #define VALUES 600 /* of 1,000 bytes each */
 #define SLOW_BYTES_PER_SEC 10000
@@ -217,4 +219,30 @@ Test(first_transfer, node_without_rules_neither_waits_nor_delays_others)
     sim_node_stop(&sim->nodes[A]);
     start(C);
     cr_assert(becomes_ready(C, 1));
+}
+
+Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_another_route)
+{
+    const char *text;
+
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+    sim->nodes[A].options.cluster_max_pending = 1 << 20;
+    sim_subscribe(sim, NODE_B, "p.new");
+    sim_run_seconds(sim, 1);
+    for (unsigned i = 0; i < 200; i++) {
+        sim_client_sayf(sim_client_of(sim, NODE_A), "PUB p.new 100\r\n%0100u\r\n", i);
+        sim_run_seconds(sim, 0.001);
+    }
+    /* C greets B only after it has fetched the newest value from A. */
+    sim->network.bytes_a_second[B][C] = sim->network.bytes_a_second[C][B] = SLOW_BYTES_PER_SEC;
+    start(C);
+    sim_run_seconds(sim, 20);
+    text = sim_delivered(sim, NODE_B);
+    for (unsigned i = 0; i < 200; i++) {
+        cr_assert_not_null(text = strstr(text, "p.new "));
+        text += strlen("p.new ");
+        cr_assert_eq(atoi(text), (int)i, "message %d came in place of %u", atoi(text), i);
+    }
 }

@@ -340,6 +340,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
     struct store *store = x->store;
     struct buffer reply = {0};
     bool is_new;
+    bool fetches = false;
     struct progress progress;
     uint64_t node;
 
@@ -359,16 +360,20 @@ static enum status on_have(struct exchange *x, struct bytes words)
     x->has_greeting |= is_new;
     x->may_lack_values = false;
     if (is_new && has_rules(x)) {
-        x->must_ask = words.len > 0;
         x->wants_skipped = true;
         x->was_unready = !is_ready_node(x);
         x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
+        /* What a starting node has fetched from others is probably on its way to this one, and a transfer would
+         * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough if its version
+         * vector may overstate what it has. */
+        fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_history;
+        x->must_ask = fetches && words.len > 0;
     }
     while (has_rules(x) && progress_parse(&words, &progress)) {
         struct sequence *sequence = exchange_accept_progress(x, &progress);
 
         if (sequence != NULL && is_new) {
-            sequence->is_requested |= progress.settled_ns > sequence->settled_ns;
+            sequence->is_requested |= fetches && progress.settled_ns > sequence->settled_ns;
             /* If the sequence belongs to that node, it has not ended after all. */
             sequence->is_folded &= (sequence->id & SEQUENCE_NODE_MASK) != x->node_id;
         }

@@ -284,6 +284,21 @@ Test(value_exchange, values_come_from_one_node_after_another_and_known_ones_are_
     cr_expect_eq(count_of(fetch(c, ""), "LVAL"), 1);
 }
 
+Test(value_exchange, ready_node_fetches_from_a_starting_one_only_what_does_not_arrive_by_itself)
+{
+    struct fake_route *c;
+
+    begin(1, PRICES);
+    c = fake_route_connects("c");
+    c->version = NATTER_VERSION;
+    c->more = VERSIONS ",\"unready\":true";
+    fake_route_introduces_itself(c);
+    answer_greeting(c, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
+    cr_expect_not(is_asked(c));
+    pass(0.5);
+    cr_expect(is_asked(c));
+}
+
 Test(value_exchange, many_values_follow_the_output_and_leave_room_for_messages)
 {
     struct fake_route *b;
