@@ -429,12 +429,17 @@ bool connection_flush(struct connection *conn)
 {
     struct peer *p = conn->peer;
 
+    /* The rest of the input may wait for other shards again, which would hold back the output again. So write first,
+     * even if the socket was full, because it is not watched during these waits. */
+    if (conn->was_output_held && conn->was_waiting)
+        write_outbox(conn);
     if (conn->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p) && p->awaited_shards == 0) {
         size_t before = unfinished_logins_bytes(conn);
 
         input_resume(conn);
         unfinished_logins_count(conn, before);
     }
+    conn->was_output_held = p->awaited_shards > 0;
     if (conn->handshake != NULL)
         handshake_flush(conn);
     else if (p->blocked_ns == 0 || peer_is_closing(p) || conn->is_reset)

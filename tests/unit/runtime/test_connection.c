@@ -281,6 +281,31 @@ Test(connection, client_may_be_gone_when_the_node_writes_its_last_messages, .tim
     wait_for_end();
 }
 
+/* Each message of the burst waits for worker 0, and the publisher's own copies together exceed max_pending. */
+Test(connection, client_gets_its_messages_while_it_alternates_between_history_and_other_subjects,
+     .timeout = TIMEOUT)
+{
+    static char burst[40000];
+    struct stream publisher, other;
+    size_t len = 0;
+
+    start_node_with("max_payload: 1024, max_pending: 8192\n"
+                    "last_value: [ { subject: chat, keep: 10 } ]\n");
+    join(&publisher, "SUB foo 1\r\n");
+    join(&other, "SUB chat 1\r\n");
+    move_client(1, 1);
+    move_client(2, 0);
+    while (len < 30000) {
+        len += write_publish(burst + len, 500);
+        len += (size_t)sprintf(burst + len, "PUB chat 1\r\nx\r\n");
+    }
+    block_worker(1);
+    say_bytes(&publisher, burst, len);
+    unblock_worker();
+    say_and_wait(&publisher, "");
+    stop_node();
+}
+
 static void kick_first_client(struct worker *worker, void *arg)
 {
     (void)arg;
