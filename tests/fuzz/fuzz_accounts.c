@@ -137,8 +137,13 @@ static void send_as_leaf(size_t who, struct bytes text)
 
 static void send_as_node(struct bytes text)
 {
-    if (node == NULL || fake_route_is_cut(node))
-        node = natter_dials_in("b");
+    if (node == NULL || fake_route_is_cut(node)) {
+        node = fake_route_connects("b");
+        node->version = NATTER_VERSION;
+        node->more = ",\"leafnode_urls\":[]"; /* so that it can take leaf nodes over */
+        fake_route_introduces_itself(node);
+        fake_route_heard(node);
+    }
     fake_route_say_bytes(node, with_reply(text));
     remember_reply(fake_route_heard(node));
 }

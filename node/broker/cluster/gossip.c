@@ -85,6 +85,8 @@ static void set_own_urls(const struct cluster *cluster, struct route *route,
                                  broker_urls_for(&broker->own_urls[kind], route->peer.ip));
     if (broker->leafnode_url != NULL)
         info->leafnode_urls = (struct server_urls){.items = &broker->leafnode_url, .count = 1};
+    else if (cluster->home->options->leafnode_port != 0) /* the empty list shows that port */
+        info->leafnode_urls = (struct server_urls){.items = &broker->leafnode_url};
 }
 
 /* Sends this node's INFO. <export> describes the interest that this node accepts; NULL: all.

@@ -10,13 +10,14 @@
 
 /* --- a node that drains ----------------------------------------------------------------------- */
 
-/* Whether another node of the cluster could take the leaf nodes. It must advertise an address for them, unless this
- * node advertises none either: the leaf nodes then probably have the addresses in their configuration. */
+/* Whether another node of the cluster could take the leaf nodes. It must have a port for them, which it shows by
+ * sending a list of addresses. The list may be empty if this node advertises no address either: the leaf nodes then
+ * probably have the addresses in their configuration. */
 static bool has_other_node(const struct broker *broker)
 {
     for (struct route *r = cluster_first_node(broker->cluster); r != NULL;
          r = cluster_next_node(r)) {
-        if (!r->info.ldm && !r->has_left &&
+        if (!r->info.ldm && !r->has_left && r->info.leafnode_urls.items != NULL &&
             (r->info.leafnode_urls.count > 0 || broker->leafnode_url == NULL))
             return true;
     }

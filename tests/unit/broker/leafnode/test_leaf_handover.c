@@ -141,6 +141,31 @@ Test(leaf_handover, last_node_of_a_hub_keeps_its_leaf_nodes)
     cr_expect(leaf_handover_is_done(fixture.broker.leafnodes));
 }
 
+/* Drains a node with no_advertise, whose only peer has <more> in its INFO. Returns whether its leaf node stays. */
+static bool leaf_node_stays_beside(const char *more)
+{
+    struct leaf *leaf = site_joins("west");
+
+    fixture.broker.leafnode_url = NULL;
+    fake_route_leaves(other_node);
+    other_node = fake_route_connects("c");
+    other_node->more = more;
+    fake_route_introduces_itself(other_node);
+    drain();
+    say(join(0), "PUB jobs 2\r\nhi\r\n");
+    return count_of(fake_leaf_heard(leaf), "LMSG jobs") == 1;
+}
+
+Test(leaf_handover, leaf_nodes_stay_if_no_other_node_has_a_leaf_port)
+{
+    cr_expect(leaf_node_stays_beside(""));
+}
+
+Test(leaf_handover, leaf_nodes_move_if_another_node_has_a_leaf_port_that_it_does_not_advertise)
+{
+    cr_expect_not(leaf_node_stays_beside(",\"leafnode_urls\":[]"));
+}
+
 Test(leaf_handover, node_that_drains_keeps_its_own_hub)
 {
     struct leaf *hub = fake_hub_accepts("");

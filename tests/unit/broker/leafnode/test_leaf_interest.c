@@ -305,10 +305,13 @@ Test(leaf_interest, closed_leaf_node_receives_no_imported_messages_while_it_shed
 Test(leaf_interest, handover_waits_until_all_interest_is_withdrawn)
 {
     static bool is_known[MANY];
-    struct fake_route *b = natter_dials_in("b");
+    struct fake_route *b = fake_route_connects("b");
     struct leaf *leaf = fake_leaf_joins("west");
     const char *text;
 
+    b->version = NATTER_VERSION;
+    b->more = ",\"leafnode_urls\":[]";
+    fake_route_introduces_itself(b);
     say_numbered(&join(1)->peer, "SUB s.", 0, MANY);
     say_numbered(&leaf->peer, "LS+ far.", 0, MANY);
     follow(fake_leaf_heard(leaf), is_known);
