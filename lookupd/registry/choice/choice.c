@@ -175,7 +175,8 @@ bool choice_has_room_elsewhere(const struct registry *registry, const struct mem
     uint64_t room = 0;
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (availability_of(registry, m) == AVAILABLE && member_may_meet(m, member))
+        if (availability_of(registry, m) == AVAILABLE && member_may_meet(m, member) &&
+            is_reachable(m))
             room += room_of(m);
     }
     return room > 0 && room >= member->load.connections;

@@ -32,7 +32,7 @@ struct choice_request {
 size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
                    struct member *best[CHOICE_MAX]);
 
-/* Whether the available nodes of its cluster together have room for all clients of <member>. */
+/* Whether the nodes of its cluster to which clients are sent have room, together, for all clients of <member>. */
 bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member);
 
 /* Drains <member>, and sends the first request of choice_move_clients() at once. Browsers leave a drained node

@@ -88,6 +88,15 @@ Test(drained_nodes, only_nodes_that_clients_can_use_have_room)
     cr_expect_eq(moves_of(drained), 1, "a nats-server in another zone has room");
 }
 
+Test(drained_nodes, nats_server_with_no_advertise_has_no_room)
+{
+    struct server *hidden = server_registers("b");
+
+    says(hidden, "INFO {\"server_id\":\"b\",\"cluster\":\"shop\"}\r\n");
+    cr_assert_not(is_closed(hidden));
+    cr_expect_eq(moves_of(drained), 0);
+}
+
 Test(drained_nodes, silent_node_has_no_room)
 {
     other_node("b", 0, -1)->is_silent = true;
