@@ -4,20 +4,37 @@
 #include "lookupd/registry/members/lost_nodes.h"
 #include "lookupd/registry/members/member.h"
 
-/* Whether a registered node reports that it hears the lost one. */
-static bool is_heard_by_others(const struct registry *registry, const struct tombstone *lost)
+/* Whether the last report of <m> says that it hears the node that is gone. */
+static bool reports_hearing(const struct member *m, const struct tombstone *gone)
 {
-    uint32_t name = bytes_hash(bytes_of_str(lost->name));
+    uint32_t name = bytes_hash(bytes_of_str(gone->name));
 
-    for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (!member_is_natter(m) || strcmp(m->cluster, lost->cluster) != 0)
-            continue;
-        for (uint32_t i = 0; i < m->routes.heard_count; i++) {
-            if (m->routes.names[i] == name)
-                return true;
-        }
+    if (!member_is_natter(m) || strcmp(m->cluster, gone->cluster) != 0)
+        return false;
+    for (uint32_t i = 0; i < m->routes.heard_count; i++) {
+        if (m->routes.names[i] == name)
+            return true;
     }
     return false;
+}
+
+static bool is_heard_by_others(const struct registry *registry, const struct tombstone *lost)
+{
+    const struct member *m = registry->members;
+
+    while (m != NULL && !reports_hearing(m, lost))
+        m = m->next;
+    return m != NULL;
+}
+
+/* The nodes that <m> hears, without those that have shut down since its report. */
+static uint64_t count_heard_by(const struct registry *registry, const struct member *m)
+{
+    uint64_t stopped = 0;
+
+    for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next)
+        stopped += !t->is_lost && t->since_wall_ns >= m->load.at_wall_ns && reports_hearing(m, t);
+    return subtract_or_zero(m->routes.heard_count, stopped);
 }
 
 struct reach reach_of_cluster(const struct registry *registry, struct bytes cluster)
@@ -33,7 +50,7 @@ struct reach reach_of_cluster(const struct registry *registry, struct bytes clus
         silent += !member_is_heard(m);
         /* A nats-server also lists its routes to daemons, and those that are silent. */
         if (member_is_natter(m))
-            reported = max_of(reported, m->routes.heard_count + 1);
+            reported = max_of(reported, count_heard_by(registry, m) + 1);
     }
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
         uint64_t age_ns = registry->now_ns + LOST_NODES_SHOWN_NS - t->until_ns;

@@ -1,6 +1,7 @@
 /* reach: how many of a cluster's nodes the daemon hears.
  *
- * The daemon *misses nodes* while a registered node is silent, or a node hears one that the daemon does not.
+ * The daemon *misses nodes* while a registered node is silent, or a node hears one that the daemon does not. A
+ * node that has shut down since that report does not count.
  *
  * It is *in doubt* while it hears at most half of the nodes of a cluster, because it cannot tell dead nodes from being
  * on the minority side of a partition. The other nodes are the silent ones, and those that went missing (lost_nodes.h)

@@ -485,6 +485,20 @@ Test(health, node_that_stops_in_order_causes_no_doubt)
     expect_doubt(false);
 }
 
+Test(health, node_that_has_shut_down_is_not_missed_unless_another_still_hears_it)
+{
+    run_for(10);
+    reports_route_to_a();
+    member_of(a)->is_shutting_down = true;
+    server_leaves(a);
+    run_for(1);
+    cr_expect_eq(count_of(ask_text("/metrics"), "services_incomplete 0\n"), 1);
+    cr_expect_eq(ask("/v1/health/service/unknown")->status, 200);
+    reports_route_to_a();
+    run_for(1);
+    cr_expect_eq(count_of(ask_text("/metrics"), "services_incomplete 1\n"), 1);
+}
+
 Test(health, daemon_whose_nodes_have_all_stopped_denies_no_expired_instance)
 {
     starts(a, 1, "")->endpoint = PASSING_CHECK;
