@@ -10,8 +10,7 @@
 
 #include <pthread.h>
 
-#define OUTPUT_SIZE 200                    /* of the text that says why a check fails */
-#define COMMAND_OUTPUT_BYTES_MAX (1 << 20) /* a command that prints more fails */
+#define OUTPUT_SIZE 200 /* of the text that says why a check fails */
 #define HTTP_TOO_MANY_REQUESTS 429
 
 struct checker {
@@ -46,6 +45,9 @@ static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE
     code = daemon_transfer(curl, c->tcp != NULL ? c->tcp : c->url, c->ca_file, c->timeout_ms, NULL,
                            &http_status);
     curl_easy_cleanup(curl);
+    /* The final status decides, even if the body never ends. */
+    if (http_status / 100 == 2 || http_status >= 400)
+        code = CURLE_OK;
     if (code == CURLE_COULDNT_CONNECT)
         snprintf(failure, OUTPUT_SIZE, "cannot connect");
     else if (code == CURLE_OPERATION_TIMEDOUT)
@@ -67,7 +69,7 @@ static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE
                                           .exit_status = &exit_status};
     struct buffer output;
 
-    buffer_init(&output, COMMAND_OUTPUT_BYTES_MAX);
+    buffer_init(&output, OUTPUT_SIZE);
     if (!shell_command_run(&command, &output, failure)) {
         struct bytes rest = buffer_bytes(&output);
         size_t len = 0;

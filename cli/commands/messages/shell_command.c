@@ -3,6 +3,7 @@
 #include "cli/base/interrupt.h"
 #include "cli/base/supervisor.h"
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -178,7 +179,7 @@ static bool wait_for_file(const struct child *child, int fd)
     return false;
 }
 
-/* Returns false if the command does not end its output in time, or writes too much. */
+/* Returns false if the command does not end its output in time, or writes too much for a reply. */
 static bool read_output(const struct child *child, struct buffer *out)
 {
     while (!out->has_failed && wait_for_file(child, child->out)) {
@@ -187,6 +188,8 @@ static bool read_output(const struct child *child, struct buffer *out)
 
         if (n <= 0)
             return true;
+        if (child->command->subject == NULL)
+            n = (ssize_t)min_of((size_t)n, out->max - out->len);
         buffer_put(out, bytes_of(piece, (size_t)n));
     }
     return false;

@@ -30,8 +30,8 @@ struct shell_command {
     void *arg;
 };
 
-/* Runs the command and appends its output to *out, whose limit is the largest reply. Returns false
- * and writes the reason to <error> if it fails. */
+/* Runs the command and appends its output to *out, whose limit is the largest reply. A check's output beyond that
+ * limit is discarded. Returns false and writes the reason to <error> if it fails. */
 #define SHELL_COMMAND_ERROR_SIZE 128
 bool shell_command_run(const struct shell_command *c, struct buffer *out,
                        char error[SHELL_COMMAND_ERROR_SIZE]);

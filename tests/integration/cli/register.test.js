@@ -83,6 +83,27 @@ test('the first answer has the first line of a failed command', async () => {
     await program.signalled('SIGTERM')
 })
 
+test('the exit status of a check counts, however much it prints', async () => {
+    for (const [end, result] of [['true', { check: 'passing' }], ['false', { check: 'failing', output: 'y' }]]) {
+        const program = await register('verbose', '--check', `yes | head -c 2000000; ${end}`, '--check-timeout', '45s')
+        assert.deepEqual(await checkOf('verbose'), result)
+        await program.signalled('SIGTERM')
+    }
+})
+
+test('the HTTP status of a check counts, even if the body never ends', async (t) => {
+    let status = 503
+    const web = http.createServer((_, response) => response.writeHead(status).write('more follows')).listen(0, '127.0.0.1')
+    t.after(() => web.close().closeAllConnections())
+    await once(web, 'listening')
+    const program = await register('endless', '--check-http', `http://127.0.0.1:${web.address().port}/`,
+        '--check-interval', '1ms', '--check-timeout', '500ms')
+    await failsWith('endless', /^HTTP status 503$/)
+    status = 200
+    await program.says('stderr', /the check of endless passes\n/)
+    await program.signalled('SIGTERM')
+})
+
 test('an instance answers and leaves while its check hangs, and the check fails in the end', async () => {
     const mark = path.join(folder, 'checked')
     const hangs = `if [ -e ${mark} ]; then touch ${mark}.again; exec sleep 600; fi`
