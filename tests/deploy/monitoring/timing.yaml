@@ -237,8 +237,16 @@ tests:
   - name: a route that is missing for a moment, and one that stays away
     interval: 1m
     input_series:
+      - series: natter_build_info{instance="a:8222", cluster="shop", name="a"}
+        values: 1x30
+      - series: natter_routes{instance="a:8222"}
+        values: 2x2 1x3 2x20
       - series: natter_cluster_members_unreachable{instance="a:8222"}
         values: 0x2 1x3 0x20
+      - series: natter_build_info{instance="b:8222", cluster="shop", name="b"}
+        values: 1x30
+      - series: natter_routes{instance="b:8222"}
+        values: 2x2 0x20
       - series: natter_cluster_members_unreachable{instance="b:8222"}
         values: 0x2 2x20
     alert_rule_test:
@@ -253,6 +261,45 @@ tests:
             exp_annotations:
               summary: Node b:8222 is missing routes to other nodes
               description: b:8222 cannot reach 2 of the other nodes. Their clients do not receive each other's messages.
+              runbook: docs/guides/alerts.md#natterroutemissing
+
+  - name: a dead machine that stays in DNS, and a missing route in a cluster with a server that is not scraped
+    interval: 1m
+    input_series:
+      - series: natter_build_info{instance="a:8222", cluster="shop", name="a"}
+        values: 1x30
+      - series: natter_routes{instance="a:8222"}
+        values: 1x30
+      - series: natter_cluster_members_unreachable{instance="a:8222"}
+        values: 1x30
+      - series: natter_build_info{instance="b:8222", cluster="shop", name="b"}
+        values: 1x30
+      - series: natter_routes{instance="b:8222"}
+        values: 1x30
+      - series: natter_cluster_members_unreachable{instance="b:8222"}
+        values: 1x30
+      - series: natter_build_info{instance="c:8222", cluster="mixed", name="c"}
+        values: 1x30
+      - series: natter_routes{instance="c:8222"}
+        values: 2x30
+      - series: natter_cluster_members_unreachable{instance="c:8222"}
+        values: 0x30
+      - series: natter_build_info{instance="d:8222", cluster="mixed", name="d"}
+        values: 1x30
+      - series: natter_routes{instance="d:8222"}
+        values: 1x30
+      - series: natter_cluster_members_unreachable{instance="d:8222"}
+        values: 1x30
+    alert_rule_test:
+      - alertname: NatterRouteMissing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              instance: d:8222
+            exp_annotations:
+              summary: Node d:8222 is missing routes to other nodes
+              description: d:8222 cannot reach 1 of the other nodes. Their clients do not receive each other's messages.
               runbook: docs/guides/alerts.md#natterroutemissing
 
   - name: a hub that is away for a moment, and one that stays away

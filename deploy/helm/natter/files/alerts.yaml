@@ -111,7 +111,16 @@ groups:
           runbook: docs/guides/alerts.md#natternodealone
 
       - alert: NatterRouteMissing
-        expr: natter_cluster_members_unreachable > 0
+        # A dead machine can stay in DNS. So the node must also have fewer routes than there are other scraped nodes, or
+        # fewer than another node, which covers routes to servers that are not scraped.
+        expr: |
+          natter_cluster_members_unreachable > 0 and on (job, instance) (
+            natter_routes * on (job, instance) group_right natter_build_info
+            < on (namespace, cluster) group_left max by (namespace, cluster) (
+              count by (namespace, cluster) (natter_build_info) - 1
+              or natter_routes * on (job, instance) group_right natter_build_info
+            )
+          )
         for: 5m
         labels:
           severity: critical
