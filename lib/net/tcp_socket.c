@@ -119,6 +119,15 @@ bool tcp_socket_is_quiet(int fd, unsigned ms)
     return unacknowledged_bytes == 0 && info.tcpi_last_data_sent >= ms;
 }
 
+bool tcp_socket_is_acknowledged(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_retransmits == 0 &&
+           info.tcpi_probes == 0;
+}
+
 bool tcp_socket_has_peer_closed(int fd)
 {
     return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) > 0;

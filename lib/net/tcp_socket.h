@@ -55,6 +55,10 @@ bool tcp_socket_has_write_progress(int fd, struct tcp_progress *progress);
  * has no such statistics. */
 bool tcp_socket_is_quiet(int fd, unsigned ms);
 
+/* Whether the peer's kernel acknowledges data in time, so that nothing is being retransmitted or probed. That is also
+ * the case if its process hangs. False if the system has no such statistics. */
+bool tcp_socket_is_acknowledged(int fd);
+
 /* Whether the peer has closed its side or reset the connection, even if input is still unread. */
 bool tcp_socket_has_peer_closed(int fd);
 

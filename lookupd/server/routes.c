@@ -56,6 +56,8 @@ static void send_output(struct server_session *session)
         channel_write(channel, buffer_bytes(&session->out));
         buffer_take(&session->out, session->out.len);
     }
+    if (session->status == STATUS_STALE)
+        session->is_hung = channel_is_acknowledged(channel);
     if (session->is_closing)
         channel_close(channel);
 }

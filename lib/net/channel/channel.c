@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/net/tcp_socket.h"
 #include "lib/net/tls/stream.h"
 #include "lib/net/write_timeout.h"
 
@@ -485,6 +486,11 @@ void channel_allow_plaintext(struct channel *channel)
 bool channel_is_encrypted(const struct channel *channel)
 {
     return channel->stream.transport != NULL;
+}
+
+bool channel_is_acknowledged(const struct channel *channel)
+{
+    return tcp_socket_is_acknowledged(channel->stream.fd);
 }
 
 bool channel_encrypt_client(struct channel *channel, struct tls_context *context,

@@ -102,6 +102,9 @@ void channel_allow_plaintext(struct channel *channel);
 /* Whether the connection uses TLS. The answer is final from the first call of input() on. */
 bool channel_is_encrypted(const struct channel *channel);
 
+/* Whether the peer's machine acknowledges the output: see tcp_socket_is_acknowledged(). */
+bool channel_is_acknowledged(const struct channel *channel);
+
 /* Starts TLS as the client. The server's certificate must contain <server_name>, a host name or IP address. Call it
  * from input(), after the peer has asked for TLS in plain text, and while no output is pending. A deadline set before
  * starts again when the handshake is done. Returns false if out of memory; then the channel stays as it is. */

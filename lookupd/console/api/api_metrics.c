@@ -127,9 +127,10 @@ static void put_nodes_by_state(struct buffer *out, struct registry *registry)
 static void put_lost_nodes(struct buffer *out, const struct registry *registry)
 {
     metrics_put_head(out, DAEMON "lost_node_time_seconds", "gauge",
-                     "When a node disappeared without notice. Exported while the node is missing.");
+                     "When a node disappeared without notice. Exported while that is a problem.");
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
-        if (!tombstone_is_missing(t) || tombstone_is_leaf(t)) /* tenants raise no alert */
+        if (!lost_nodes_is_problem(registry, t) ||
+            tombstone_is_leaf(t)) /* tenants raise no alert */
             continue;
         metrics_put_label(out, DAEMON "lost_node_time_seconds{node=", t->name);
         metrics_put_label(out, ",id=", t->id);

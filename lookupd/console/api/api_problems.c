@@ -46,13 +46,14 @@ static void find_lost_nodes(struct problems *problems, bool wants_leafs)
     for (const struct tombstone *t = problems->registry->tombstones.first; t != NULL; t = t->next) {
         bool is_silent = strcmp(t->reason, "silent") == 0;
         bool is_leaf = tombstone_is_leaf(t);
-        const struct problem problem = {.severity = is_leaf ? WARNING : CRITICAL,
+        const struct problem problem = {.severity = is_leaf || !tombstone_is_missing(t) ? WARNING
+                                                                                        : CRITICAL,
                                         .kind = is_leaf ? "leafnode_lost" : "node_lost",
                                         .node = t->name,
                                         .node_id = t->id,
                                         .since_wall_ns = t->since_wall_ns};
 
-        if (!tombstone_is_missing(t) || is_leaf != wants_leafs)
+        if (is_leaf != wants_leafs || !lost_nodes_is_problem(problems->registry, t))
             continue;
         problems_add(problems, problem, "The %s %s. Check its machine and its log.",
                      is_leaf ? "leaf node" : "node",
@@ -101,9 +102,8 @@ static void find_recent_losses(struct problems *problems)
             continue;
         if (lost_nodes_is_crash(problems->registry, i)) {
             problems_add(problems, problem,
-                         "The node stopped unexpectedly or is cut off, and another has joined in "
-                         "its place. If it has stopped, messages that only this node held are "
-                         "lost. Check its previous log.");
+                         "The node stopped unexpectedly, and was restarted or replaced. Messages "
+                         "that only this node held are lost. Check its previous log.");
         }
         report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
         json_object_del(left, problem.node_id);

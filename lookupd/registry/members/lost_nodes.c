@@ -233,6 +233,9 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
     if (is_lost) {
         incident.texts[INCIDENT_REASON] = reason;
         incident.nodes = is_back ? 0 : count_nodes_before(registry, member, reason);
+        incident.is_hung = member->session->is_hung;
+        if (member->session->status != STATUS_OK)
+            incident.heard_ns = registry->wall_ns - (registry->now_ns - member->session->heard_ns);
     }
     if (is_lost && member->depths != NULL)
         keep_depths(&registry->lost_depths, member);
@@ -282,6 +285,58 @@ static bool has_survived(const struct registry *registry, const struct incident 
     return m != NULL;
 }
 
+/* Whether <witness> has missed the lost node at some time since the daemon last heard it. */
+static bool has_outage(const struct member *witness, const struct incident *loss)
+{
+    for (size_t i = 0; i < json_array_size(witness->outages); i++) {
+        const json_t *outage = json_array_get(witness->outages, i);
+        uint64_t end_ns = json_read_time_ns(outage, "start") +
+                          json_read_number(outage, "duration_ms") * CLOCK_NS_PER_MS;
+
+        if (end_ns >= loss->heard_ns &&
+            strcmp(json_read_text(outage, "node"), loss->texts[INCIDENT_NODE]) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Whether the node has failed, and not the daemon's link to it: either its process hung, or most of its cluster has
+ * missed it too. A single node without an outage shows that it went on running, or gave notice. That also counts for
+ * a node that seemed to hang, because a TCP proxy acknowledges data in its place. */
+static bool has_failed(const struct registry *registry, const struct incident *loss)
+{
+    uint32_t witnesses = 0;
+
+    for (const struct member *m = registry->members; m != NULL; m = m->next) {
+        uint64_t started_ns = json_parse_time_ns(m->load.started);
+
+        if (!member_is_natter(m) || started_ns == 0 || started_ns > loss->heard_ns ||
+            strcmp(member_cluster(m), loss->texts[INCIDENT_CLUSTER]) != 0)
+            continue;
+        if (!has_outage(m, loss))
+            return false;
+        witnesses++;
+    }
+    return loss->is_hung || 2 * witnesses > loss->nodes;
+}
+
+bool lost_nodes_is_problem(const struct registry *registry, const struct tombstone *tombstone)
+{
+    const struct incidents *incidents = &registry->incidents;
+    size_t first = incidents_find_time(incidents, registry->wall_ns - LOST_NODES_CRASH_NS);
+
+    if (tombstone_is_missing(tombstone) || !tombstone->is_lost)
+        return tombstone_is_missing(tombstone);
+    for (size_t i = incidents->count; i-- > first;) {
+        const struct incident *loss = incidents->entries[i].incident;
+
+        if (loss->kind == INCIDENT_LOST &&
+            strcmp(loss->texts[INCIDENT_NODE_ID], tombstone->id) == 0)
+            return loss->heard_ns != 0 && has_failed(registry, loss);
+    }
+    return false;
+}
+
 bool lost_nodes_is_crash(const struct registry *registry, size_t index)
 {
     const struct incident_entry *entries = registry->incidents.entries;
@@ -298,7 +353,10 @@ bool lost_nodes_is_crash(const struct registry *registry, size_t index)
             return false;
     }
     own = tombstones_find(&registry->tombstones, loss->texts[INCIDENT_NODE_ID]);
-    return own != NULL ? !tombstone_is_missing(own) : !has_survived(registry, loss);
+    /* A silent process is known to have ended only when another one has its name, which removes the tombstone. */
+    if (own != NULL)
+        return loss->heard_ns == 0 && !tombstone_is_missing(own);
+    return !has_survived(registry, loss) && (loss->heard_ns == 0 || has_failed(registry, loss));
 }
 
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user)
@@ -340,6 +398,7 @@ static void recall_outage(struct registry *registry, const struct member *witnes
     struct incident loss = incident_watch_about(witness, INCIDENT_LOST);
 
     loss.at_ns = json_read_time_ns(outage, "start");
+    loss.heard_ns = is_silent ? loss.at_ns : 0;
     loss.texts[INCIDENT_NODE] = loss.texts[INCIDENT_NODE_ID] = json_read_text(outage, "node");
     loss.texts[INCIDENT_ZONE] = "";
     loss.texts[INCIDENT_REASON] = is_silent ? "silent" : "closed";
@@ -356,9 +415,13 @@ static void recall_outage(struct registry *registry, const struct member *witnes
 
 void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own)
 {
-    const json_t *outages = json_object_get(own, "outages");
+    json_t *outages = json_object_get(own, "outages");
     const json_t *queues = json_object_get(own, "queues");
 
+    if (outages != NULL) {
+        json_decref(witness->outages);
+        witness->outages = json_incref(outages);
+    }
     if (queues != NULL) {
         json_object_clear(witness->depths);
         sample_queues(registry, witness, queues);

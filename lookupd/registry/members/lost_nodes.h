@@ -31,16 +31,21 @@ void lost_nodes_leaf_lost(struct registry *registry, const struct incident *inci
 /* The leaf node with this ID is connected. Does nothing unless it is missing. */
 void lost_nodes_leaf_seen(struct registry *registry, const char *id);
 
+/* Whether the node is reported as lost: while it is missing, and for LOST_NODES_CRASH_NS if it has failed silently and
+ * a node with another name has replaced it. It may then still be running, so it does not count as a crash. */
+bool lost_nodes_is_problem(const struct registry *registry, const struct tombstone *tombstone);
+
 /* Whether the incident at <index> is the loss of a node within LOST_NODES_CRASH_NS, whose place another process has
- * taken. It no longer is if the lost process returns or is dismissed. */
+ * taken. It no longer is if the lost process returns or is dismissed. A silent node counts only if its name is back,
+ * and there is evidence that the node failed rather than the daemon's link to it. */
 bool lost_nodes_is_crash(const struct registry *registry, size_t index);
 
 /* Frees <tombstone>. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);
 
-/* <own> is "natter" in the answer of <witness> to VARZ, or any JSON, or NULL. Notes the depths of its work queues. Adds
- * the nodes that it had lost before it registered, unless another node has started since. The answer has no IDs of
- * these nodes, so their names serve as IDs. Also adds a sample to each queue's "history" in /queues. */
+/* <own> is "natter" in the answer of <witness> to VARZ, or any JSON, or NULL. Notes its outages and the depths of its
+ * work queues. Adds the nodes that it had lost before it registered, unless another node has started since. The answer
+ * has no IDs of these nodes, so their names serve as IDs. Also adds a sample to each queue's "history" in /queues. */
 void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own);
 
 /* Remembers the depth in <queue>, an entry of the member's /queuez, unless memory runs out. Returns the sum of the last

@@ -109,6 +109,7 @@ void member_free(struct member *member)
     assert(table_count(&member->interest) == 0);
     server_info_fini(&member->info);
     free(member->routes.names);
+    json_decref(member->outages);
     json_decref(member->depths);
     json_decref(member->queue_samples);
     free(member);

@@ -43,7 +43,8 @@ struct member {
     bool is_split_off;            /* see split_mark() */
     uint64_t mark;                /* see member_mark() */
     struct condition condition;
-    json_t *depths; /* by "cluster account subject group": see lost_nodes.h; may be NULL */
+    json_t *outages; /* of other nodes, from its last VARZ; may be NULL */
+    json_t *depths;  /* by "cluster account subject group": see lost_nodes.h; may be NULL */
     struct json_t *queue_samples; /* by the same keys: see lost_nodes_read(); may be NULL */
     uint64_t condition_due_ns;    /* when it is asked for its condition again */
     uint32_t sent_clients;        /* clients sent there since the last load report */

@@ -47,6 +47,7 @@ struct server_session {
     const char *reason; /* such as "closed" or "silent", for the tombstone */
     enum status status;
     bool is_encrypted; /* set by the runtime */
+    bool is_hung;   /* set by the runtime: it was silent, but its machine acknowledged the PINGs */
     bool has_tried; /* it has sent something, or failed in TLS: it is no mere check of the port */
     bool has_connected;
     bool lists_ready; /* as in our last INFO: see registration_report_ready() */

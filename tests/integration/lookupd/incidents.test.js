@@ -2,7 +2,8 @@
 // The memory for incidents: after a restart, and in the CLI.
 
 const assert = require('node:assert/strict');
-const { test } = require('node:test');
+const net = require('node:net');
+const { describe, test } = require('node:test');
 const { OPERATOR, freePort, programs, run, until, withCluster } = require('../../support/harness');
 const { CONFIG, cutOffSlowConsumer } = require('../../support/js/slow_consumer');
 
@@ -37,6 +38,50 @@ test('a restarted daemon forgets incidents, but still reports lost nodes', withC
     assert.deepEqual(await second.tombstones(), []);
     assert.match((await natter(second, 'dismiss', 'b')).stderr, /no former node/);
 }));
+
+describe('a silent node that restarts', { concurrency: true }, () => {
+    const IMPATIENT = { lines: 'ping_interval: "1s", ping_max: 1' };
+    const isSilent = (daemon) => until(async () => (await daemon.tombstones()).some(({ reason }) => reason === 'silent'), 'it is silent');
+    const hasCrash = async (daemon) => (await daemon.get('/metrics')).body.includes('natter_lookupd_crashed_node{node="a"');
+    const haveReported = (daemon, count) => until(async () => (await daemon.nodes()).filter(({ load }) => load).length === count,
+        'all nodes have reported their load');
+
+    for (const names of [['a'], ['a', 'b']]) {
+        test(`has crashed if it hung and was killed, in a cluster of ${names.length}`, withCluster(async (cluster) => {
+            const daemon = await cluster.daemon(IMPATIENT);
+            for (const name of names) await cluster.node({ name });
+            const [a] = cluster.nodes;
+            await cluster.isMeshed();
+            await haveReported(daemon, names.length);
+            a.signal('SIGSTOP');
+            await isSilent(daemon);
+            await a.kill();
+            await a.start().isUp();
+            await until(() => hasCrash(daemon), 'the daemon reports the crash');
+        }));
+    }
+
+    test('has not crashed if it shut down while the daemon was cut off from it', withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon(IMPATIENT);
+        const links = [];
+        const proxy = net.createServer((near) => {
+            const far = net.connect(daemon.routePort, '127.0.0.1');
+            for (const [from, to] of [[near, far], [far, near]]) links.push(from.on('error', () => {}).pipe(to));
+        });
+        await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+        t.after(() => { proxy.close(); for (const link of links) link.destroy(); });
+        await cluster.node({ name: 'b' });
+        const a = await cluster.node({ name: 'a', daemons: [{ routePort: proxy.address().port }] });
+        await cluster.isMeshed();
+        await haveReported(daemon, 2);
+        for (const link of links) link.unpipe().resume();
+        await isSilent(daemon);
+        await a.stop();
+        await cluster.node({ name: 'a' });
+        await haveReported(daemon, 2);
+        assert.equal(await hasCrash(daemon), false);
+    }));
+});
 
 test('a killed leaf node is lost until it is back, and one that stops or moves is not', withCluster(async (cluster) => {
     const daemon = await cluster.daemon();

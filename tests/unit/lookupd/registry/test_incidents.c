@@ -248,6 +248,78 @@ Test(lost_nodes, have_not_crashed_if_they_return_or_stop_in_order)
     cr_expect_eq(count_crashes(), 0);
 }
 
+static struct server *old_natter_registers(const char *id)
+{
+    struct server *server = registers_after_start(id, "20:00:00");
+
+    says(server, "%s", info_line(id, "shop", ",\"version\":\"" NATTER_VERSION "\""));
+    return server;
+}
+
+static void falls_silent(struct server *server)
+{
+    server->is_silent = true;
+    while (!is_closed(server))
+        pass(1);
+    server_leaves(server);
+}
+
+/* The fixture's clock starts at 22:55:26. */
+static void reports_outage_of_a(struct server *witness, const char *start)
+{
+    json_t *own = json_read(bytes_of_str(text_of(
+        "{\"outages\":[{\"node\":\"name-a\",\"start\":\"2026-11-30T%sZ\",\"duration_ms\":9000}]}",
+        start)));
+
+    lost_nodes_read(&fixture.registry, member_of(witness), own);
+    json_decref(own);
+}
+
+Test(lost_nodes, silent_node_has_crashed_only_if_the_majority_has_missed_it_too)
+{
+    struct server *a = old_natter_registers("a");
+    struct server *b = old_natter_registers("b");
+    struct server *c = old_natter_registers("c");
+
+    falls_silent(a);
+    falls_silent(c);
+    server_registers_with("d", "shop", ",\"server_name\":\"name-a\"");
+    reports_outage_of_a(b, "22:55:27");
+    cr_expect_eq(count_crashes(), 0, "b may be partitioned together with the daemon");
+    c = old_natter_registers("c");
+    reports_outage_of_a(c, "22:00:00");
+    cr_expect_eq(count_crashes(), 0, "c has only an older outage");
+    reports_outage_of_a(c, "22:55:27");
+    cr_expect_eq(count_crashes(), 1);
+}
+
+Test(lost_nodes, node_that_is_cut_off_while_another_joins_is_lost_for_ten_minutes)
+{
+    struct server *a = old_natter_registers("a");
+    struct server *b = old_natter_registers("b");
+    struct server *c = old_natter_registers("c");
+
+    falls_silent(a);
+    server_registers("d");
+    cr_expect_eq(count_lost_problems() + count_crashes(), 0, "it may have shut down unseen");
+    reports_outage_of_a(b, "22:55:27");
+    reports_outage_of_a(c, "22:55:27");
+    cr_expect_eq(count_lost_problems(), 1);
+    cr_expect_eq(count_crashes(), 0);
+    pass(601);
+    cr_expect_eq(count_lost_problems(), 0);
+}
+
+Test(lost_nodes, node_that_gave_up_on_a_suspended_daemon_has_not_crashed)
+{
+    struct server *a = server_registers("a");
+
+    says(a, "-ERR 'Stale Connection'\r\n");
+    server_leaves(a);
+    server_registers_with("b", "shop", ",\"server_name\":\"name-a\"");
+    cr_expect_eq(count_crashes(), 0);
+}
+
 Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
 {
     struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
