@@ -65,6 +65,7 @@ packages_full=(
     chromium fonts-inter pngquant # the web UI in a real browser, and its screenshots
     tmux                  # recordings of the CLI for the documentation
     python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
+    default-jdk-headless  # deploy/examples/history
     python3-jwt python3-cryptography # tokens of another library
     nginx                 # a load balancer that finds services
     dnsmasq-base          # a DNS forwarder, without its service

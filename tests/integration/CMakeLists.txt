@@ -170,8 +170,8 @@ foreach(path auth/nats_js clients/nats_js clients/websocket http/api leafnodes/h
     natter_test_per_shard_count(${path})
 endforeach()
 foreach(path auth/public_ports auth/token_keys clients/proxy_balancers discovery/dns_clients discovery/health
-        discovery/origin lookupd/connect mqtt/libraries mqtt/reconnects operator/resolver_url redis/applications
-        redis/socket_io redis/tools)
+        discovery/origin history/examples lookupd/connect mqtt/libraries mqtt/reconnects operator/resolver_url
+        redis/applications redis/socket_io redis/tools)
     natter_test_js(${path} LABELS slow)
 endforeach()
 natter_test_run(discovery/consul_agent LABELS slow)
