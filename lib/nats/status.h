@@ -29,7 +29,6 @@ enum status_fate {
     X(STATUS_READ_ERROR, NULL, CLOSES, "Read Error")                                               \
     X(STATUS_WRITE_ERROR, NULL, CLOSES, "Write Error")                                             \
     X(STATUS_SHUTDOWN, NULL, CLOSES, "Server Shutdown")                                            \
-    X(STATUS_NOT_JOINED, NULL, CLOSES_AND_LOGS, "Cluster Not Joined")                              \
     X(STATUS_KICKED, NULL, CLOSES, "Kicked") /* by a request in the system account */              \
     X(STATUS_MOVED, NULL, CLOSES, "Moved")   /* by a drain */                                      \
     X(STATUS_DUPLICATE_CLIENT_ID, NULL, CLOSES, "Duplicate Client ID") /* a newer one has it */    \

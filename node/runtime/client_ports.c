@@ -122,20 +122,9 @@ static bool resume_port(struct client_port *port)
     return false;
 }
 
-/* True if the node is unready only because of its modules, and one of these lets the NATS port serve clients
- * meanwhile. admission.c sets <module_reason> only once the node has finished waiting for other nodes. */
-static bool module_serves_unready(const struct cluster *cluster)
-{
-    /* This loops over the modules that have the callback unready(). */
-    MODULES_WITH (entry, unready) {
-        if (entry->module->serves_while_unready && entry->module->unready(cluster->home) != NULL)
-            return cluster->admission.module_reason != NULL;
-    }
-    return false;
-}
-
 static bool module_holds_logins(const struct cluster *cluster)
 {
+    /* This loops over the modules that have the callback unready(). */
     MODULES_WITH (entry, unready) {
         if (entry->module->is_needed_for_logins && entry->module->unready(cluster->home) != NULL)
             return true;
@@ -149,21 +138,13 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
     struct node *node = watcher->data;
     const struct cluster *cluster = node->broker.cluster;
     bool is_ready = cluster == NULL || cluster->admission.is_ready;
-    /* An unready node counts as "cannot join" in three cases: the other nodes refuse it or do not answer, it waits for
-     * their keys (key_sharing.h), or it waits for a module that lets it serve clients meanwhile. */
-    bool expects_to_join = !is_ready && !admission_is_alone(&cluster->admission) &&
-                           !cluster->admission.waits_for_keys && !module_serves_unready(cluster);
 
     (void)events;
     atomic_store(&node->broker.is_joining, !is_ready);
-    atomic_store(&node->broker.expects_to_join, expects_to_join);
     if (is_ready)
         ev_prepare_stop(loop, watcher);
-    else if (module_holds_logins(cluster))
-        return;
-    /* <greets_clients> is set once joining has made no progress for ADMISSION_GREET_NS. The NATS port then opens
-     * early. */
-    if (expects_to_join && !cluster->admission.greets_clients)
+    else if (module_holds_logins(cluster) ||
+             !(cluster->admission.greets_clients || admission_is_alone(&cluster->admission)))
         return;
     leaf_io_accept(&node->leaf_io);
     /* The NATS port comes last, because it logs that the node is ready. */
@@ -172,7 +153,7 @@ static void follow_admission(struct ev_loop *loop, ev_prepare *watcher, int even
 
         /* Skip the ports that are not open, that accept already, or that must still wait. */
         if (port->acceptor.listener == NULL || port->acceptor.accept != NULL ||
-            (expects_to_join && kind != PORT_NATS))
+            (!is_ready && kind != PORT_NATS))
             continue;
         if (!resume_port(port))
             return;

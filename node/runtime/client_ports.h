@@ -29,16 +29,12 @@ struct client_port {
 /* Listens on all configured ports. False on failure, which is logged.
  *
  * While a node is still joining its cluster, the messages of its clients would reach no other node. So the node does
- * not accept clients at once. Its state (admission.h) decides:
+ * not accept clients until it is ready (admission.h). Only the NATS port opens earlier, as that of nats-server does, if
+ * the other nodes are silent or refuse this one.
  *
- *     it expects to join     connections wait in the kernel's listen queue; only the NATS port opens early,
- *                            if the other nodes are silent
- *     it cannot join         the NATS port serves clients, as that of nats-server does; the other ports
- *                            refuse them with STATUS_NOT_JOINED
- *     it is ready            all ports serve clients
- *
- * In the first state, the other ports refuse connections instead if they have fixed numbers, so that a proxy tries
- * another node. A POST or an MQTT will could otherwise outwait its sender, and follow the sender's newer messages.
+ * Meanwhile, connections wait in the kernel's listen queue. But the other ports refuse connections if they have fixed
+ * numbers, so that a proxy tries another node. A POST or an MQTT will could otherwise outwait its sender, and follow
+ * the sender's newer messages.
  *
  * The node logs "Server is ready" when the NATS port begins to accept. */
 bool client_ports_open(struct node *node);

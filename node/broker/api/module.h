@@ -144,9 +144,7 @@ struct module {
     /* Returns a constant text with the reason why clients should connect elsewhere, or NULL. /readyz shows it, and a
      * new node delays its admission to the cluster for as long as there is a reason. */
     const char *(*unready)(const struct shard *home);
-    /* The NATS port serves clients during that delay, and the other ports refuse them. Otherwise all clients wait. */
-    bool serves_while_unready;
-    /* No port opens during that delay, however long it takes, and whatever other modules allow. */
+    /* Not even the NATS port opens during that delay, however long it takes. */
     bool is_needed_for_logins;
     /* Ends its work, and returns true once that is done. The node asks again until then, but not for ever. */
     bool (*drain)(struct shard *home, enum drain_stage stage);

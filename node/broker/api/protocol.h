@@ -68,8 +68,8 @@ struct protocol {
 
     bool allows_non_tls;         /* the option allow_non_tls applies to its port */
     bool follows_verify_and_map; /* so does tls.verify_and_map, if the port verifies certificates */
-    /* A client must call client_login() in time, even without credentials. A node that is full or still joins its
-     * cluster refuses the client only there, so that the answer fits its first operation. */
+    /* A client must call client_login() in time, even without credentials. A node that is full refuses the
+     * client only there, so that the answer fits its first operation. */
     bool logs_in_first;
     bool has_interactive_login;  /* users may type their login, so they get more time for it */
     bool name_is_id;             /* monitoring also shows a client's name as its client id */

@@ -287,8 +287,6 @@ static void begin_check(struct client *c, const struct login_request *request)
     login->may_retry = request->may_retry;
     if (login->is_turned_away)
         st = STATUS_TOO_MANY_CONNECTIONS;
-    else if (protocol_of(c)->logs_in_first && atomic_load(&c->peer.shard->broker->is_joining))
-        st = STATUS_NOT_JOINED;
     else if (protocol_of(c)->is_http && login->is_overdue)
         st = STATUS_AUTH_TIMEOUT;
     else if (!login_is_required(&c->peer))

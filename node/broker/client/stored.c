@@ -300,7 +300,7 @@ bool stored_refill(struct client *c, bool is_urgent)
     portion->pending_max = throttled_ns > 0 || must_queue ? 0 : find_portion_end(c);
     do {
         portion->ending = NULL;
-        wait_ns = shard->broker->expects_to_join ? JOINING_RETRY_NS : send_portion(c);
+        wait_ns = shard->broker->is_joining ? JOINING_RETRY_NS : send_portion(c);
         if (portion->ending != NULL)
             subscriber_note_delivered(portion->ending, false);
     } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);

@@ -645,8 +645,6 @@ static enum status on_connect(struct client *c, const struct event *e)
     if (c->peer.rtt_ns == 0 && c->peer.shard->now_ns > c->peer.started_ns)
         c->peer.rtt_ns = c->peer.shard->now_ns - c->peer.started_ns;
     c->peer.active_ns = c->peer.shard->now_ns;
-    if (c->port_kind != PORT_NATS && atomic_load(&c->peer.shard->broker->is_joining))
-        st = STATUS_NOT_JOINED;
     if (st == STATUS_OK)
         st = apply_connect_options(c);
     if (st == STATUS_OK)
@@ -942,10 +940,7 @@ struct client *client_session_begin(const struct peer_setup *setup)
         client_free(&c->peer);
         return NULL;
     }
-    if (client_protocol_is_module(c->port_kind) && !client_protocols[c->port_kind].logs_in_first &&
-        atomic_load(&setup->shard->broker->is_joining))
-        st = STATUS_NOT_JOINED;
-    else if (!client_protocol_is_module(c->port_kind))
+    if (!client_protocol_is_module(c->port_kind))
         client_send_info(c, false);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);

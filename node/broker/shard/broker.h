@@ -108,11 +108,9 @@ struct broker {
     /* Until this time, a node of the cluster counts as missing: see cluster_note_missing_nodes(). */
     _Atomic uint64_t misses_nodes_until_ns;
     _Atomic bool has_routes; /* to other nodes; for shards that may not read <cluster> */
-    /* The cluster has not admitted this node yet (cluster/admission.h). The runtime sets it. */
+    /* The cluster has not admitted this node yet (cluster/admission.h). Stored messages are not sent meanwhile, since
+     * some may be missing. The runtime sets it. */
     _Atomic bool is_joining;
-    /* The node is joining, and has not failed so far. Stored messages are not sent meanwhile, since some may be
-     * missing. */
-    _Atomic bool expects_to_join;
     _Atomic bool is_lame_duck;
     /* In lame duck mode: how many of each BROKER_MOVE_ALL clients are asked to use another node. */
     _Atomic uint32_t move_share;

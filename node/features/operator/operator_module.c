@@ -162,6 +162,5 @@ const struct module operator_module = {.section = "Operator mode",
                                        .authority = &authority,
                                        .unready = find_unreadiness,
                                        .is_needed_for_logins = true, /* it may lack revocations */
-                                       .serves_while_unready = true,
                                        .problem = find_problem,
                                        .put_metrics = put_metrics};

@@ -24,8 +24,6 @@ void redis_send_error(struct client *c, enum status st)
         client_send(c, bytes_of_str("-ERR max number of clients reached\r\n"));
     else if (st == STATUS_UNSUPPORTED)
         client_send(c, bytes_of_str("-ERR not supported; refuse_unsupported is set\r\n"));
-    else if (st == STATUS_NOT_JOINED)
-        client_send(c, bytes_of_str("-LOADING the node has not joined its cluster\r\n"));
     else if (st == STATUS_NOT_AUTHORIZED && r->is_logging_in)
         client_send(c, bytes_of_str("-" WRONGPASS "\r\n"));
 }

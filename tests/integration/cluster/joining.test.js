@@ -5,8 +5,6 @@ const { it } = require('node:test');
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
 const net = require('node:net');
-const mqtt = require('../../support/js/mqtt.js');
-const resp = require('../../support/js/resp.js');
 const { accepts, clusterBlock, dial, freePort, listen, startMember, startNode, startServer, until } = require('../../support/harness');
 
 // Enough to take a while. But a node waits only for a limited time, and sanitizers make it much slower.
@@ -80,16 +78,18 @@ it('refuses MQTT and Redis connections while it joins, so that it executes no ab
     for (const port of ports) await until(() => accepts(port));
 });
 
-it('refuses HTTP, Redis and MQTT while the cluster refuses it, and serves them afterwards', async (t) => {
+it('opens only its NATS port while the cluster refuses it, and the others afterwards', async (t) => {
     const old = await startMember(t, '', [], 'authorization { user: a, password: right }');
-    const node = await startMember(t, '', [old.routePort], 'authorization { user: a, password: wrong }');
-    const response = await post(node);
-    assert.equal(response.status, 503);
-    assert.match(await response.text(), /Cluster Not Joined/);
-    assert.match(await (await resp.connect(node.redisPort)).closed(), /^-LOADING/);
-    await assert.rejects(mqtt.connect(node.mqttPort), /closed/);
-    await assert.rejects(mqtt.connect(node.mqttPort, { level: 5 }), /closed/);
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const node = await startServer({ killAfter: t, config: (own) => `
+        websocket { listen: "127.0.0.1:${ports[0]}", no_tls: true, http: true }
+        mqtt { listen: "127.0.0.1:${ports[1]}" }
+        redis { listen: "127.0.0.1:${ports[2]}" }
+        ${clusterBlock(own, [old.routePort], 'authorization { user: a, password: wrong }')}` });
+    await node.logs('cluster.alone');
+    for (const port of ports) assert.equal(await accepts(port), false);
 
     await old.kill(); // now it is the first node
-    await until(async () => (await post(node)).status === 204);
+    for (const port of ports) await until(() => accepts(port));
+    assert.equal((await post({ websocketPort: ports[0] })).status, 204);
 });
