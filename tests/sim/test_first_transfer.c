@@ -32,11 +32,10 @@ static void start(unsigned node)
     sim_node_reload(&sim->nodes[node], auth);
 }
 
-/* What /readyz reports. */
+/* Whether /readyz succeeds, and all ports are open. */
 static bool is_ready(unsigned node)
 {
-    return sim->nodes[node].cluster.admission.is_ready &&
-           broker_find_unready_module(sim->nodes[node].shards[0]) == NULL;
+    return sim->nodes[node].cluster.admission.is_ready;
 }
 
 static bool becomes_ready(unsigned node, unsigned seconds)
@@ -65,7 +64,7 @@ static void publish(unsigned number)
 }
 
 /* Starts A as the first node, and fills its store. */
-static void begin(enum sim_joining joining)
+static void begin_with(enum sim_joining joining, unsigned lookupds)
 {
     struct conf_error error;
 
@@ -76,13 +75,13 @@ static void begin(enum sim_joining joining)
     sim = sim_new(&(struct sim_options){.nodes = NODES,
                                         .seed = 1,
                                         .joining = joining,
-                                        .lookupds = joining == JOIN_LOOKUPD,
+                                        .lookupds = lookupds,
                                         .window = 8192,
                                         .is_unchecked = true,
                                         .is_down = true});
     for (unsigned i = 0; i < NODES; i++)
         sim->nodes[i].options.cluster_max_pending = 64 << 10;
-    if (joining == JOIN_LOOKUPD)
+    if (lookupds > 0)
         sim_host_start(&sim_lookupd(sim, 1)->host);
     start(A);
     cr_assert(becomes_ready(A, 1), "the first node does not wait");
@@ -90,6 +89,11 @@ static void begin(enum sim_joining joining)
         publish(i);
     sim_run_seconds(sim, 2);
     sim->network.bytes_a_second[A][B] = SLOW_BYTES_PER_SEC;
+}
+
+static void begin(enum sim_joining joining)
+{
+    begin_with(joining, joining == JOIN_LOOKUPD);
 }
 
 Test(first_transfer, node_waits_for_a_slow_transfer)
@@ -179,6 +183,53 @@ Test(first_transfer, first_node_becomes_ready_when_its_daemon_starts_late)
     cr_assert_not(becomes_ready(A, 60));
     sim_host_start(&sim_lookupd(sim, 1)->host);
     cr_assert(becomes_ready(A, 15));
+}
+
+Test(first_transfer, first_node_does_not_wait_for_a_daemon_that_starts_a_moment_later)
+{
+    begin(JOIN_LOOKUPD);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    sim_node_stop(&sim->nodes[A]);
+    start(A);
+    cr_assert_not(becomes_ready(A, 1));
+    sim_host_start(&sim_lookupd(sim, 1)->host);
+    cr_assert(becomes_ready(A, 5));
+}
+
+Test(first_transfer, node_that_restarts_without_a_daemon_is_found_by_the_others)
+{
+    begin(JOIN_LOOKUPD);
+    start(C);
+    expect_ready_with_values(C, 5);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    sim_node_stop(&sim->nodes[C]);
+    sim_run_seconds(sim, 2);
+    start(C);
+    expect_ready_with_values(C, 15);
+}
+
+Test(first_transfer, nodes_that_find_each_other_through_routes_start_without_a_daemon)
+{
+    begin_with(JOIN_NAME, 1);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    sim_node_stop(&sim->nodes[A]);
+    start(B);
+    cr_assert_not(becomes_ready(B, 60));
+    start(C);
+    cr_assert(becomes_ready(B, 2) && becomes_ready(C, 2));
+}
+
+Test(first_transfer, nodes_without_a_daemon_wait_for_a_silent_address_in_routes)
+{
+    begin_with(JOIN_NAME, 1);
+    sim_host_stop(&sim_lookupd(sim, 1)->host);
+    sim_partition(sim, NODE_A, NODE_B | NODE_C);
+    start(B);
+    start(C);
+    cr_assert_not(becomes_ready(B, 400) || is_ready(C));
+    sim_heal(sim);
+    expect_ready_with_values(C, 120);
+    expect_ready_with_values(B, 120);
 }
 
 Test(first_transfer, node_becomes_ready_when_its_only_source_has_crashed)

@@ -48,8 +48,7 @@ struct shard_view {
     bool is_handing_over;
     bool is_leaving; /* in lame duck mode, or drained */
     bool is_joining; /* only on the home shard: the cluster has not admitted the node yet */
-    /* Only there, too: the new node reaches no ready natter node, although a lookup daemon lists one. Also true if it
-     * serves clients alone because no daemon has answered. */
+    /* Only while it joins: it reaches no ready natter node, and a lookup daemon lists one, or no daemon answers. */
     bool misses_sources;
     uint64_t joining_since_ns;
     /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */

@@ -40,8 +40,7 @@ struct shard_view shard_view(struct shard *shard)
         .is_handing_over = shard->broker->is_handing_over,
         .is_leaving = broker_is_leaving(shard->broker),
         .is_joining = is_joining,
-        .misses_sources =
-            cluster != NULL && shard->now_ns < cluster->admission.misses_sources_until_ns,
+        .misses_sources = is_joining && shard->now_ns < cluster->admission.misses_sources_until_ns,
         .joining_since_ns = is_joining ? cluster->admission.wait_until_ns - ADMISSION_WAIT_NS : 0,
         .release_by_ns = shard->broker->release_by_ns,
         .random = &shard->random};

@@ -293,16 +293,25 @@ static void set_deadlines(struct admission *admission, const struct tally *tally
         admission->overrule_ns = now_ns + ADMISSION_OVERRULE_NS;
 }
 
-/* Decides whether there may be sources although the node reaches none. Only a lookup daemon can rule that out. A daemon
- * that the node has just reached may have restarted, so the sources get ADMISSION_MEET_NS to register with it. */
+/* Whether only a lookup daemon can rule out that there are sources. Nodes that start together need none if they find
+ * each other through `routes`, and no address is silent. */
+static bool needs_lookupd(const struct admission *admission, const struct tally *tally)
+{
+    bool has_all_routes =
+        tally->has_node_seed && tally->accepted > 0 && !tally->is_silent && !tally->is_unresolved;
+
+    return tally->has_lookupd_seed && !tally->has_source &&
+           (admission->was_source_listed || !has_all_routes);
+}
+
+/* Decides whether there may be sources although the node reaches none. A daemon that the node has just reached may have
+ * restarted, so the sources get ADMISSION_MEET_NS to register with it. */
 static void track_sources(struct admission *admission, const struct tally *tally, uint64_t now_ns)
 {
-    bool is_listed = tally->is_source_listed && !admission->is_ready;
-    bool is_isolated = admission->is_ready && !admission->has_met_any;
-
-    if (tally->has_source || !tally->has_lookupd_seed)
+    admission->was_source_listed |= tally->is_source_listed;
+    if (!needs_lookupd(admission, tally))
         admission->misses_sources_until_ns = 0;
-    else if (is_listed || is_isolated)
+    else if (tally->is_source_listed)
         admission->misses_sources_until_ns = UINT64_MAX;
     else if (tally->is_accepted_by_lookupd && admission->misses_sources_until_ns == UINT64_MAX)
         admission->misses_sources_until_ns =
@@ -313,7 +322,7 @@ static void track_sources(struct admission *admission, const struct tally *tally
         admission->wait_until_ns = now_ns + ADMISSION_WAIT_NS;
     }
     admission->has_source = tally->has_source;
-    admission->is_source_listed = is_listed;
+    admission->is_source_listed = tally->is_source_listed;
 }
 
 bool admission_is_alone(const struct admission *admission)
@@ -363,14 +372,15 @@ bool admission_update(struct cluster *cluster, uint64_t now_ns)
     }
     if (admission->is_ready && !was_ready) {
         admission->is_ready = false; /* modules must still see that the node joins */
+        /* Only now, so that a node whose daemon answers in time does not wait for ADMISSION_MEET_NS. */
+        if (needs_lookupd(admission, &tally) && !tally.is_accepted_by_lookupd)
+            admission->misses_sources_until_ns = UINT64_MAX;
         admission->waits_for_keys = key_sharing_holds_back(cluster);
         admission->module_reason = broker_find_unready_module(cluster->home);
         admission->is_ready = admission->module_reason == NULL && !admission->waits_for_keys;
     }
-    if (admission->is_ready && !was_ready) {
+    if (admission->is_ready && !was_ready)
         admission->log_due_ns = now_ns; /* if it is alone, it serves clients now */
-        track_sources(admission, &tally, now_ns);
-    }
     log_state(admission, &tally, now_ns);
     cluster_note_missing_nodes(cluster);
     return admission->is_ready && !was_ready;

@@ -31,7 +31,8 @@
  * daemons can only if they are all that it knows.
  *
  * Modules can delay the admission without a time limit: see unready() in api/module.h. Stored messages and work queues
- * do so until the node reaches a *source*, which is a ready natter node, if a lookup daemon lists any.
+ * do so until the node reaches a *source*, which is a ready natter node, if a lookup daemon lists any, or if none of
+ * its daemons has accepted it.
  *
  * NATS clients do not wait for all that. The node greets them once the nodes that answer have sent their interest: when
  * for ADMISSION_GREET_NS no route has opened, and no initial interest has arrived.
@@ -81,11 +82,12 @@ enum admission_state {
 
 struct admission {
     enum admission_state state;
-    bool is_ready;         /* stays true */
-    bool greets_clients;   /* of the NATS port, even if it is not ready; stays true */
-    bool has_met_any;      /* a node or a lookup daemon has accepted it; stays true */
-    bool has_source;       /* a ready natter node accepts it */
-    bool is_source_listed; /* a lookup daemon lists a ready natter node */
+    bool is_ready;          /* stays true */
+    bool greets_clients;    /* of the NATS port, even if it is not ready; stays true */
+    bool has_met_any;       /* a node or a lookup daemon has accepted it; stays true */
+    bool has_source;        /* a ready natter node accepts it */
+    bool is_source_listed;  /* a lookup daemon lists a ready natter node */
+    bool was_source_listed; /* stays true */
     bool waits_for_nodes;
     bool waits_for_keys;       /* otherwise it would be ready: see key_sharing.h */
     const char *module_reason; /* the same, from unready() of a module; or NULL */

@@ -263,8 +263,6 @@ struct values {
     struct timers timers; /* of all stores */
     struct partner *partners;
     bool has_closed_partners;
-    /* The module's last answer; it outlasts the admission of a node that began alone. */
-    bool is_unready;
     uint64_t stalled_ns; /* when the first transfers count as stalled, unless they make progress */
     _Atomic bool is_stopping;
     struct buffer loading; /* names of accounts that a joining node waits for, each with its NUL */

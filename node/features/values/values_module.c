@@ -212,15 +212,12 @@ static const char *find_unreadiness(const struct shard *home)
     struct shard_view view = shard_view((struct shard *)home);
     bool is_fetching = false;
 
+    if (!view.is_joining)
+        return NULL;
     /* With an operator, the node learns only from other nodes which accounts have stores. */
-    if (view.misses_sources &&
-        (node->stores != NULL || (view.is_joining && auth_is_external(view.options->auth)))) {
-        node->is_unready = true;
+    if (view.misses_sources && (node->stores != NULL || auth_is_external(view.options->auth)))
         return "the node reaches no ready node, so it lacks their stored messages: check the "
                "network between the nodes, and that a lookup daemon runs";
-    }
-    if (!view.is_joining && !node->is_unready)
-        return NULL;
     while (node->loading.len > 0 && !is_fetching && view.now_ns < node->stalled_ns) {
         const char *name = buffer_bytes(&node->loading).data;
 
@@ -230,7 +227,6 @@ static const char *find_unreadiness(const struct shard *home)
     }
     for (struct store *store = node->stores; store != NULL; store = store->next)
         is_fetching |= exchange_delays_readiness(store, view.now_ns);
-    node->is_unready = is_fetching;
     return is_fetching ? "the node is starting: it is fetching the last values of the other nodes"
                        : NULL;
 }

@@ -5,7 +5,7 @@ const { describe, it, before } = require('node:test');
 const assert = require('node:assert/strict');
 const path = require('node:path');
 const { Operator } = require('../../support/js/operator.js');
-const { makeKeys, newFolder, until, withCluster } = require('../../support/harness');
+const { accepts, dial, freePort, listen, makeKeys, newFolder, until, withCluster } = require('../../support/harness');
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -60,6 +60,35 @@ describe('readiness', { concurrency: true }, () => {
             await until(async () => await ready() === 'new');
         }));
     }
+
+    it('a node that starts without a daemon serves no incomplete store', withCluster(async (cluster, t) => {
+        const connect = async (node, operations) => {
+            const client = listen(dial(node.port));
+            t.after(() => client.destroy());
+            client.write(`CONNECT {"verbose":false}\r\n${operations}PING\r\n`);
+            await client.hears(/PONG/);
+            return client;
+        };
+        const rule = 'last_value: "p.>"';
+        const daemon = await cluster.daemon();
+        await connect(await cluster.node({ config: rule }), 'PUB p.1 3\r\nold\r\n');
+        await until(async () => (await daemon.readyNodes()).length === 1);
+        await daemon.stop();
+
+        // Nothing listens at the address in routes, so the node need not wait 30 seconds for an answer.
+        const port = await freePort();
+        const node = await cluster.node({ config: `${rule}\ncluster { routes: ["nats://127.0.0.1:1"] }
+            websocket { listen: "127.0.0.1:${port}", no_tls: true }` });
+        const client = await connect(node, 'SUB inbox 1\r\nPUB $SYS.REQ.LAST_VALUE inbox 3\r\np.1\r\nSUB other 2\r\n');
+        await connect(node, 'PUB other 4\r\nlive\r\n');
+        await client.hears(/live/);
+        assert.doesNotMatch(client.text, /MSG \S+ 1 /);
+        assert.equal(await accepts(port), false);
+
+        await daemon.start();
+        await client.hears(/MSG \S+ 1 .*\r\nold/);
+        await until(() => accepts(port));
+    }));
 
     it('a refused node does not log that it has joined, and gets no clients', withCluster(async (cluster) => {
         const daemon = await cluster.daemon();

@@ -362,8 +362,7 @@ Test(value_exchange, new_node_is_ready_when_it_has_the_values)
     cr_expect(test_cluster.admission.is_ready);
 }
 
-Test(value_exchange,
-     node_whose_daemon_is_down_serves_clients_but_is_ready_only_when_it_meets_another)
+Test(value_exchange, node_without_rules_becomes_ready_although_its_daemon_is_down)
 {
     fixture_open(1);
     cluster_options(&fixture.options);
@@ -371,11 +370,8 @@ Test(value_exchange,
     cr_assert(cluster_begin());
     pass(31);
     cr_expect(test_cluster.admission.is_ready);
-    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
     configure(PRICES);
-    cr_expect_not_null(broker_find_unready_module(fixture.shards[0]));
-    fake_route_say(met_node("b"), "RS+ $G p.>\r\n");
-    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+    cr_expect_null(broker_find_unready_module(fixture.shards[0]), "it stays ready");
 }
 
 /* Starts a node that asks b for its values. b answers PINGs, but never sends the transfer. */

@@ -500,13 +500,12 @@ Test(isolated_queue, node_whose_daemon_is_down_is_ready_only_when_it_meets_anoth
     cluster_options(&fixture.options);
     name_lookupd(ip_of("d"), 4160);
     cr_assert(cluster_begin());
-    wait_for(31);
-    cr_expect(test_cluster.admission.is_ready);
-    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
     configure(RULE(""));
-    cr_expect_not_null(broker_find_unready_module(fixture.shards[0]));
-    fake_route_say(node_with_rule("b", "3 1"), "RS+ $G jobs.> w 1\r\n");
-    cr_expect_null(broker_find_unready_module(fixture.shards[0]));
+    wait_for(60);
+    cr_expect_not(test_cluster.admission.is_ready);
+    fake_route_say(node_with_rule("b", "3 1"), "PONG\r\n");
+    wait_for(1);
+    cr_expect(test_cluster.admission.is_ready);
 }
 
 Test(isolated_queue, node_waits_until_it_reaches_a_ready_node_if_the_daemon_lists_any,
