@@ -56,6 +56,9 @@ bool server_info_is_loopback(const char *ip);
  * open them, then also send it themselves. */
 #define SERVER_INFO_ACCOUNT_ROUTE_REFUSAL "Not possible to have a dedicated route for account"
 
+/* What a cluster port that requires TLS answers to plain text. A close without a byte would count as silence. */
+#define SERVER_INFO_PLAINTEXT_REFUSAL "-ERR 'Secure Connection - TLS Required'\r\n"
+
 struct server_info {
     const char *server_id;
     const char *server_name;

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/nats/server_info.h"
 #include "lookupd/discovery/directory/instances.h"
 #include "lookupd/registry/members/server_session.h"
 
@@ -164,6 +165,8 @@ static void accept_route(void *arg, const struct listener_accepted *accepted)
     channel_encrypt(session->owner, routes->tls);
     if (routes->is_tls_optional)
         channel_allow_plaintext(session->owner);
+    else
+        channel_refuse_plaintext(session->owner, SERVER_INFO_PLAINTEXT_REFUSAL);
     session->wake = send_output;
     send_output(session);
 }

@@ -9,6 +9,8 @@
 #include <assert.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define BLOCK_BYTES ((size_t)64 << 10) /* read at once */
@@ -39,6 +41,7 @@ struct channel {
     struct tls_context *pending_tls; /* during the handshake and before it; otherwise NULL */
     struct tls_entry handshake;      /* in the queue when the handshake can continue */
     size_t clear_left;               /* bytes of <out> to send in plain text before the handshake */
+    const char *plaintext_refusal;   /* by channel_refuse_plaintext() */
     size_t lingered_bytes;
     size_t unfinished_bytes; /* received since channel_finish_input(); 1 after a handshake */
     ev_io watcher;
@@ -419,6 +422,9 @@ static void fail_handshake(struct channel *channel, const char *reason)
         end_channel(channel, CHANNEL_TLS_FAILED);
         return;
     }
+    if (channel->stream.transport == NULL && channel->plaintext_refusal != NULL)
+        (void)send(channel->stream.fd, channel->plaintext_refusal,
+                   strlen(channel->plaintext_refusal), MSG_NOSIGNAL);
     channel->end = CHANNEL_TLS_FAILED;
     channel->phase = PHASE_LINGERING;
     shut_down_output(channel);
@@ -481,6 +487,11 @@ void channel_encrypt(struct channel *channel, struct tls_context *context)
 void channel_allow_plaintext(struct channel *channel)
 {
     channel->is_tls_optional = true;
+}
+
+void channel_refuse_plaintext(struct channel *channel, const char *refusal)
+{
+    channel->plaintext_refusal = refusal;
 }
 
 bool channel_is_encrypted(const struct channel *channel)

@@ -99,6 +99,10 @@ void channel_encrypt(struct channel *channel, struct tls_context *context);
  * waits for it. A peer that stays silent fails the handshake. */
 void channel_allow_plaintext(struct channel *channel);
 
+/* Call this after channel_encrypt() to send <refusal> to a peer that speaks without TLS, before the channel closes. The
+ * text must be short, and outlive the channel. */
+void channel_refuse_plaintext(struct channel *channel, const char *refusal);
+
 /* Whether the connection uses TLS. The answer is final from the first call of input() on. */
 bool channel_is_encrypted(const struct channel *channel);
 

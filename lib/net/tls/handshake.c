@@ -31,6 +31,7 @@ struct tls_handshake {
     struct tls_context *context;
     struct tls_check check; /* of the peer's certificate */
     struct exported keys;
+    bool has_input; /* the other side has sent a byte */
     bool has_keys;
     bool has_secrets; /* TLS 1.3: the keys are secrets */
     bool has_answer;  /* and the other side has sent something since */
@@ -181,6 +182,7 @@ static void remember(struct tls_handshake *tls, const unsigned char *data, size_
 {
     size_t n = len < ALERT_BYTES ? len : ALERT_BYTES;
 
+    tls->has_input |= len > 0;
     memmove(tls->last, tls->last + n, ALERT_BYTES - n);
     memcpy(tls->last + ALERT_BYTES - n, data + len - n, n);
 }
@@ -375,6 +377,11 @@ static bool explain_certificate(const struct tls_handshake *tls, char *out, size
 bool tls_handshake_met_plaintext(const struct tls_handshake *tls)
 {
     return tls->failure == MBEDTLS_ERR_SSL_INVALID_RECORD;
+}
+
+bool tls_handshake_met_silence(const struct tls_handshake *tls)
+{
+    return !tls->has_input && tls->failure != MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE;
 }
 
 void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t size)

@@ -41,6 +41,9 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
 /* After a result other than 0 and STREAM_AGAIN: whether the other side has sent something that is no TLS record. */
 bool tls_handshake_met_plaintext(const struct tls_handshake *tls);
 
+/* Likewise: whether the other side has sent nothing at all. */
+bool tls_handshake_met_silence(const struct tls_handshake *tls);
+
 /* Explains an alert of the other side: those that occur in practice, and others by number. */
 void tls_alert_explain(unsigned char alert, char *out, size_t size);
 

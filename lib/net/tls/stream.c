@@ -136,6 +136,13 @@ bool tls_stream_met_plaintext(const struct stream *stream)
     return !tls->is_open && tls_handshake_met_plaintext(tls->handshake);
 }
 
+bool tls_stream_met_silence(const struct stream *stream)
+{
+    const struct tls_stream *tls = tls_of(stream);
+
+    return !tls->is_open && tls_handshake_met_silence(tls->handshake);
+}
+
 /* --- sending --------------------------------------------------------------------------------- */
 
 /* The memory of <unsent> beyond what any stream may keep. */

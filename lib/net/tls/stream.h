@@ -72,6 +72,9 @@ void tls_stream_explain(const struct stream *stream, char *out, size_t size);
  * closed connection do not count. Call it after STREAM_CLOSED or STREAM_FAILED. */
 bool tls_stream_met_plaintext(const struct stream *stream);
 
+/* Likewise: whether the handshake has failed before the other side has sent a byte. */
+bool tls_stream_met_silence(const struct stream *stream);
+
 /* The peer's certificate in DER, after the handshake; empty if there is none. Valid until the stream is read, written
  * or closed: ask for it before. */
 struct bytes tls_stream_certificate(const struct stream *stream);

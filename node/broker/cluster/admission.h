@@ -18,7 +18,7 @@
  * interest, without which its first messages would not reach them.
  *
  * A node whose TLS does not fit refuses without INFO. It counts as ready, unless the new node has routes to all ready
- * nodes of the cluster.
+ * nodes of the cluster. A close without a byte counts as silence, because a proxy does that if its server is down.
  *
  * One broken node must not block all others for ever. So a single refusal stops counting after ADMISSION_OVERRULE_NS,
  * if another node accepts the new one and no lookup daemon refuses it.

@@ -294,14 +294,25 @@ void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_ta
     cluster->has_changed = true;
 }
 
-/* Whether the other side accepted the connection, but said nothing: its process may be stopped. */
-static bool is_silent(const struct route *route)
+/* Whether the other side has closed or reset the connection. */
+static bool was_cut(const struct route *route)
 {
-    return route->info.server_id == NULL &&
-           (route->peer.status == STATUS_AUTH_TIMEOUT || route->peer.status == STATUS_STALE);
+    enum status st = route->peer.status;
+
+    return st == STATUS_PEER_CLOSED || st == STATUS_READ_ERROR || st == STATUS_WRITE_ERROR;
 }
 
-void membership_end_dial(struct route *route, bool has_timed_out, const char *reason)
+/* Whether the other side accepted the connection, but said nothing. Its process may be stopped, or it is a proxy that
+ * closes because its server is down. A close after a TLS handshake is a refusal. */
+static bool is_silent(const struct route *route)
+{
+    enum status st = route->peer.status;
+
+    return route->info.server_id == NULL && (st == STATUS_AUTH_TIMEOUT || st == STATUS_STALE ||
+                                             (was_cut(route) && route->peer.tls_version == NULL));
+}
+
+void membership_end_dial(struct route *route, bool was_silent, const char *reason)
 {
     struct dial_target *dial_target = route->dial_target;
 
@@ -310,7 +321,7 @@ void membership_end_dial(struct route *route, bool has_timed_out, const char *re
         return;
     dial_target->readiness = admission_readiness_of(route);
     membership_dial_failed(route->cluster, dial_target,
-                           has_timed_out ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
+                           was_silent ? DIAL_TARGET_SILENT : DIAL_TARGET_REFUSES, reason,
                            now_of(route->cluster));
 }
 
@@ -653,12 +664,12 @@ static void unregister_route(struct cluster *cluster, struct route *route)
     atomic_store(&cluster->home->broker->has_routes, cluster->registered_count > 0);
 }
 
-/* A node that requires TLS closes an unencrypted connection without an explanation. */
+/* A nats-server that requires TLS closes an unencrypted connection without an explanation. */
 static const char *close_reason(const struct route *route)
 {
     enum status st = route->peer.status;
 
-    if (route->info.server_id == NULL && (st == STATUS_READ_ERROR || st == STATUS_PEER_CLOSED) &&
+    if (route->info.server_id == NULL && was_cut(route) &&
         !tls_is_configured(&options_of(route->cluster)->cluster_tls))
         return "the other side closed the connection before sending INFO; if it requires TLS, "
                "configure cluster.tls";

@@ -64,9 +64,9 @@ void membership_turn_end(struct cluster *cluster);
 void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_target,
                             enum dial_target_answer answer, const char *reason, uint64_t now_ns);
 
-/* The same if there was a connection, <route>, which is about to be closed. A server that <has_timed_out> may only
- * hang, so it does not count as refusing this node. */
-void membership_end_dial(struct route *route, bool has_timed_out, const char *reason);
+/* The same if there was a connection, <route>, which is about to be closed. A server that <was_silent> may hang,
+ * or be down behind a proxy, so it does not count as refusing this node. */
+void membership_end_dial(struct route *route, bool was_silent, const char *reason);
 
 /* The other side of <route>, which this node has dialled and is about to close, does not speak TLS. Dials it again at
  * once, without TLS. Call it only with cluster.allow_non_tls, and only while the dial has no result. */

@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/nats/server_info.h"
 #include "lib/net/proxy_header.h"
 #include "lib/net/tls/hello.h"
 #include "lib/net/tls/stream.h"
@@ -24,6 +25,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 
 #define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
@@ -81,7 +83,8 @@ static bool fail_handshake(struct connection *conn, const char *reason)
     if (p->type == PEER_LEAF) {
         leaf_session_handshake_failed(leaf_of(conn->peer), reason);
     } else if (p->type == PEER_ROUTE && route_of(conn->peer)->link.is_dialled) {
-        membership_end_dial(route_of(conn->peer), reason == timed_out, reason);
+        membership_end_dial(route_of(conn->peer),
+                            reason == timed_out || tls_stream_met_silence(&conn->stream), reason);
     } else if (p->type == PEER_CLIENT) {
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
@@ -313,9 +316,15 @@ static bool check_first_bytes(struct connection *conn)
 
     if (hello == TLS_HELLO_ENDED || hello == TLS_HELLO_FAILED)
         return close_peer(conn, hello == TLS_HELLO_ENDED ? STATUS_PEER_CLOSED : STATUS_READ_ERROR);
-    if (hello == TLS_HELLO_OTHER)
-        return handshake->is_optional ? finish_tls(conn)
-                                      : fail_handshake(conn, "the other side does not encrypt");
+    if (hello == TLS_HELLO_OTHER && handshake->is_optional)
+        return finish_tls(conn);
+    if (hello == TLS_HELLO_OTHER) {
+        char text[] = SERVER_INFO_PLAINTEXT_REFUSAL;
+
+        if (conn->peer->type == PEER_ROUTE)
+            (void)stream_write(&conn->stream, &(struct iovec){text, strlen(text)}, 1);
+        return fail_handshake(conn, "the other side does not encrypt");
+    }
     if (hello == TLS_HELLO_NOTHING)
         return true;
     if (!handshake->has_tls_begun)

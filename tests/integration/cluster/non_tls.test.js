@@ -30,7 +30,7 @@ async function nodeWith(cluster, lines, to) {
         config: `http: "127.0.0.1:${httpPort}"\ncluster { listen: "127.0.0.1:${routePort}"\n${routes}\n${lines} }` });
     const routez = async () => (await (await fetch(`http://127.0.0.1:${httpPort}/routez`)).json()).routes;
     node.ports.push(httpPort, routePort);
-    return Object.assign(await node.isUp(), { routePort, routez });
+    return Object.assign(await node.isUp(), { httpPort, routePort, routez });
 }
 
 // Starts a nats-server that dials <daemons>, which may also be nodes.
@@ -56,7 +56,8 @@ describe('cluster.allow_non_tls', () => {
             const first = await nodeWith(cluster, linesOf(to));
             const second = await nodeWith(cluster, linesOf(from), first);
             if (encrypted === null) {
-                await until(() => /route.unreachable .*failures=1 /.test(second.log) && second.log.includes('cluster.alone'));
+                await until(() => /route.unreachable .*failures=1 /.test(second.log));
+                await until(() => /cluster.alone .*refused_by=1/.test(second.log));
                 assert.deepEqual(await first.routez(), []);
                 return;
             }
@@ -70,7 +71,7 @@ describe('cluster.allow_non_tls', () => {
             const daemon = await daemonWith(cluster, linesOf(to));
             const node = await nodeWith(cluster, linesOf(from));
             if (encrypted === null) {
-                await until(() => node.log.includes('cluster.alone'));
+                await until(() => /cluster.alone .*a lookup daemon rejects/.test(node.log));
                 assert.deepEqual(await daemon.nodes(), []);
                 return;
             }
@@ -95,6 +96,22 @@ describe('cluster.allow_non_tls', () => {
             await natsServerIn(cluster, phase, [daemon]);
             assert.equal((await until(async () => (await daemon.nodes())[0])).encrypted, phase === 'tls');
         }));
+    }
+
+    // A TCP proxy does that if its server is down.
+    for (const phase of ['plain', 'tls']) {
+        for (const close of ['end', 'resetAndDestroy']) {
+            it(`a close without a byte is no refusal (${phase}, ${close})`, withCluster(async (cluster, t) => {
+                const proxy = net.createServer((near) => near.on('error', () => {}).once('data', () => near[close]()));
+                await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+                t.after(() => proxy.close());
+                const first = await nodeWith(cluster, linesOf(phase), { routePort: proxy.address().port });
+                await until(() => first.log.includes('cluster.alone'));
+                assert.match(first.log, /cluster.alone .*refused_by=0/);
+                await nodeWith(cluster, linesOf(phase), first);
+                await until(async () => (await fetch(`http://127.0.0.1:${first.httpPort}/readyz`)).ok);
+            }));
+        }
     }
 
     it('a refused certificate is no reason to go on without TLS', withCluster(async (cluster) => {

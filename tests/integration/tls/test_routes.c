@@ -112,7 +112,7 @@ Test(cluster_tls, routes_without_tls_or_with_another_ca_are_rejected)
     cr_expect(node_logs(node, "the peer rejected the handshake: it does not trust the CA"));
     cr_expect(node_logs(node, "the other side does not encrypt"));
     cr_expect(node_logs(cluster_node(cluster, 2), "not correctly signed by the trusted CA"));
-    cr_expect(node_logs(cluster_node(cluster, 3), "if it requires TLS, configure cluster.tls"));
+    cr_expect(node_logs(cluster_node(cluster, 3), "Secure Connection - TLS Required"));
     for (size_t i = 1; i < 4; i++)
         mixed_subscribe(mixed_client(i), "secret");
     mixed_request_until_no_responders(mixed_client(0), "secret");

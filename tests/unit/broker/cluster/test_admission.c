@@ -98,11 +98,14 @@ static void refuses(const char *name, const char *more)
 /* How the nodes in let_answer() refuse. */
 static void (*refuse)(const char *name, const char *more) = refuses;
 
-/* As if only one side used TLS, or a certificate were wrong. */
+/* As if only the other side used TLS. */
 static void refuses_without_info(const char *name, const char *more)
 {
+    struct fake_route *n = fake_route_is_reached(name);
+
     (void)more;
-    fake_route_leaves(fake_route_is_reached(name));
+    fake_route_say(n, SERVER_INFO_PLAINTEXT_REFUSAL);
+    fake_route_leaves(n);
 }
 
 static void refuses_cluster_name(const char *name, const char *more)
