@@ -78,6 +78,15 @@ int subject_read_escape(struct bytes text);
 /* Returns the part of a pattern before its first wildcard, with the dot. */
 struct bytes subject_literal_prefix(struct bytes pattern);
 
+/* A message to this prefix and a user's name revokes the tokens of that user. */
+#define REVOCATION_PREFIX "$SYS.REVOKE."
+
+/* Whether <subject> is reserved for revocations, although it may not be a valid one. */
+static inline bool subject_is_revocation(struct bytes subject)
+{
+    return bytes_skip(&subject, "$SYS.REVOKE") && (subject.len == 0 || subject.data[0] == '.');
+}
+
 /* Inboxes that permissions keep private, such as "_REPLY.<namespace>.<random>" of a pod. */
 #define PRIVATE_INBOX_PREFIX "_REPLY."
 

@@ -418,7 +418,7 @@ static void read_slow_rules(struct auth_reading *r, const struct conf_value *val
 }
 
 /* Tokens must lead to an existing account. The system account is refused, because its users can see and close all
- * connections. */
+ * connections. The account of revocable tokens stores their revocations. */
 static void check_accounts_of_issuers(struct auth_reading *r)
 {
     const struct auth *auth = r->auth;
@@ -429,6 +429,8 @@ static void check_accounts_of_issuers(struct auth_reading *r)
         if (!auth_has_account(auth, name) || auth_is_system_account(auth, name))
             auth_report(r, issuer->user.place,
                         "tokens: account: expected one of accounts, other than the system account");
+        else if (issuer->is_revocable && auth_find_account(auth, name) != NULL)
+            auth_find_account(auth, name)->last_value.has_revocations = true;
     }
 }
 

@@ -562,7 +562,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
                       const struct conf_value *limits)
 {
     bool is_needed = sources->mappings != NULL || sources->unrouted != NULL ||
-                     sources->queue_groups != NULL || sources->last_value != NULL || limits != NULL;
+                     sources->queue_groups != NULL || sources->last_value != NULL ||
+                     limits != NULL || tokens_are_revocable(r->auth, AUTH_GLOBAL_ACCOUNT);
     struct auth_account *account;
 
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++)

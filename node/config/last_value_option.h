@@ -40,6 +40,7 @@ struct last_value_option {
     int64_t max_count;
     int64_t max_bytes;
     int64_t max_age_ns;
+    bool has_revocations; /* an entry of authorization.tokens for the account is revocable */
     bool retains_nothing; /* the account keeps no retained messages, even with an MQTT port */
 };
 

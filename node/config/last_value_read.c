@@ -94,6 +94,8 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
     rule.pattern = read_pattern(r, subject);
     if (rule.pattern == NULL)
         return;
+    if (subject_is_revocation(bytes_of_str(rule.pattern)))
+        auth_report(r, entry->place, "last_value: this subject is reserved for revocations");
     if (array_grow(&option->rules, &option->rule_cap, option->rule_count + 1, sizeof rule))
         option->rules[option->rule_count++] = rule;
     else

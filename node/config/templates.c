@@ -112,6 +112,30 @@ static bool is_plain(char c, bool escapes_underscore)
            (c == '_' && !escapes_underscore);
 }
 
+void templates_encode(struct bytes text, bool escapes_underscore, struct buffer *out)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        char escape[SUBJECT_ESCAPE_BYTES];
+
+        subject_write_escape(text.data[i], escape);
+        buffer_put(out, is_plain(text.data[i], escapes_underscore)
+                            ? bytes_of(text.data + i, 1)
+                            : bytes_of(escape, sizeof escape));
+    }
+}
+
+bool templates_is_encoded(struct bytes token)
+{
+    while (token.len > 0) {
+        int escaped = subject_read_escape(token);
+
+        if (escaped < 0 ? !is_plain(token.data[0], false) : is_plain((char)escaped, false))
+            return false;
+        token = bytes_after(token, escaped < 0 ? 1 : SUBJECT_ESCAPE_BYTES);
+    }
+    return true;
+}
+
 /* False if <value> is neither an integer nor a text with content. <is_joined>: "_" and another claim follow. */
 static bool put_encoded(struct buffer *entry, const json_t *value, bool is_joined)
 {
@@ -122,14 +146,10 @@ static bool put_encoded(struct buffer *entry, const json_t *value, bool is_joine
         return true;
     }
     for (size_t i = 0; i < json_string_length(value); i++) {
-        char escape[SUBJECT_ESCAPE_BYTES];
         /* Otherwise "_INBOX.{{sub}}.>" would give a user named "_user" the inboxes of everybody. */
         bool is_reserved = entry->len == 0 || bytes_equal_str(buffer_bytes(entry), "_INBOX.");
 
-        subject_write_escape(text[i], escape);
-        buffer_put(entry, is_plain(text[i], is_reserved || is_joined)
-                              ? bytes_of(text + i, 1)
-                              : bytes_of(escape, sizeof escape));
+        templates_encode(bytes_of(text + i, 1), is_reserved || is_joined, entry);
     }
     return json_string_length(value) > 0;
 }

@@ -42,6 +42,12 @@ const struct permission_entry *templates_find_invalid(const struct permissions *
  * claims. */
 void templates_expand(const struct token_issuer *issuer, struct expansion *e);
 
+/* Appends <text> as it appears in a subject, such as "ann@example~2Ecom". */
+void templates_encode(struct bytes text, bool escapes_underscore, struct buffer *out);
+
+/* Whether templates_encode() can return <token> without <escapes_underscore>. */
+bool templates_is_encoded(struct bytes token);
+
 /* Returns the claim with this name, which may be a path such as "realm.roles". NULL: none. */
 json_t *templates_find_claim(const json_t *object, struct bytes path);
 

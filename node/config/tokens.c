@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "lib/base/utf8.h"
+#include "lib/nats/subject.h"
 #include "node/config/auth.h"
 #include "node/config/templates.h"
 #include "node/config/token_keys.h"
@@ -30,6 +31,8 @@ struct token_user {
     uint32_t duplicates;       /* likewise */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
+    int64_t issued_s;                  /* the claim "iat"; -1: none */
+    char *revocation_subject;          /* NULL: it is not revocable */
     json_t *pod;                       /* see tokens_pod_of() */
     const char *claims;                /* JSON: those that the templates have used */
     struct permission_entry entries[]; /* followed by their texts, the name and the claims */
@@ -209,6 +212,7 @@ static void free_user(struct user_owner *owner)
         atomic_fetch_sub(&t->end_user->usage.connections, 1);
     user_unref(&t->issuer->user);
     json_decref(t->pod);
+    free(t->revocation_subject);
     free(t);
 }
 
@@ -402,10 +406,59 @@ static bool may_move(const struct token_issuer *chosen, const struct token_issue
            (claim == NULL || (claim->next == NULL && text_equal(claim->name, chosen->name_claim)));
 }
 
-static void set_token_expiry(struct token_user *t, uint64_t wall_ns)
+const char tokens_not_revocable[] = "revocable: the token needs an iat that is not ahead, a "
+                                    "lifetime of at most an hour, and a name "
+                                    "of at most 1,000 bytes when encoded";
+
+/* Applies the token's claims "iat" and "exp" to a new user. Returns that user, or frees it and sets *reason. */
+static struct token_user *set_lifetime(struct token_user *t, int64_t issued_s,
+                                       uint64_t expires_wall_ns, const char **reason)
 {
-    t->expires_wall_ns = wall_ns;
-    t->user.expires_wall_ns = t->issuer->checks_only_at_login ? 0 : wall_ns;
+    struct buffer subject = {.max = LAST_VALUE_SUBJECT_MAX - 1};
+
+    t->issued_s = issued_s;
+    t->expires_wall_ns = expires_wall_ns;
+    t->user.expires_wall_ns = t->issuer->checks_only_at_login ? 0 : expires_wall_ns;
+    if (!t->issuer->is_revocable)
+        return t;
+    buffer_put_str(&subject, REVOCATION_PREFIX);
+    templates_encode(bytes_of_str(t->user.name), false, &subject);
+    if (!subject.has_failed)
+        t->revocation_subject = strndup(buffer_bytes(&subject).data, subject.len);
+    buffer_fini(&subject);
+    if (t->revocation_subject != NULL && issued_s >= 0 &&
+        (int64_t)(expires_wall_ns / CLOCK_NS_PER_SEC) - issued_s <= REVOCABLE_LIFETIME_S)
+        return t;
+    *reason = tokens_not_revocable;
+    user_unref(&t->user);
+    return NULL;
+}
+
+bool tokens_are_revocable(const struct auth *auth, const char *account)
+{
+    const struct token_issuer *issuer = auth == NULL ? NULL : auth->issuers;
+
+    while (issuer != NULL && !(issuer->is_revocable && text_equal(issuer->user.account, account)))
+        issuer = issuer->next;
+    return issuer != NULL;
+}
+
+struct bytes tokens_revocation_subject(const struct user *user)
+{
+    const struct token_user *t = token_user_of(user);
+
+    return bytes_of_str(t == NULL || t->revocation_subject == NULL ? "" : t->revocation_subject);
+}
+
+bool tokens_is_revocation_subject(struct bytes subject)
+{
+    return subject.len < LAST_VALUE_SUBJECT_MAX && bytes_skip(&subject, REVOCATION_PREFIX) &&
+           subject.len > 0 && templates_is_encoded(subject);
+}
+
+uint64_t tokens_issued_wall_ns(const struct user *user)
+{
+    return (uint64_t)token_user_of(user)->issued_s * CLOCK_NS_PER_SEC;
 }
 
 const struct user *tokens_renew(const struct auth *auth, const struct user *user)
@@ -430,9 +483,10 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
             ? NULL
             : issue_user(&login, claims, user->name, &reason);
     json_decref(claims);
+    if (t != NULL)
+        t = set_lifetime(t, before->issued_s, before->expires_wall_ns, &reason);
     if (t == NULL)
         return NULL;
-    set_token_expiry(t, before->expires_wall_ns);
     t->pod = json_copy(before->pod);
     return &t->user;
 }
@@ -521,11 +575,13 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
         text_of_claim(templates_find_claim(jwt.claims, bytes_of_str(issuer->name_claim)), room);
     const json_t *kubernetes = json_object_get(jwt.claims, "kubernetes.io");
     const char *pod = json_read_text(json_object_get(kubernetes, "pod"), "name");
+    int64_t now_s = (int64_t)(login->wall_ns / CLOCK_NS_PER_SEC);
+    /* A token from the future would outlast a revocation, so its "iat" counts as missing. */
+    int64_t issued_s =
+        jwt_time_s(&jwt, "iat") > now_s + JWT_LEEWAY_S ? -1 : jwt_time_s(&jwt, "iat");
 
-    if (result == JWT_OK) {
-        result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience,
-                                  (int64_t)(login->wall_ns / CLOCK_NS_PER_SEC));
-    }
+    if (result == JWT_OK)
+        result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience, now_s);
     if (result == JWT_OK || result == JWT_EXPIRED) {
         enum jwt_result signature = token_keys_verify(issuer->keys, &jwt);
 
@@ -540,7 +596,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     else
         t = issue_user(login, jwt.claims, name, reason);
     if (t != NULL)
-        set_token_expiry(t, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC);
+        t = set_lifetime(t, issued_s, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC, reason);
     if (t != NULL && pod[0] != '\0')
         t->pod = json_sprintf("%.63s/%.253s", json_read_text(kubernetes, "namespace"), pod);
     jwt_fini(&jwt);

@@ -40,6 +40,9 @@ struct token_limits {
     int64_t deliveries_per_second;
 };
 
+/* A revocation only needs to be stored for as long as a token can live. */
+#define REVOCABLE_LIFETIME_S 3600
+
 /* A claim must be or contain <value>. Integers, true and false are compared as their text. */
 struct required_claim {
     const struct required_claim *next;
@@ -61,6 +64,7 @@ struct token_issuer {
     const char *permissions_claim; /* NULL: tokens cannot bring permissions */
     struct token_limits limits;
     bool checks_only_at_login; /* connections outlast their tokens */
+    bool is_revocable;         /* see node/broker/client/revocation.h */
     const char *inboxes;       /* such as "_INBOX._user.", which the name follows; NULL: none */
     struct end_users end_users;
 };
@@ -83,7 +87,8 @@ struct token_issuer *tokens_find_issuer(const struct auth *auth, const char *tok
 bool tokens_are_slow(const struct token_issuer *issuer);
 
 /* Checks the token. Returns a user with one reference, or NULL and a *reason. Only a token with the right signature
- * gets the text of JWT_EXPIRED. */
+ * gets the text of JWT_EXPIRED, or <tokens_not_revocable>. */
+extern const char tokens_not_revocable[];
 const struct user *tokens_log_in(const struct token_login *login, const char **reason);
 
 /* After a reload: returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a
@@ -121,6 +126,19 @@ uint32_t tokens_other_subscriptions(const struct user *user);
 
 /* <user> must be of AUTH_JWT. The result lives as long as the user. */
 const struct token_issuer *tokens_issuer_of(const struct user *user);
+
+/* Whether an entry for <account> has "revocable". <auth> may be NULL. */
+bool tokens_are_revocable(const struct auth *auth, const char *account);
+
+/* Returns the subject that revokes <user>, such as "$SYS.REVOKE.ann". It lives as long as the user. Empty for NULL,
+ * and for a user that is not revocable. */
+struct bytes tokens_revocation_subject(const struct user *user);
+
+/* Whether <subject> could be one of these. */
+bool tokens_is_revocation_subject(struct bytes subject);
+
+/* The claim "iat" of a revocable user, in nanoseconds since 1970. */
+uint64_t tokens_issued_wall_ns(const struct user *user);
 
 /* "NAMESPACE/POD" if <user> comes from the token of a Kubernetes pod, or NULL. It lives as long as the user. */
 const char *tokens_pod_of(const struct user *user);

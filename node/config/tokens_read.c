@@ -85,6 +85,8 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         issuer->user.names_sender = auth_read_flag(r, value);
     else if (auth_is_key(value, "check_only_at_login"))
         issuer->checks_only_at_login = auth_read_flag(r, value);
+    else if (auth_is_key(value, "revocable"))
+        issuer->is_revocable = auth_read_flag(r, value);
     else if (auth_is_key(value, "limits"))
         read_end_user_limits(r, value, issuer);
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
@@ -92,6 +94,33 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
         auth_read_user_field(r, value, &issuer->user);
     else if (!token_keys_is_key(value))
         auth_error_at_key(r, value);
+}
+
+static bool has_end_users(const struct token_issuer *issuer)
+{
+    unsigned types = issuer->user.connection_types;
+
+    return issuer->user.is_end_user && (types == 0 || (types & ~LEAF_TYPES) != 0);
+}
+
+static void check_revocable(struct auth_reading *r, const struct token_issuer *issuer)
+{
+    const struct user *user = &issuer->user;
+
+    if (issuer->is_revocable && (!user->is_end_user || (user->connection_types & LEAF_TYPES) != 0))
+        auth_report(r, user->place, "tokens: revocable does not work for backends or leaf nodes");
+    if (issuer->is_revocable && !auth_can_store())
+        auth_report(r, user->place, "tokens: revocable needs a build with -DNATTER_WITH_VALUES=ON");
+    /* Otherwise a revocation would succeed, but spare the user's tokens of the other entry. */
+    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next) {
+        if (other->is_revocable != issuer->is_revocable && has_end_users(other) &&
+            has_end_users(issuer) && text_equal(other->user.account, user->account) &&
+            (other->issuer == NULL || issuer->issuer == NULL ||
+             text_equal(other->issuer, issuer->issuer)))
+            auth_report(r, user->place,
+                        "tokens: the end users of one issuer and account must all be revocable, or "
+                        "none of them");
+    }
 }
 
 static void check_issuer(struct auth_reading *r, const struct token_issuer *issuer)
@@ -180,6 +209,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
              text_or_empty(issuer->issuer), text_or_empty(issuer->audience));
     issuer->user.origin = auth_keep(r, origin);
     check_issuer(r, issuer);
+    check_revocable(r, issuer);
     if (issuer->user.connection_types == 0)
         issuer->user.connection_types = ~LEAF_TYPES;
     for (; *end != NULL; end = &(*end)->next) {

@@ -115,6 +115,9 @@ static void put_end_user_limits(const struct broker *broker, struct buffer *out)
         buffer_printf(out, "} %llu\n",
                       (unsigned long long)atomic_load(&broker->limited_end_users[limit]));
     }
+    metrics_put_single(out, "natter_revoked_clients_total", "counter",
+                       "Clients that were closed because their tokens were revoked.",
+                       atomic_load(&broker->revoked_clients));
 }
 
 #define ACCOUNT_LOST_SERIES_MAX 1000 /* /accstatz has all */

@@ -1,5 +1,6 @@
 #include "node/broker/account/accounts.h"
 
+#include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
 #include "node/config/auth.h"
 #include "node/config/imports.h"
@@ -222,7 +223,8 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
             return false;
         }
         subs[i] = sub;
-        has_last_values |= !interest_is_for_retained(patterns[i]);
+        has_last_values |=
+            !interest_is_for_retained(patterns[i]) && !subject_is_revocation(patterns[i]);
     }
     end_stored(account, account->stored);
     account->stored = subs;

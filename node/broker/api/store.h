@@ -72,6 +72,7 @@ struct arrival {
     uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
     const char *refusal; /* why they are not stored although a rule applies, or NULL */
     bool is_history;     /* readers get them from flush() */
+    bool revokes;        /* notes to all shards are on their way: see revocation_mark() */
     bool has_lost;       /* another value stays, so subscribers need repeat() */
 };
 
@@ -122,6 +123,8 @@ struct store_callbacks {
     bool (*overlaps)(const struct account *account, struct bytes pattern);
     /* Whether a rule with ends_with_client matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
+    /* Returns when the user of this subject was last revoked, since 1970; or 0. <account> may be NULL. Any shard. */
+    uint64_t (*revoked_ns)(const struct account *account, struct bytes subject);
     /* Adds its figures to a document about <account>; NULL: about the node. The home shard. */
     void (*put_figures)(const void *state, const struct account *account, struct doc *doc);
 
@@ -251,6 +254,11 @@ bool subscription_deliver(struct subscription *sub, const struct outgoing *messa
  * with an event id unless <id> is empty. */
 void client_ask_for_refill(struct client *client);
 void client_notify(struct client *client, struct bytes sid, enum notice notice, struct bytes id);
+
+/* Call it when the store has a new revocation (client/revocation.h), and then have each shard call the second function.
+ * That closes the shard's clients that have been revoked since its last call, and takes the lock of the store. */
+void revocation_mark(struct shard *shard, struct bytes subject);
+void revocation_apply(struct shard *shard);
 
 /* --- links ------------------------------------------------------------------------------------ */
 

@@ -8,6 +8,7 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/closed_clients.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/revocation.h"
 #include "node/broker/client/silent_member.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
@@ -472,6 +473,7 @@ void client_regroup(struct peer *p)
     }
     stream_import_touch_all(&importer);
     client_unlock(c);
+    revocation_follow(c);
     if (c->waiting != NULL) {
         stored_follow_client(c);
         waiting_follow_client(c);
@@ -701,6 +703,7 @@ void client_free(struct peer *p)
     free(c->waiting);
     c->waiting = NULL;
     silent_member_end(c);
+    revocation_forget(c);
     stream_import_remove_all(&importer);
     account_unsubscribe_all(c->account, &c->subs);
     leave_features(c);

@@ -84,6 +84,8 @@ struct client {
     void *states[FEATURES_MAX]; /* of the features */
     struct login login;
     struct permission_cache *permission_cache; /* NULL: it has no permissions to check */
+    struct client *next;  /* among the revocable clients of its shard: see revocation.h */
+    struct client **back; /* NULL: it is not revocable */
 };
 
 /* The parts of "Permissions Violation for <what> "<name>" using queue "<queue>"<more><of><end>". All but the first two

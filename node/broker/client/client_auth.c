@@ -6,6 +6,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/revocation.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -72,6 +73,7 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     bool was_in_plans = c->login.permissions != NULL || c->may_wait;
 
     login_set_user(&c->peer, user);
+    revocation_follow(c);
     tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;
     /* Messages arrive without their reply subjects if the protocol or the permissions demand that. */

@@ -49,6 +49,7 @@ struct builder {
     bool has_intakes;            /* among the matches */
     bool has_overlaps;           /* a client that takes one copy has several matches */
     bool has_gateway;            /* see subject_has_gateway() */
+    bool is_revocation;          /* it goes only to the store and to other nodes */
     bool goes_to_routes;         /* messages may go to other nodes */
     bool depends_on_subject;     /* other subjects may need another plan */
     const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
@@ -322,6 +323,9 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     if (builder->has_gateway &&
         subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
         return true; /* the pattern begins with a wildcard */
+    if (builder->is_revocation && sub->peer != &accounts_store_peer &&
+        (route == NULL || !subscription_is_plain(sub)))
+        return true;
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
         return collect_without_sid(builder, sub);
     builder->depends_on_subject = builder->depends_on_subject || is_for_one_subject(builder, sub);
@@ -799,11 +803,13 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
 {
     struct plan_cache *cache = &shard->delivery->plans;
     bool has_gateway = subject_has_gateway(plan_subject(p));
+    bool is_revocation = subject_is_revocation(plan_subject(p));
     struct builder builder = {.shard = shard,
                               .cache = cache,
                               .plan = p,
                               .has_gateway = has_gateway,
-                              .depends_on_subject = p->marks != 0 || has_gateway,
+                              .is_revocation = is_revocation,
+                              .depends_on_subject = p->marks != 0 || has_gateway || is_revocation,
                               .affinity = (enum queue_affinity)shard->options->queue_affinity,
                               .goes_to_routes =
                                   route_permissions_export(shard, account, plan_subject(p))};
@@ -825,7 +831,8 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         leave_out_members(cache);
     p->is_empty = cache->match_count == 0 && !p->has_too_many_wildcards && !p->is_stored;
     p->is_special = p->is_stored || p->may_wait;
-    p->crosses_accounts = p->crosses_accounts || service_import_matches(account, plan_subject(p));
+    p->crosses_accounts =
+        p->crosses_accounts || (!is_revocation && service_import_matches(account, plan_subject(p)));
     add_system_service(&builder, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
     if (account->has_cluster && !append_route_prefix(p))

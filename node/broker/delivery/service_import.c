@@ -398,7 +398,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
             (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
-             authority_uses(target.subject) ||
+             authority_uses(target.subject) || subject_is_revocation(target.subject) ||
              service_import_reserves_subject(shard, from->account, target.subject) ||
              (c != NULL && permissions_refuse_import(c->login.permissions,
                                                      subject_transform_source(import->inward),

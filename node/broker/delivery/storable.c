@@ -194,6 +194,9 @@ void storable_store_batch(struct shard *shard)
     if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)
         client_keep_on_home_shard(c);
+    if (arrival.revokes) /* its confirmation must wait until all shards have closed their clients */
+        d->receiver_shards |=
+            atomic_load(&shard->broker->used_shards) & ~(UINT64_C(1) << shard->index);
     from->stamp = arrival.stamp;
     from->flags |= arrival.is_history ? MESSAGE_HISTORY : 0;
     d->current.number = arrival.number;

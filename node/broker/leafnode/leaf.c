@@ -2,6 +2,7 @@
 
 #include "lib/base/buffer.h"
 #include "lib/nats/route_url.h"
+#include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -225,8 +226,9 @@ static bool concerns_other_side(const struct leaf *leaf, struct bytes pattern)
 {
     if (interest_is_for_retained(pattern)) /* a nats-server would close for lack of permission */
         return leaf->is_natter;
-    return !is_own_subject(leaf, pattern) && (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
-                                              leaf_rules_concern(&leaf->rules, pattern));
+    return !is_own_subject(leaf, pattern) && !subject_is_revocation(pattern) &&
+           (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
+            leaf_rules_concern(&leaf->rules, pattern));
 }
 
 /* Sends those entries whose weight differs from what the other side knows, and then releases all of them. Checking

@@ -141,6 +141,8 @@ enum leaf_crossing leaf_rules_check_in(const struct leaf *leaf, struct bytes sub
     /* A hub accepts these subjects: the leaf node decides whether it sends them. */
     if (leaf->is_hub && leaf_view_blocks_js(&leaf->view, subject))
         return LEAF_JS_BLOCKED;
+    if (subject_is_revocation(subject))
+        return LEAF_DENIED;
     if (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
         permissions_may_publish(&leaf->rules.permissions, subject))
         return LEAF_CROSSES;

@@ -5,6 +5,7 @@
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
+#include "node/broker/api/store.h"
 #include "node/broker/api/task.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/login/login_rate_limit.h"
@@ -166,6 +167,8 @@ static enum status refuse_unavailable(struct peer *p, const char *reason)
     return STATUS_AUTH_UNAVAILABLE;
 }
 
+static const char token_revoked[] = "the token has been revoked";
+
 /* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
  * Web clients often send an expired or revoked token, or nothing, which must not lock out their address. */
 static enum status refuse_login(struct peer *p, const char *reason)
@@ -173,9 +176,10 @@ static enum status refuse_login(struct peer *p, const char *reason)
     struct shard *shard = p->shard;
     struct login *login = login_of(p);
 
-    login->has_expired = reason == jwt_result_text(JWT_EXPIRED);
-    if (login->has_password || (login->has_other_secret && !login->has_expired &&
-                                !text_equal(reason, AUTHORITY_USER_REVOKED)))
+    login->has_expired = reason == jwt_result_text(JWT_EXPIRED) || reason == token_revoked;
+    if (login->has_password ||
+        (login->has_other_secret && !login->has_expired && reason != tokens_not_revocable &&
+         !text_equal(reason, AUTHORITY_USER_REVOKED)))
         address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                     shard->now_ns);
     return log_refusal(p, reason);
@@ -216,6 +220,18 @@ static enum status enter_end_user(struct peer *p, const struct user *user)
     return st;
 }
 
+bool login_is_revoked(const struct shard *shard, const struct user *user)
+{
+    struct bytes subject = tokens_revocation_subject(user);
+    uint64_t revoked_ns;
+
+    if (subject.len == 0)
+        return false;
+    revoked_ns = store_callbacks->revoked_ns(
+        accounts_find(&shard->broker->accounts, bytes_of_str(user->account)), subject);
+    return revoked_ns != 0 && tokens_issued_wall_ns(user) <= revoked_ns;
+}
+
 /* Accepts <user>, and drops the caller's reference to it. NULL is refused for the <reason>. */
 static enum status admit_user(struct peer *p, const struct user *user, const char *reason)
 {
@@ -223,7 +239,12 @@ static enum status admit_user(struct peer *p, const struct user *user, const cha
 
     if (user == NULL)
         return refuse_login(p, reason);
-    st = enter_end_user(p, user);
+    if (tokens_revocation_subject(user).len > 0 && atomic_load(&p->shard->broker->is_joining))
+        st = refuse_unavailable(p, "the node is starting, and does not know the revocations yet");
+    else if (login_is_revoked(p->shard, user))
+        st = refuse_login(p, token_revoked);
+    else
+        st = enter_end_user(p, user);
     if (st == STATUS_OK)
         st = p->kind->login->accept(p, user);
     user_unref(user);
@@ -616,6 +637,7 @@ bool login_may_still_publish(struct peer *p, struct bytes subject)
 {
     const struct user *user;
     bool is_allowed = login_find_again(p, &user) == STATUS_OK &&
+                      !login_is_revoked(p->shard, user) &&
                       (user == NULL || user->permissions == NULL ||
                        permissions_may_publish(user->permissions, subject));
 

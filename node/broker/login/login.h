@@ -50,7 +50,7 @@ struct login {
     bool has_dropping_limit;      /* see login_rate_limit.h */
     bool has_credentials : 1;     /* it has sent some, needed or not */
     bool has_failed : 1;          /* it was refused */
-    bool has_expired : 1;         /* its token was genuine, but too old */
+    bool has_expired : 1;         /* its token was genuine, but too old or revoked */
     bool may_retry : 1;           /* login_answer() does not close it for wrong credentials */
     /* The current attempt has a password that is not also offered as a token. */
     bool has_password : 1;
@@ -213,6 +213,10 @@ enum status login_find_again(struct peer *p, const struct user **user);
 /* For the will of a client whose connection has ended. Reloads no longer update such a client, so this checks whether
  * the current configuration still has its user, and lets that user publish to <subject>. */
 bool login_may_still_publish(struct peer *p, struct bytes subject);
+
+/* Whether the token of <user>, which may be NULL, has been revoked (client/revocation.h). For a revocable user, this
+ * takes the lock of the store. */
+bool login_is_revoked(const struct shard *shard, const struct user *user);
 
 /* Call it before the peer is freed, when it has no subscriptions. It cancels a running check. */
 void login_end(struct peer *p);

@@ -8,6 +8,7 @@
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
+#include "node/broker/client/revocation.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
@@ -326,6 +327,7 @@ static bool is_taken_by_module(struct client *c, const struct event *e)
 static bool check_publish(struct client *c, struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
+    const char *fault;
 
     if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
         return false;
@@ -341,8 +343,13 @@ static bool check_publish(struct client *c, struct event *e)
         /* the client gets an error, but the message is delivered */
         peer_error(&c->peer, STATUS_BAD_PUBLISH_SUBJECT);
     }
-    if (mappings != NULL && !subject_has_gateway(e->subject) && !map_subject(c, mappings, e))
+    if (mappings != NULL && !subject_has_gateway(e->subject) &&
+        !subject_is_revocation(e->subject) && !map_subject(c, mappings, e))
         return false;
+    if (subject_is_revocation(e->subject) && (fault = revocation_find_fault(c, e)) != NULL) {
+        deny_publish(c, "Publish to", e->subject, fault);
+        return false;
+    }
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {

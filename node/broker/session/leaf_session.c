@@ -611,7 +611,8 @@ static enum status on_message(struct link *link, const struct route_event *e,
     if (crossing == LEAF_DENIED)
         explain_denial(leaf, e->message.subject);
     else if (crossing == LEAF_CROSSES && e->message.reply.len > 0 &&
-             leaf->rules.listed_bytes[LEAF_INWARD] > 0 && !may_use_reply(leaf, e->message.reply))
+             (subject_is_revocation(reply) || (leaf->rules.listed_bytes[LEAF_INWARD] > 0 &&
+                                               !may_use_reply(leaf, e->message.reply))))
         crossing = LEAF_DENIED;
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,

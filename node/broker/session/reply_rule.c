@@ -82,5 +82,5 @@ bool reply_rule_is_reserved(struct bytes reply)
 {
     return bytes_start_with(reply, bytes_of_str("_R_")) || subject_has_gateway(reply) ||
            bytes_start_with(reply, bytes_of_str("$GR.")) || jetstream_is_ack(reply) ||
-           catch_up_is_subject(reply);
+           catch_up_is_subject(reply) || subject_is_revocation(reply);
 }

@@ -42,6 +42,8 @@ struct client_urls {
  * off (status_reason_is_cut_off()). */
 enum port_count { PORT_CLIENTS, PORT_LOGINS, PORT_CUT_OFFS, PORT_COUNTS };
 
+#define REVOCATION_BUCKETS 1024 /* see client/revocation.h */
+
 struct broker {
     char server_id[NKEY_TEXT_LEN + 1];
     /* A random number, so that nobody can derive the subjects that detect loops of leaf nodes from the server id. */
@@ -101,6 +103,9 @@ struct broker {
     _Atomic uint64_t refused_for_memory_ns;              /* the last of them; 0: none */
     _Atomic uint64_t closed_for_memory;                  /* connections since the start */
     _Atomic uint64_t limited_end_users[END_USER_LIMITS]; /* see peer_note_limit() */
+    /* For each shard, one bit for each of its <revocable> buckets that it has yet to check. */
+    _Atomic uint64_t revoked_buckets[SHARDS_MAX][REVOCATION_BUCKETS / 64];
+    _Atomic uint64_t revoked_clients; /* closed since the start */
     _Atomic bool lacks_jetstream; /* it was logged that no server in the cluster has JetStream */
     _Atomic uint32_t lingering_clients; /* see client_linger() */
     /* A node in lame duck mode needs its lingering clients to end by this time; otherwise 0. */

@@ -21,6 +21,7 @@
 #include "node/broker/output/batch.h"
 #include "node/broker/output/block.h"
 #include "node/broker/output/outbox.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/fences.h"
 #include "node/broker/shard/flows.h"
 #include "node/broker/shard/info_broadcast.h"
@@ -164,6 +165,7 @@ struct shard {
 
     struct refill_allowance refills;
     struct pace pace;
+    struct client *revocable[REVOCATION_BUCKETS]; /* lists: see client/revocation.h */
 };
 
 bool shard_init(struct shard *shard, struct broker *broker, unsigned index, unsigned shard_count,

@@ -111,7 +111,8 @@ static bool ensure_stamp(struct store *store, const struct rule *rule, struct ar
  * are a problem only if they cost a value. */
 static void refuse_unstamped(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
-    bool drops_value = rule->grace_ns == 0 && subject_has_value(store->pinned);
+    bool drops_value =
+        rule->grace_ns == 0 && !rule->is_revocation && subject_has_value(store->pinned);
 
     arrival->refusal = "sent_to_several_nodes";
     store->figures.refused += arrival->count;
@@ -202,7 +203,10 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
 
     store_write(store, shard);
     rule = store_open_subject(store, arrival->subject, arrival->is_retained);
-    if (rule != NULL && !ensure_stamp(store, rule, arrival)) {
+    if (rule != NULL && rule->is_revocation && !revocations_admit(store, arrival)) {
+        if (arrival->is_awaited && arrival->refusal != NULL)
+            note_publisher(store, rule, arrival);
+    } else if (rule != NULL && !ensure_stamp(store, rule, arrival)) {
         refuse_unstamped(store, rule, arrival);
     } else if (rule != NULL) {
         struct subject *s = store->pinned;
@@ -219,8 +223,11 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         if (rule->grace_ns > 0 || arrival->is_awaited)
             note_publisher(store, rule, arrival);
         store->must_wake |= store->confirmations.awaits_messages;
+        arrival->revokes = rule->is_revocation;
     }
     store_write_end(store, shard);
+    if (arrival->revokes)
+        revocations_announce(store, shard, arrival->subject);
     if (arrival->is_history)
         shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_PER_OPERATION);
 }

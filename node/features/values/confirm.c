@@ -86,6 +86,7 @@ void confirm_on_note(struct store *store, struct shard *shard, const struct note
     if (note->kind == NOTE_CONFIRMED)
         wake_waiters(store, shard_view(shard).index);
     else if (note->kind == NOTE_FLUSH) {
+        revocation_apply(shard); /* a lane's NOTE_REVOKED may still be on its way */
         store_send_notes(store, shard, UINT64_C(1) << SHARD_HOME,
                          (struct note){.kind = NOTE_FLUSHED});
     } else if (--store->confirmations.unflushed_shards == 0) {
@@ -252,6 +253,7 @@ static void flush_shards(struct store *store, struct shard *home)
         c->awaits_messages |= x->check_stage == CHECK_AWAITS_MESSAGES;
     }
     store_write_end(store, home);
+    revocation_apply(home);
     c->unflushed_shards = (uint32_t)__builtin_popcountll(shards);
     store_send_notes(store, home, shards, (struct note){.kind = NOTE_FLUSH});
 }

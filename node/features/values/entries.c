@@ -268,7 +268,7 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
     add_amount(&entry_set_of(e)->used, one, bytes);
     if (share != NULL)
         add_amount(&share->used, one, bytes);
-    if (!rule->is_retained)
+    if (!rule->is_retained && !rule->is_revocation)
         add_amount(&store->used, entry_set_of(e) == &rule->sets[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
     rule->history_count += e->is_history ? one : 0;

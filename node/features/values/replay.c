@@ -199,7 +199,7 @@ static bool is_visible(const struct portion *portion, const struct subject *s)
 
     if (rule != NULL && portion->replay->store->reviewed != NULL)
         rule = rules_find(portion->replay->store, subject_name(s));
-    return rule != NULL &&
+    return rule != NULL && !rule->is_revocation &&
            entry_age_ns(s->value, portion->now_ns) <
                min_of(rule->max_age_ns, entry_expiry_ns(s->value)) &&
            (!rule->is_retained || (portion->interest.takes_retained && rule == s->rule));

@@ -12,12 +12,15 @@
 #define SHARE_PART 8
 #define SHARE_BYTES_MAX (UINT64_C(4) << 20)
 
-#define RULES_MAX (LAST_VALUE_RULES_MAX + 1) /* with the one for retained messages */
+#define RULES_MAX (LAST_VALUE_RULES_MAX + 2) /* with those for revocations and retained messages */
 
 struct rule *rules_find(const struct store *store, struct bytes subject)
 {
+    bool is_revocation = subject_is_revocation(subject); /* not even ">" stores these */
+
     for (struct rule *rule = store->rules; rule != NULL && !rule->is_retired; rule = rule->next) {
-        if (rule->is_retained || subject_matches(rule->pattern, subject))
+        if (rule->is_revocation == is_revocation &&
+            (rule->is_retained || subject_matches(rule->pattern, subject)))
             return rule;
     }
     return NULL;
@@ -33,7 +36,7 @@ unsigned rules_overlapped(struct store *store, struct bytes pattern)
     for (const struct rule *rule = store->rules; rule != NULL && !rule->is_retired;
          rule = rule->next) {
         if (rule->is_retained ? rule->sets[MESSAGES].entries != NULL
-                              : subject_overlap(rule->pattern, pattern))
+                              : !rule->is_revocation && subject_overlap(rule->pattern, pattern))
             kinds |= 1U << rule_kind(rule) | (rule->grace_ns > 0 ? RULES_WITH_PRESENCE : 0);
     }
     account_lock_read_end(&store->lock);
@@ -66,6 +69,7 @@ static struct rule *take_rule(struct store *store, struct bytes pattern)
     if (rule != NULL) {
         rule->pattern = bytes_of(memcpy(rule->text, pattern.data, pattern.len), pattern.len);
         rule->is_retained = interest_is_for_retained(pattern);
+        rule->is_revocation = bytes_equal_str(pattern, REVOCATIONS_PATTERN);
     }
     return rule;
 }
@@ -111,7 +115,10 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
         is_complete &= rule != NULL;
         if (rule == NULL)
             continue;
-        set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
+        if (rule->is_revocation)
+            revocations_set_limits(rule);
+        else
+            set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
         store->retains |= rule->is_retained;
         /* Nodes compare this digest to learn whether they store the same messages. It is odd, since 0 means no
          * rules. */
@@ -144,6 +151,8 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
 
     for (; count < option->rule_count; count++)
         patterns[count] = bytes_of_str(option->rules[count].pattern);
+    if (option->has_revocations)
+        patterns[count++] = bytes_of_str(REVOCATIONS_PATTERN);
     if (retains)
         patterns[count++] = bytes_of_str(INTEREST_RETAINED);
     if (reviewed == NULL || !account_set_stored(store->account, patterns, count)) {

@@ -69,7 +69,9 @@ static void count_protected_bytes(struct store *store)
     uint64_t bytes = 0;
 
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
-        bytes += rule->is_retained || rule->grace_ns > 0 ? rule->sets[MESSAGES].used.bytes : 0;
+        bytes += rule->is_retained || rule->is_revocation || rule->grace_ns > 0
+                     ? rule->sets[MESSAGES].used.bytes
+                     : 0;
     if (bytes != store->protected_bytes)
         store->node->protected_bytes += bytes - atomic_exchange(&store->protected_bytes, bytes);
 }
@@ -143,7 +145,8 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
 {
     struct subject *s = e->subject;
 
-    if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_retired)
+    if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_revocation &&
+        !s->rule->is_retired)
         dispatch_queue_notice(store, subject_name(s), why,
                               (struct share *)share_find(&s->rule->shares, e->end_user));
     entry_remove(store, e);
@@ -236,10 +239,11 @@ struct candidates {
     struct entry_set largest[ENTRY_SETS]; /* of the sets from which an entry may be evicted */
 };
 
-/* Values that end with their clients are never evicted. */
+/* Revocations, and values that end with their clients, are never evicted. */
 static void add_candidate(struct candidates *c, const struct rule *rule)
 {
-    bool is_spared = rule->grace_ns > 0 || (rule->is_retained && c->spares_retained);
+    bool is_spared =
+        rule->grace_ns > 0 || rule->is_revocation || (rule->is_retained && c->spares_retained);
 
     for (int i = 0; i < ENTRY_SETS; i++) {
         struct amount used = rule->sets[i].used;
@@ -360,8 +364,10 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
     const char *limit;
 
-    /* A value that does not grow always fits, and a retained message can always be deleted. */
-    if ((old != NULL && e->size <= old->size) || (rule->is_retained && e->size == 0))
+    /* A value that does not grow always fits, and a retained message can always be deleted. revocations_admit() has
+     * decided about a revocation. */
+    if (rule->is_revocation || (old != NULL && e->size <= old->size) ||
+        (rule->is_retained && e->size == 0))
         return NULL;
     if (size.bytes > memory ||
         (rule->grace_ns > 0 && must_evict_now(store) && victim_in_store(store) == NULL))
@@ -549,7 +555,8 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
 {
     struct subject *s = store->pinned;
     struct bytes name = a->message.subject;
-    bool ends_value = rule->grace_ns == 0 && a->has_won && a->refusal != share_limit;
+    bool ends_value =
+        rule->grace_ns == 0 && !rule->is_revocation && a->has_won && a->refusal != share_limit;
 
     a->is_missing = a->refusal == out_of_memory &&
                     (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
@@ -588,11 +595,16 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
     bool is_history = rule->keep > 0 && sequence_is_history(key.sequence_id);
-    int order = compare_with_value(s, a->stamp.version_ns,
-                                   bytes_after(a->message.payload, a->message.header_len));
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;
+    int order;
 
+    if (rule->is_revocation) {
+        a->message.payload = bytes_of_str("revoked");
+        a->message.header_len = 0;
+    }
+    order = compare_with_value(s, a->stamp.version_ns,
+                               bytes_after(a->message.payload, a->message.header_len));
     if (s == NULL) {
         a->refusal =
             a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : out_of_memory;

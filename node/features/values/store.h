@@ -131,9 +131,10 @@ struct rule {
     /* How many of its messages are in a history. Even with <keep>, some may not be: those from before a reload, or
      * from a node with other rules. */
     uint64_t history_count;
-    uint32_t keep;    /* 0: no history */
-    bool is_retained; /* the rule for retained messages of all other subjects */
-    bool is_retired;  /* by a reload; it still has subjects */
+    uint32_t keep;      /* 0: no history */
+    bool is_retained;   /* the rule for retained messages of all other subjects */
+    bool is_revocation; /* the rule for REVOCATION_PREFIX: see revocations.c */
+    bool is_retired;    /* by a reload; it still has subjects */
     struct bytes pattern;
     char text[];
 };
@@ -204,11 +205,13 @@ struct store {
     /* How far the review after a reload has got: later subjects may have an outdated rule. NULL: no review runs. */
     struct subject_key *reviewed;
     struct amount max;
-    struct amount used; /* without retained messages; deletions count only as bytes */
+    struct amount
+        used; /* without retained messages and revocations; deletions count only as bytes */
     struct figures figures;
-    _Atomic uint64_t charged_bytes;   /* to the node */
-    _Atomic uint64_t protected_bytes; /* of these: retained messages and presence values */
-    _Atomic uint64_t search_bytes;    /* see scan.h */
+    _Atomic uint64_t charged_bytes; /* to the node */
+    _Atomic uint64_t
+        protected_bytes; /* of these: retained messages, presence values and revocations */
+    _Atomic uint64_t search_bytes; /* see scan.h */
 
     struct table by_name;
     struct tree_node *subjects;
@@ -283,8 +286,9 @@ struct values {
  *     NOTE_ID         The payload is a newer event id for idle readers. <id> is its release number, and <detail> says
  *                     which readers have their turn.
  *     NOTE_FLUSH      Asks a shard for NOTE_FLUSHED, which shows that it has delivered the messages before the note.
- *     NOTE_CONFIRMED  A check has ended, so the shard wakes the publishers that wait for it. */
-enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED };
+ *     NOTE_CONFIRMED  A check has ended, so the shard wakes the publishers that wait for it.
+ *     NOTE_REVOKED    The store has a new revocation, so the shard calls revocation_apply(). */
+enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED, NOTE_REVOKED };
 
 /* Returns NULL if <account> is NULL, or has never had rules. This function and the next two need no lock. */
 static inline struct store *store_of(const struct account *account)
@@ -493,6 +497,22 @@ void rules_review(struct store *store, struct subject *s);
 bool rules_review_next(struct store *store);
 
 void rules_free(struct rule *first);
+
+/* --- revocations: revocations.c ---------------------------------------------------------------- */
+
+#define REVOCATIONS_PATTERN REVOCATION_PREFIX "*"
+
+/* Sets the limits of the rule for REVOCATIONS_PATTERN. */
+void revocations_set_limits(struct rule *rule);
+
+/* put() for the pinned subject of that rule, up to its stamp: false if the messages must be ignored. */
+bool revocations_admit(struct store *store, struct arrival *arrival);
+
+/* Has all shards close the clients that <subject> revokes. It needs no lock, and must be called without it. */
+void revocations_announce(struct store *store, struct shard *shard, struct bytes subject);
+
+/* See revoked_ns() in api/store.h. Takes the lock itself. */
+uint64_t revocations_find_ns(const struct account *account, struct bytes subject);
 
 static inline enum sequence_kind rule_kind(const struct rule *rule)
 {

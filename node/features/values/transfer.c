@@ -392,7 +392,9 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     if (rule != NULL && arrivals_accept_time(store, x->partner->link, a.stamp.time_ns))
         must_publish = take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
     store_write_end(store, home);
-    if (must_publish)
+    if (must_publish && subject_is_revocation(entry->subject))
+        revocations_announce(store, home, entry->subject);
+    else if (must_publish)
         dispatch_publish_value(store, home, entry->subject, 0);
     return x->partner->has_missed_line ? STATUS_OUT_OF_MEMORY : STATUS_OK;
 }

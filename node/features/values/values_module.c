@@ -55,7 +55,7 @@ static bool configure_store(void *state, struct store_settings *settings, struct
         node->settings = settings;
     node->loading.max = SIZE_MAX / 2;
     retains = retains && settings->retained_bytes_max != 0 && !option->retains_nothing;
-    if (is_new && option->rule_count == 0 && !retains)
+    if (is_new && option->rule_count == 0 && !retains && !option->has_revocations)
         return true;
     if (is_new && (store = new_store(node, account)) == NULL)
         return false;
@@ -382,6 +382,8 @@ static void on_note(struct shard *shard, const struct note *note)
 {
     if (note->kind == NOTE_REWIND || note->kind == NOTE_ID)
         reader_on_note(store_of(note->account), shard, note);
+    else if (note->kind == NOTE_REVOKED)
+        revocation_apply(shard);
     else
         confirm_on_note(store_of(note->account), shard, note);
 }
@@ -390,6 +392,7 @@ static const struct store_callbacks callbacks = {
     .configure = configure_store,
     .overlaps = overlaps,
     .is_presence = is_presence,
+    .revoked_ns = revocations_find_ns,
     .put_figures = put_figures,
     .put = arrivals_put,
     .check = arrivals_check,

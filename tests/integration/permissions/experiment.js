@@ -4,6 +4,7 @@
 const { TIMEOUT_MS, clusterBlock, startNode, until } = require('../../support/harness');
 const drivers = require('./drivers.js');
 const { configOf } = require('./generate.js');
+const { tryRevocations } = require('./revocations.js');
 
 const BATCH_SIZE = 100; // operations between two barriers
 
@@ -153,6 +154,7 @@ class Experiment {
         for (const [epoch, operations] of this.setup.epochs.entries()) await this.runEpoch(operations, epoch);
         await this.expireJobs('first');
         const count = this.deliveries.length;
+        await tryRevocations(this);
         this.isEnding = true;
         await this.expireJobs('second');
         return count;

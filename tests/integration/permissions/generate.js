@@ -9,6 +9,8 @@ const { tokenEntry } = require('../../support/js/tokens.js');
 const PROTOCOLS = ['nats', 'websocket', 'leaf', 'mqtt', 'redis', 'http'];
 const EPOCHS = 4; // each reload starts an epoch
 const OPERATIONS_PER_EPOCH = 1000;
+const REVOCATIONS = 240;
+const PATHS = ['direct', 'direct', 'mapping', 'mapping', 'will', 'reply', 'service import', 'stream import'];
 
 const TOPICS = ['admin', 'news', 'state', 'chat', 'jobs', 'tasks', 'late', 'old', 'ext', 'ask', 'svc'];
 const INBOXES = ['_INBOX', '_INBOX', '_INBOX', '_REPLY'];
@@ -139,7 +141,14 @@ function generate(seed) {
 
     const epochs = Array.from({ length: EPOCHS }, (_, epoch) =>
         Array.from({ length: OPERATIONS_PER_EPOCH }, (_, i) => newOperation(epoch * OPERATIONS_PER_EPOCH + i, epoch)));
-    return { accounts, users, clients, epochs };
+
+    // Half of the users may name the subjects of revocations.js, which is not enough for an end user.
+    for (const { publish, subscribe } of users.map((user) => user.permissions.at(-1))) {
+        if (chance(0.5)) publish.allow?.push('$SYS.REVOKE.*', 'gone.*', 'kick.*', 'ban.*');
+        if (chance(0.5)) subscribe.allow?.push('$SYS.REVOKE.*', 'seen.*');
+    }
+    const revocations = Array.from({ length: REVOCATIONS }, (_, i) => ({ name: `v${i}`, client: pick(clients), path: pick(PATHS) }));
+    return { accounts, users, clients, epochs, revocations };
 }
 
 // Returns the accounts and users of a node's configuration.
@@ -148,15 +157,20 @@ function configOf({ accounts, users }, epoch) {
     const userLine = (user) => `{ user: ${user.name}, password: x, ${permissionsOf(user)} }`;
     const importLine = ({ kind, account, remote, local }) =>
         `{ ${kind}: { account: ${account}, subject: "${remote}.>" }, to: "${local}.>" }`;
-    const accountBlock = ({ name, mappings, imports, response }) => `
+    const accountBlock = ({ name, mappings, imports, response }, i, _, next = accounts.at(i - 1).name) => `
     ${name} {
         users: [
             { user: backend${name}, password: x }
             ${users.filter((user) => user.account === name && !user.isEndUser).map(userLine).join('\n            ')}
         ]
-        mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(', ')} }
-        imports: [ ${imports.map(importLine).join(', ')} ]
+        mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(', ')}
+                   "gone.*": "$SYS.REVOKE.{{wildcard(1)}}" }
+        imports: [ ${imports.map(importLine).join(', ')}
+                   { service: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "kick.*" }
+                   { stream: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "seen.*" }
+                   { stream: { account: ${next}, subject: "ban.*" }, to: "$SYS.REVOKE.*" } ]
         exports: [ { stream: "news.>" }, { stream: "chat.>" }
+                   { service: "$SYS.REVOKE.*" }, { stream: "$SYS.REVOKE.*" }, { stream: "ban.*" }
                    { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
         last_value: [ "state.>", { subject: "chat.>", keep: 5 } ]
         work_queues: [ { subject: "jobs.>", group: workers, max_wait: 100ms, max_work: 1s }
@@ -164,10 +178,12 @@ function configOf({ accounts, users }, epoch) {
                        { subject: "late.>", group: absent, max_wait: 100ms, dead_letter: "dead.late" } ]
     }`;
     const tokens = users.filter((user) => user.isEndUser).map((user) => tokenEntry(
-        `    require { sub: ${user.name} }, account: ${user.account}, ${permissionsOf(user)}
+        `    require { sub: ${user.name} }, account: ${user.account}, revocable: true, ${permissionsOf(user)}
     limits { max_messages_per_second: -1, max_connections: -1 }`));
+    for (const { name } of accounts) // the users that revocations.js tries to revoke
+        tokens.push(tokenEntry(`    require { victim: ${name} }, account: ${name}, revocable: true, permissions { subscribe: none }`));
     return `accounts {${accounts.map(accountBlock).join('')}\n}
-authorization { timeout: 45${tokens.length > 0 ? `, tokens: [\n${tokens.join('\n')}\n]` : ''} }`;
+authorization { timeout: 45, tokens: [\n${tokens.join('\n')}\n] }`;
 }
 
 module.exports = { GROUPS, PROTOCOLS, configOf, generate };

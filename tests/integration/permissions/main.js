@@ -5,6 +5,7 @@ const { parseArgs } = require('node:util');
 const { Experiment, describeMessage } = require('./experiment.js');
 const { PROTOCOLS, generate } = require('./generate.js');
 const { Model } = require('./model.js');
+const { checkRevocations } = require('./revocations.js');
 
 const USAGE = `usage: tests/integration/permissions/run [--verbose] SEED | FIRST-LAST ...
 
@@ -82,12 +83,16 @@ async function runSeed(seed, isVerbose) {
         console.log(describeFinding(alike[0], setup.accounts));
     }
 
+    const wrongRevocations = checkRevocations(experiment);
+    for (const text of wrongRevocations) console.log(`seed ${seed}: FINDING: ${text}`);
+
     const counts = countTraffic(deliveries, experiment.refusals);
+    counts.revocations = setup.revocations.filter(({ revokedIn }) => revokedIn.length > 0).length;
     const scarce = Object.entries(counts).filter(([, number]) => number < COUNT_MIN);
     for (const [name, number] of scarce) console.log(`seed ${seed}: TOO LITTLE TRAFFIC: ${name}: ${number}`);
     console.log(`seed ${seed}: ${deliveries.length} deliveries, ${findings.length} forbidden; `
         + Object.entries(counts).map(([name, number]) => `${name} ${number}`).join(', '));
-    return findings.length === 0 && scarce.length === 0;
+    return findings.length === 0 && wrongRevocations.length === 0 && scarce.length === 0;
 }
 
 async function main() {

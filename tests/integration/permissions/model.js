@@ -208,4 +208,11 @@ class Model {
     }
 }
 
-module.exports = { Model };
+// Returns whether an attempt of revocations.js may revoke its victim in <account>.
+function mayRevoke(attempt, account) {
+    const { client: { user, protocol }, path, name } = attempt;
+    return ['direct', 'mapping', 'will'].includes(path) && account === user.account && !user.isEndUser &&
+        protocol !== 'leaf' && mayPublish(attempt, `$SYS.REVOKE.${name}`);
+}
+
+module.exports = { Model, mayRevoke };

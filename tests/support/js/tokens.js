@@ -13,7 +13,8 @@ fs.writeFileSync(file('token.secret'), SECRET);
 const encode = new Function(`return ${guide.match(/const encode = ([^`]*)/)[1]}`)();
 
 function tokenOf(sub, more = {}) {
-    const claims = { iss: 'https://id.example.com', aud: 'natter', sub, teams: ['red'], exp: Math.floor(Date.now() / 1000) + 3600, ...more };
+    const iat = Math.floor(Date.now() / 1000);
+    const claims = { iss: 'https://id.example.com', aud: 'natter', sub, teams: ['red'], iat, exp: iat + 3600, ...more };
     const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     return `${text}.${crypto.createHmac('sha256', SECRET).update(text).digest('base64url')}`;
 }

@@ -1,0 +1,77 @@
+/* revocations: stores the times at which backends have revoked end users. store.h declares the functions, and
+ * node/broker/client/revocation.h explains the feature.
+ *
+ * A revocation is the last value of a subject such as "$SYS.REVOKE.ann", so it is replicated like any other. But nothing
+ * may undo it, and so its rule differs from the others:
+ *
+ * - Each entry has the same body and no headers, so no message deletes it or lets it expire early.
+ * - It is never evicted, and does not count towards the limits of the account.
+ * - Only the node where a revocation enters can refuse it for lack of room. The others have confirmed it, and so must
+ *   store it.
+ * - A message without a stamp, as from a nats-server, is ignored instead of dropping the value. */
+#include "node/config/tokens.h"
+#include "node/features/values/store.h"
+
+#define REVOCATIONS_BYTES_MAX (UINT64_C(64) << 20) /* of one account: about 280,000 */
+#define REVOCATIONS_PART 4                         /* of the memory for all stores */
+
+void revocations_set_limits(struct rule *rule)
+{
+    rule->max = rule->share_max = (struct amount){UINT64_MAX, UINT64_MAX};
+    /* The margin covers clocks that differ between the nodes. */
+    rule->max_age_ns = (REVOCABLE_LIFETIME_S + 60) * CLOCK_NS_PER_SEC;
+}
+
+static bool has_room(const struct store *store)
+{
+    uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
+
+    return store->pinned->rule->sets[MESSAGES].used.bytes <
+               min_of(REVOCATIONS_BYTES_MAX, memory / REVOCATIONS_PART) &&
+           store->node->protected_bytes < memory;
+}
+
+bool revocations_admit(struct store *store, struct arrival *arrival)
+{
+    if (!arrival->enters_cluster)
+        return stamp_is_valid(&arrival->stamp);
+    /* The broker has checked only clients, and not what the node itself or a leaf connection brings. */
+    if (arrival->client == NULL)
+        return false;
+    if (store->pinned == NULL || (store->pinned->value == NULL && !has_room(store))) {
+        arrival->refusal = "too_many_revocations";
+        store->figures.refused += arrival->count;
+        log_ratelimited(LOG_WARN, "token.not_revoked", "account=\"%s\" subject=\"%.*s\"",
+                        store->name, BYTES_ARG(arrival->subject));
+        store_report(store, "Tokens were not revoked, because the node has no room for further "
+                            "revocations. Raise max_memory, or revoke fewer users per hour.");
+        return false;
+    }
+    log_event(LOG_INFO, "token.revoked", "account=\"%s\" name=\"%.*s\" cid=%llu", store->name,
+              BYTES_ARG(bytes_after(arrival->subject, strlen(REVOCATION_PREFIX))),
+              (unsigned long long)client_view(arrival->client).cid);
+    arrival->dated_ns = 0; /* even a will revokes until now */
+    return true;
+}
+
+void revocations_announce(struct store *store, struct shard *shard, struct bytes subject)
+{
+    revocation_mark(shard, subject);
+    store_send_notes(store, shard, shard_view(shard).used_shards,
+                     (struct note){.kind = NOTE_REVOKED});
+}
+
+uint64_t revocations_find_ns(const struct account *account, struct bytes subject)
+{
+    struct store *store = store_of(account);
+    const struct subject *s;
+    uint64_t time_ns;
+
+    if (store == NULL)
+        return 0;
+    account_lock_read(&store->lock);
+    s = subject_find(store, subject);
+    time_ns = s == NULL || s->value == NULL ? 0 : s->value->version_ns;
+    account_lock_read_end(&store->lock);
+    return time_ns;
+}
