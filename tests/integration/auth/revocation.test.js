@@ -10,7 +10,7 @@ const fs = require('node:fs');
 const WebSocket = require('ws');
 const mqtt = require('../../support/js/mqtt.js');
 const resp = require('../../support/js/resp.js');
-const { dial, file, listen, programs, startMember, startNode, until } = require('../../support/harness');
+const { clusterBlock, dial, file, listen, programs, startMember, startNode, startServer, until } = require('../../support/harness');
 const { logIn } = require('../../support/js/callout.js');
 const { encode, guideConfig, tokenEntry, tokenOf } = require('../../support/js/tokens.js');
 
@@ -206,11 +206,12 @@ it('reaches a node that starts later, which refuses tokens until then', async (t
     const token = tokenOf('ann');
     assert.equal(await revoke(first, 'ann'), 204);
     first.signal('SIGSTOP');
-    const second = await startMember(t, REVOCABLE, [first.routePort]);
-    const early = await logIn(second.port, { auth_token: token });
+    const second = await startServer({ killAfter: t, config: (node) => `${REVOCABLE} ${clusterBlock(node, [first.routePort])}` });
+    const early = listen(dial(second.port));
+    early.write(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\nPING\r\n`);
+    await until(() => early.isClosed);
+    assert.doesNotMatch(early.text, /PONG|Authorization Violation/); // after this error, clients would give up
     first.signal('SIGCONT');
-    assert.match(early.text, /-ERR/);
-    assert.doesNotMatch(early.text, /Authorization Violation/); // clients would give up
     await second.logs('cluster.joined');
     assert.deepEqual([await isValid(second, token), await isValid(second, tokenOf('bob'))], [false, true]);
 });
