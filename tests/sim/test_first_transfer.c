@@ -294,6 +294,6 @@ Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_anot
     for (unsigned i = 0; i < 200; i++) {
         cr_assert_not_null(text = strstr(text, "p.new "));
         text += strlen("p.new ");
-        cr_assert_eq(atoi(text), (int)i, "message %d came in place of %u", atoi(text), i);
+        cr_assert_eq(strtoul(text, NULL, 10), i, "message %.4s came in place of %u", text, i);
     }
 }

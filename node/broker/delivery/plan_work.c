@@ -123,8 +123,8 @@ static uint32_t count_divided_queues(const struct plan *p)
     return count;
 }
 
-/* Limits the time and the memory that one batch takes, and lets a step end after it. The members of a group share the rendered
- * messages, but a client with allow_responses notes each reply subject. */
+/* Limits the time and the memory that one batch takes, and lets a step end after it. The members of a group share the
+ * rendered messages, but a client with allow_responses notes each reply subject. */
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache)
 {
     uint32_t texts = count_texts(p);

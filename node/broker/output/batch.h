@@ -216,8 +216,8 @@ struct selection batch_select_all(const struct batch *batch, const struct form *
 struct selection batch_select_chain(const struct batch *batch, const struct form *form,
                                     const uint16_t *next, uint16_t first);
 
-/* Returns an upper bound for the bytes that a receiver gets of the selected messages. It is only a few bytes per message too
- * high. Not for FORM_WHOLE. */
+/* Returns an upper bound for the bytes that a receiver gets of the selected messages. It is only a few bytes per
+ * message too high. Not for FORM_WHOLE. */
 size_t batch_text_bytes(const struct batch *batch, const struct form *form,
                         const struct selection *selection);
 

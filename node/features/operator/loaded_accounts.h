@@ -74,7 +74,7 @@ struct loaded_account {
     /* The system account, or that of a leaf remote: it is fetched until it has a token. This is not
      * resolver_pinned_accounts. */
     bool is_pinned;
-    bool is_needed; /* by the node itself, an importer or another node; not only by logins */
+    bool is_needed;  /* by the node itself, an importer or another node; not only by logins */
     bool is_removed; /* it was deleted, and gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */

@@ -1,8 +1,8 @@
 /* revocations: stores the times at which backends have revoked end users. store.h declares the functions, and
  * node/broker/client/revocation.h explains the feature.
  *
- * A revocation is the last value of a subject such as "$SYS.REVOKE.ann", so it is replicated like any other. But nothing
- * may undo it, and so its rule differs from the others:
+ * A revocation is the last value of a subject such as "$SYS.REVOKE.ann", so it is replicated like any other. But
+ * nothing may undo it, and so its rule differs from the others:
  *
  * - Each entry has the same body and no headers, so no message deletes it or lets it expire early.
  * - It is never evicted, and does not count towards the limits of the account.

@@ -137,6 +137,24 @@ it('is not undone by any message', async (t) => {
     for (const node of nodes) assert.ok(!await isValid(node, token));
 });
 
+it('ignores what a nats-server or a leaf node sends to the subject', async (t) => {
+    const node = await startMember(t, REVOCABLE);
+    const hub = await startNode((own) => `${REVOCABLE} leafnodes { listen: "127.0.0.1:${own.leafPort}" }`, 'no_tls: true, http: true', { killAfter: t });
+    const [ann, bob] = [tokenOf('ann'), tokenOf('bob')];
+    for (const [target, port, greeting, operation] of [
+        [node, node.routePort, 'CONNECT {"name":"other","cluster":"east"}\r\nINFO {"server_id":"other","cluster":"east"}', 'RMSG WEB'],
+        [hub, hub.leafPort, 'CONNECT {"name":"other","user":"backend","pass":"x"}', 'LMSG'],
+    ]) {
+        assert.equal(await revoke(target, 'ann'), 204);
+        const link = listen(dial(port));
+        const reader = await readers.nats(target, bob);
+        link.write(`${greeting}\r\n${['$SYS.REVOKE.ann', '$SYS.REVOKE.bob', 'news.a'].map((subject) => `${operation} ${subject} 0\r\n\r\n`).join('')}`);
+        await reader().hears(/MSG news.a/);
+        assert.deepEqual([await isValid(target, ann), await isValid(target, bob)], [false, true]);
+        link.destroy();
+    }
+});
+
 it('is read by nobody', async (t) => {
     const node = await startMember(t, REVOCABLE.replace('WEB {', 'WEB { last_value: [ ">" ], '));
     const reader = await logIn(node.port, { ...BACKEND, headers: true });
@@ -257,7 +275,8 @@ it('closes thousands of connections with one name, whose tokens have public keys
     const sockets = [];
     while (sockets.length < 2000) sockets.push(...await Promise.all(Array.from({ length: 50 }, () => logIn(node.port, { auth_token: token }))));
     assert.ok(sockets.every((socket) => socket.isIn));
-    const racing = Array.from({ length: 50 }, () => logIn(node.port, { auth_token: token })); // their signatures are being checked
+    // The revocation arrives while these signatures are being checked.
+    const racing = Array.from({ length: 50 }, () => logIn(node.port, { auth_token: token }));
     assert.equal(await revoke(node, 'visitor'), 204);
     sockets.push(...await Promise.all(racing));
     await until(() => sockets.every((socket) => socket.isClosed));

@@ -51,8 +51,8 @@ async function publishFeed(publisher, fast) {
     }
 }
 
-// The backlog of the slow subscribers fills the memory before it reaches max_pending, even if they share it. A node that
-// paused the publisher instead of closing them would hold the whole feed to their 1 MB/s.
+// The backlog of the slow subscribers fills the memory before it reaches max_pending, even if they share it. A node
+// that paused the publisher instead of closing them would hold the whole feed to their 1 MB/s.
 async function feedOutrunsSlowSubscribers(t, { hasRoute = false, hasBrowsers = false }) {
     const node = await startMember(t, `max_memory: 64mb\n${USERS}`);
     const fast = await subscribe(node, 0, false);

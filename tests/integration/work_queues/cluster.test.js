@@ -88,7 +88,8 @@ describe('work queues', () => {
         atOld.publish('jobs.do', 'in flight');
         await until(() => held.length > 0);
         atOld.publish('jobs.other', 'no longer a job');
-        for (const job of numbers(200)) atOld.publish('jobs.do', job.padEnd(100_000)); // more than a route takes at once
+        // This is more than a route takes at once.
+        for (const job of numbers(200)) atOld.publish('jobs.do', job.padEnd(100_000));
         await atOld.flush();
 
         old.signal('SIGINT');

@@ -297,7 +297,7 @@ Test(connection, client_gets_its_messages_while_it_alternates_between_history_an
     move_client(2, 0);
     while (len < 30000) {
         len += write_publish(burst + len, 500);
-        len += (size_t)sprintf(burst + len, "PUB chat 1\r\nx\r\n");
+        len += (size_t)snprintf(burst + len, 20, "PUB chat 1\r\nx\r\n");
     }
     block_worker(1);
     say_bytes(&publisher, burst, len);

@@ -208,8 +208,9 @@ static struct piece template_of(struct block *b, const char *before, const char 
 {
     struct template_head head = {(uint32_t)strlen(before), (uint32_t)strlen(after)};
     char *begin = b->data + b->used;
-    char *end = stpcpy(stpcpy(mempcpy(begin, &head, sizeof head), before), after);
+    char *end = mempcpy(begin, &head, sizeof head);
 
+    end = mempcpy(mempcpy(end, before, strlen(before)), after, strlen(after));
     b->used += (uint32_t)(end - begin);
     return (struct piece){
         .block = b, .data = begin, .len = (uint32_t)(end - begin), .template_count = 1};
