@@ -225,13 +225,17 @@ it('reaches a node that starts later, which refuses tokens until then', async (t
     assert.equal(await revoke(first, 'ann'), 204);
     first.signal('SIGSTOP');
     const second = await startServer({ killAfter: t, config: (node) => `${REVOCABLE} ${clusterBlock(node, [first.routePort])}` });
-    const early = listen(dial(second.port));
-    early.write(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\nPING\r\n`);
-    await until(() => early.isClosed);
-    assert.doesNotMatch(early.text, /PONG|Authorization Violation/); // after this error, clients would give up
+    const answerTo = async (text) => {
+        const socket = listen(dial(second.port));
+        socket.write(`CONNECT {"verbose":false,"auth_token":"${text}"}\r\nPING\r\n`);
+        await until(() => socket.isClosed || socket.text.includes('PONG'));
+        socket.destroy();
+        return socket.text;
+    };
+    assert.doesNotMatch(await answerTo(token), /PONG|Authorization Violation/); // after this error, clients give up
     first.signal('SIGCONT');
-    await second.logs('cluster.joined');
-    assert.deepEqual([await isValid(second, token), await isValid(second, tokenOf('bob'))], [false, true]);
+    await until(async () => (await answerTo(tokenOf('bob'))).includes('PONG'));
+    assert.match(await answerTo(token), /Authorization Violation/);
 });
 
 it('closes the clients of a node that has missed it, once that node is back', async (t) => {
