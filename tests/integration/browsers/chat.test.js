@@ -14,6 +14,7 @@ const PROXIES = ['nginx', 'caddy', 'traefik'];
 const KEEP = 1000; // of each subject, in node.conf
 const GRACE_MS = 15_000; // in node.conf
 const SILENCE_MS = 60_000; // a node closes a silent browser within this time
+const HUNG_NODE_MS = 27_000; // a browser leaves a silent node within this time
 const ANSWER = fs.readFileSync(`${ROOT}/deploy/examples/chat/backend`, 'utf8').match(/"""(.*)"""/s)[1].replaceAll('\n', ' ');
 // Nodes die, and on a busy machine a token can expire before it is used.
 const FAILED_REQUEST = /WebSocket connection to|ERR_CONNECTION_|ERR_EMPTY_RESPONSE|status of (40[01]|50[023])/;
@@ -69,6 +70,17 @@ async function watchOnline(tab) {
         }).observe(document.querySelector('#online'), { childList: true });
     });
     return () => tab.evaluate(() => window.lists);
+}
+
+// The same for the states of its connection, as { text, at }.
+async function watchStates(tab) {
+    await tab.evaluate(() => {
+        window.states = [];
+        new MutationObserver((changes) => {
+            for (const { addedNodes } of changes) window.states.push({ text: addedNodes[0].textContent, at: Date.now() });
+        }).observe(document.querySelector('#state'), { childList: true });
+    });
+    return () => tab.evaluate(() => window.states);
 }
 
 const nodeOf = (nodes, name) => until(async () => {
@@ -200,6 +212,27 @@ async function killNodeOfPage(t, delaysMs, choose) {
     await close(ann);
 }
 
+async function hangNodeOfPage(t) {
+    const example = await startExample(t);
+    const ann = await openChat(example, 'ann');
+    const hung = await nodeOf(example.nodes, 'ann'), other = example.nodes.find((node) => node !== hung);
+    await say(ann, 'before'); // the silence begins now
+    process.kill(hung.pid, 'SIGSTOP');
+    const begun = Date.now();
+    try {
+        const states = await watchStates(ann);
+        assert.ok((await fetchAs(example, 'bob', `${other.url}/publish/room.lobby.bob`, 'meanwhile')).ok);
+        const { at } = await eventually(async () => (await states())[0], 'the browser leaves its node');
+        t.diagnostic(`left after ${at - begun} ms`);
+        assert.ok(at - begun < HUNG_NODE_MS + 8000, `left after ${at - begun} ms`); // timers are late on a busy machine
+        await ann.sees('meanwhile', '#chat');
+        assert.deepEqual([await textsOf(ann, 'ann'), await textsOf(ann, 'bob'), await textsOf(ann, 'Note')], [['before'], ['meanwhile'], []]);
+    } finally {
+        process.kill(hung.pid, 'SIGCONT');
+    }
+    await close(ann);
+}
+
 async function leaveDuringReconnect(t) {
     const example = await startExample(t);
     const port = Number(new URL(example.url).port), network = await startLink(t, port);
@@ -314,6 +347,7 @@ async function reloadUpdateAndKill(t, proxy) {
 describe('the chat', { concurrency: true }, () => {
     for (const proxy of PROXIES)
         it(`${proxy}: an end user without a network is offline within 75 s, and a hidden tab stays online`, (t) => loseNetwork(t, proxy));
+    it('an idle browser leaves a hung node within 27 s, and misses nothing', hangNodeOfPage);
 
     describe('meanwhile', { concurrency: 1 }, () => {
         describe('with tokens of an hour', { concurrency: 3 }, () => {

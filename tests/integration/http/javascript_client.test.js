@@ -477,12 +477,33 @@ describe('natter.js', { concurrency: 3 }, () => {
 
     it('leaves a silent node and a hanging handshake', async (t) => {
         const site = await Site.start(t);
-        const room = await subscribe(await site.connect(undefined, { SILENCE_MS: 1000, RESPONSE_TIMEOUT_MS: 2000 }), 'room.a');
+        const room = await subscribe(await site.connect(undefined, { HEARTBEAT_MS: 100, SILENCE_MS: 1000, RESPONSE_TIMEOUT_MS: 2000 }), 'room.a');
         const hanging = site.upgrades + 1;
         site.intercept = () => site.upgrades === hanging;
         site.silenceStreams();
         await site.publish('room.a', 'missed');
         await receives(room, ['missed']);
+    });
+
+    it('pings an idle node, and stays as long as that answers', async (t) => {
+        const site = await Site.start(t);
+        let pings = 0;
+        const natter = await site.connect(undefined, { HEARTBEAT_MS: 100 },
+            { WebSocket: watchedSocket({ onsend: (text) => { pings += text === 'PING\r\n'; } }) });
+        await subscribe(natter, 'room.a');
+        await until(() => pings > 10);
+        assert.deepEqual(natter.states, ['live']);
+    });
+
+    it('leaves a node that does not answer new subscriptions, however many follow', async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect(undefined, { HEARTBEAT_MS: 1e6, SILENCE_MS: 1000 });
+        await subscribe(natter, 'room.a');
+        site.silenceStreams();
+        await until(() => {
+            natter.subscribe('plain.b', () => {});
+            return natter.states.includes('reconnecting') || pause(200);
+        });
     });
 
     it('reconnects when the browser comes online, also during a handshake after many failures', async (t) => {
@@ -665,7 +686,7 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
     it('never repeats an unconfirmed publish, and uses POST if it cannot reconnect', async (t) => {
         const site = await Site.start(t);
         const plain = await subscribe(await site.connect(), 'plain.a');
-        const tap = await connectWithTap(site, { ACK_SILENCE_MS: 200, RECONNECT_WAIT_MS: 100 });
+        const tap = await connectWithTap(site, { SILENCE_MS: 1000, RECONNECT_WAIT_MS: 100 });
         tap.held = [];
         await assert.rejects(tap.natter.publish('plain.a', '0'), /unconfirmed: the node is silent/);
         await receives(plain, ['0']);

@@ -9,12 +9,11 @@
 // docs/reference/javascript-client.md has the API and its guarantees, and docs/reference/protocol.md the protocol.
 
 const RESPONSE_TIMEOUT_MS = 10_000;
-const SILENCE_MS = 44_000; // the node sends something at least every 20 s
-const ACK_SILENCE_MS = 12_000; // while a publish is unconfirmed; the node may wait 11 s for a work queue
+const SILENCE_MS = 12_000; // while a PING or a publish is unanswered; the node may wait 11 s for a work queue
 const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
 const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
 const UNCONFIRMED_BYTES_MAX = 32_768; // for the same reason; the last message may exceed it
-const HEARTBEAT_MS = 15_000; // the node's PING may wait behind many messages, so a busy client sends heartbeats
+const HEARTBEAT_MS = 15_000; // without input or output, before a PING; less would cause reconnects on poor links
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
 const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
@@ -156,7 +155,8 @@ class Connection {
     #leaving; // the result of leave()
     #flushes = []; // { resolve, subject, denial } of each PING without a PONG
     #sentAt = performance.now();
-    #timer;
+    #timer; // closes the connection if <#expectsData>, and otherwise sends a PING
+    #expectsData = false;
 
     constructor(socket, events) {
         this.#socket = socket;
@@ -182,6 +182,7 @@ class Connection {
     flush(subject) {
         if (this.error) return Promise.resolve(this.error);
         this.send("PING\r\n");
+        this.#expectData(SILENCE_MS);
         return new Promise((resolve) => this.#flushes.push({ resolve, subject }));
     }
 
@@ -198,7 +199,7 @@ class Connection {
     publish(subject, body, head) {
         if (!fitsLine(subject) || subject.startsWith("$SYS.HOLD.")) return errorWith("invalid subject", 400);
         if (head.length + body.length > this.payloadMax) return errorWith("the message is too large", 413);
-        if (this.unconfirmed.size === 0) this.#expectData(ACK_SILENCE_MS);
+        this.#expectData(SILENCE_MS);
         const publish = { size: head.length + body.length };
         this.unconfirmed.set(this.#sendMessage(subject, body, head), publish);
         return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
@@ -251,9 +252,19 @@ class Connection {
         this.#sentAt = performance.now();
     }
 
+    // Only input ends the wait, so further PINGs and publishes do not extend it.
     #expectData(ms) {
+        if (this.error || this.#expectsData) return;
+        this.#expectsData = true;
         clearTimeout(this.#timer);
-        if (!this.error) this.#timer = setTimeout(() => this.close(new Error("the node is silent")), ms);
+        this.#timer = setTimeout(() => this.close(new Error("the node is silent")), ms);
+    }
+
+    #noteInput() {
+        this.#expectsData = false;
+        clearTimeout(this.#timer);
+        if (this.unconfirmed.size > 0 || this.#flushes.length > 0) this.#expectData(SILENCE_MS);
+        else this.#timer = setTimeout(() => this.flush(), HEARTBEAT_MS);
     }
 
     // A frame may end anywhere in a line or a payload.
@@ -271,8 +282,9 @@ class Connection {
         }
         if (this.error) return;
         this.#unread = rest;
-        this.#expectData(this.unconfirmed.size > 0 ? ACK_SILENCE_MS : SILENCE_MS);
+        this.#noteInput();
         this.#events.oninput();
+        // The node's PING may wait behind many messages, so a busy client does not rely on it.
         if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
     }
 
