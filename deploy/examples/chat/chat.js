@@ -3,8 +3,8 @@ import { connect, watchAnswer } from '/natter.js';
 const $ = (selector) => document.querySelector(selector);
 const clock = new Intl.DateTimeFormat([], { timeStyle: 'short' });
 
-async function post(path) {
-  const response = await fetch(path, { method: 'POST' });
+async function post(path, body = {}) {
+  const response = await fetch(path, { method: 'POST', body: JSON.stringify(body) });
   if (!response.ok) throw new Error(`status ${response.status}`);
   return response.text();
 }
@@ -19,7 +19,7 @@ function newItem(name, text = '', ageMs = 0) {
   return item;
 }
 
-// --- Log in. The client fetches a new token whenever it needs one.
+// --- Log in. The client fetches a new token whenever it needs one, for example to enter another room.
 
 const me = sessionStorage.username ??= await new Promise((resolve) => {
   $('#login').onsubmit = (event) => resolve(event.target.username.value);
@@ -27,7 +27,7 @@ const me = sessionStorage.username ??= await new Promise((resolve) => {
   $('dialog').showModal();
 });
 const natter = connect({
-  token: () => post(`/token/${me}`),
+  token: ({ subjects }) => post(`/token/${me}`, { subjects }),
   onstate: (state) => { $('#state').value = state === 'live' ? `Logged in as ${me}` : `${state}…`; },
 });
 

@@ -47,9 +47,11 @@ async function say(tab, text) {
     await tab.sees(text.replace(/^@\w+ /, ''), '#chat');
 }
 
-// An end user without a browser.
-async function fetchAs({ url }, name, target, body) {
-    const token = await (await fetch(`${url}/token/${name}`, { method: 'POST' })).text();
+const fetchToken = async ({ url }, name, subjects) => (await fetch(`${url}/token/${name}`, { method: 'POST', body: JSON.stringify({ subjects }) })).text();
+
+// An end user without a browser, who asks for the lobby and for a room that has no members.
+async function fetchAs(example, name, target, body) {
+    const token = await fetchToken(example, name, ['room.lobby.>', 'room.staff.>']);
     return fetch(target, { method: body ? 'POST' : 'GET', headers: { Authorization: `Bearer ${token}` }, body });
 }
 
@@ -169,6 +171,15 @@ async function chat(t) {
         for (const query of ['subject=notify.bob.*', 'subject=notify.*.*', 'subject=online.*&presence=online.dan'])
             assert.equal((await fetchAs(example, 'eve', `${example.url}/subscribe?${query}`)).status, 403, query);
         assert.equal((await fetch(`${example.url}/subscribe?subject=online.*`)).status, 401);
+    });
+
+    await t.test('a token names only the open rooms, whatever patterns the browser asks for', async () => {
+        const token = await fetchToken(example, 'eve', ['>', 'room.*', 'room.>', 'room.*.>', '*.lobby.>', 'room.staff.>', 'room.design.>']);
+        assert.deepEqual(JSON.parse(Buffer.from(token.split('.')[1], 'base64url')).rooms, ['design']);
+        for (const [subject, status] of [['>', 403], ['room.*', 403], ['room.*.>', 403], ['room.design.>', 200]]) {
+            const response = await fetch(`${example.url}/subscribe?subject=${subject}&until=now`, { headers: { Authorization: `Bearer ${token}` } });
+            assert.equal(response.status, status, subject);
+        }
     });
 
     await t.test('a member is online until their last tab closes', async () => {

@@ -10,10 +10,11 @@ const blocks = (language) => [...GUIDE.matchAll(/^```(\w+)\n(.*?)^```/gms)].filt
 
 const withoutImports = (code) => code.replace(/^import .*/gm, '');
 
-function sign(seconds, sub = 'ann') {
-    const claims = { sub, rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds };
+function signClaims(claims) {
     const text = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
     return `${text}.${createHmac('sha256', SECRET).update(text).digest('base64url')}`;
 }
 
-module.exports = { SECRET, blocks, sign, withoutImports };
+const sign = (seconds, sub = 'ann') => signClaims({ sub, rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds });
+
+module.exports = { SECRET, blocks, sign, signClaims, withoutImports };

@@ -7,10 +7,11 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
 const { pipeline } = require('node:stream');
+const { json } = require('node:stream/consumers');
 const { after, before, test } = require('node:test');
 const { dial, freePort, newFolder, pause, programs, startProcess, until } = require('../../support/harness');
 const { openBrowser } = require('./browser');
-const { SECRET, blocks, sign } = require('./guide');
+const { SECRET, blocks, sign, signClaims } = require('./guide');
 const { dependencies } = require('./package.json');
 
 let browser;
@@ -21,6 +22,13 @@ const withLocalPackages = (html) => html.replace(/https:\/\/unpkg\.com\/(.+?)@([
     assert.equal(version, dependencies[name]);
     return `/node_modules/${name}`;
 });
+
+// The guide's backend, for a user who is a member of the rooms 0 to 4999.
+const claimsFor = new Function('roomsOf', `return ${blocks('mjs')[1]}`)(() => [...Array(5000).keys()]);
+
+// A page that only defines the guide's function <name>, and connect().
+const pageWith = (name) => `<body><script type="module">import { connect } from '/natter.js';
+    ${blocks('js').find((block) => block.includes(`function ${name}(`))} Object.assign(window, { connect, ${name} });</script>`;
 
 // Starts the guide's node, and a server that is both the backend and the proxy.
 async function startSite(t, html) {
@@ -38,7 +46,8 @@ async function startSite(t, html) {
             response.writeHead(200, { 'Content-Type': 'text/html', 'Set-Cookie': `token=${sign(3600)}` }).end(withLocalPackages(html));
         } else if (path === '/token') {
             site.tokens++;
-            response.end(sign(6));
+            if (method === 'GET') response.end(sign(6));
+            else json(request).then(async (subjects) => response.end(signClaims(await claimsFor('ann', subjects))));
         } else if (path.startsWith('/node_modules/')) {
             response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(fs.readFileSync(__dirname + path));
         } else if (path === '/rooms/7/messages') {
@@ -138,6 +147,37 @@ test('a logout closes the clients of all tabs', async (t) => {
     }
 });
 
+test('a member of 5,000 rooms opens any of them, but gets nothing for a wildcard', async (t) => {
+    const site = await startSite(t, pageWith('fetchRoomToken'));
+    const tab = await site.open();
+    await tab.evaluate(() => {
+        window.natter = connect({ token: fetchRoomToken });
+        window.openRoom = (pattern) => new Promise((resolve) => {
+            const room = natter.subscribe(pattern, { onlive: () => resolve(room), onrefused: () => resolve() }, () => {});
+        });
+    });
+    const countOpened = (patterns) => tab.evaluate(async (patterns) => (await Promise.all(patterns.map(openRoom))).filter(Boolean).length, patterns);
+
+    const times = await tab.evaluate(async () => {
+        const times = [];
+        for (let number = 4999; number > 0; number -= 50) {
+            const begun = performance.now(), room = await openRoom(`room.${number}.>`);
+            times.push(performance.now() - begun);
+            room.close();
+        }
+        return times.sort((a, b) => a - b);
+    });
+    t.diagnostic(`a room opens in a median of ${Math.round(times[50])} ms`);
+    assert.equal(site.tokens, 100);
+    assert.equal(await countOpened(Array.from({ length: 200 }, (_, i) => `room.${i}.>`)), 200);
+    assert.equal(site.tokens, 101);
+    await tab.evaluate(() => natter.publish('room.4000.ann', 'to a room that is not open'));
+
+    const forged = ['>', 'room.*', 'room.>', 'room.*.>', '*.7.>', 'room.5000.>'];
+    assert.equal(await countOpened(forged), 0);
+    assert.deepEqual((await claimsFor('ann', forged)).rooms, []);
+});
+
 test('the htmx page shows stored and live HTML, also after an outage', async (t) => {
     const site = await startSite(t, blocks('html')[0]);
     await site.publish('stock.tea', '<b>7</b> left');
@@ -184,7 +224,7 @@ test('the types of the JavaScript client pass strict TypeScript, also with the p
         import { connect, streamAnswer, watchAnswer } from '${__dirname}/../../../node/protocols/http/js_client/natter.js';
         const whole: string = await streamAnswer(connect({ user: 'a', pass: 'b' }), 'a', ['b']);
         watchAnswer(connect(), 'a', (text, state) => state === 'done' && text.trim())();
-        connect({ WebSocket }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`);
+        connect({ WebSocket, token: ({ subjects }) => subjects.join() }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`);
     const args = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', 'page.mts'];
     const { status, stdout } = spawnSync('node_modules/.bin/tsc', args, { cwd: folder, encoding: 'utf8' });
     assert.equal(status, 0, stdout);

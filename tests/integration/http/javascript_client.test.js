@@ -775,6 +775,90 @@ describe('publishing over the WebSocket', { concurrency: 3 }, () => {
     });
 });
 
+describe('tokens that name only the needed subjects', { concurrency: 3 }, () => {
+    const NARROW = CONFIG.replace('"online.{{sub}}", "brief.{{sub}}"', '"brief.{{rooms}}", "ask.{{rooms}}", "room.{{rooms}}"');
+
+    // <issuer.calls> has the subjects of each call. While <issuer.gate> is a promise, the calls wait for it.
+    async function start(t) {
+        const site = await Site.start(t, 1, NARROW), issuer = { calls: [] };
+        const natter = await site.connect(undefined, { HOLD_MS: 1e6 }, { async token({ subjects }) {
+            issuer.calls.push(subjects);
+            await issuer.gate;
+            return tokenOf('ann', { rooms: subjects.map((subject) => subject.split('.')[1]) });
+        } });
+        // Makes the client ask for a token, and returns a function that lets that call end.
+        issuer.stall = async (cause) => {
+            let release;
+            const { length } = issuer.calls;
+            issuer.gate = new Promise((resolve) => { release = resolve; });
+            cause();
+            await until(() => issuer.calls.length > length);
+            return release;
+        };
+        return { site, natter, issuer };
+    }
+
+    it('cover subscriptions, presence, publishes, requests and answers, but no closed subscription', async (t) => {
+        const { site, natter, issuer } = await start(t);
+        const [a] = await subscribeAll(natter, 'room.a', 'room.b');
+        a.close();
+        await new Promise((resolve) => natter.presence('brief.*', { as: 'brief.c' }, (members) => members.size && resolve()));
+        await natter.publish('price.d', 'x');
+        await assert.rejects(natter.request('ask.e'), { status: 503 });
+        assert.deepEqual(issuer.calls.at(-1), ['room.b', 'brief.*', 'brief.c', 'ask.e', 'price.d']);
+        assert.deepEqual([issuer.calls.length, site.upgrades], [4, 1]);
+
+        const { connect, streamAnswer } = await importClient();
+        const asked = [];
+        await streamAnswer(connect({ url: site.url, user: 'web', pass: 'x', token: ({ subjects }) => void asked.push(...subjects) }), 'room.f', []);
+        assert.deepEqual(asked, ['room.f']);
+    });
+
+    for (const transport of ['WebSocket', 'POST']) {
+        it(`keep the recent subjects of publishes, and all unfinished ones (${transport})`, async (t) => {
+            const { natter, issuer } = await start(t);
+            if (transport === 'WebSocket') await subscribe(natter, 'plain.a');
+            for (const room of 'xyxyxy') await natter.publish(`price.${room}`, 'x');
+            assert.equal(issuer.calls.length, transport === 'WebSocket' ? 3 : 2);
+            issuer.calls.length = 0;
+            await Promise.all(numbers(40).map((room) => natter.publish(`price.${room}`, 'x')));
+            assert.equal(issuer.calls.length, 1);
+            await natter.publish('price.z', 'x');
+            assert.equal(issuer.calls[1].filter((subject) => subject.startsWith('price')).length, 32);
+        });
+
+        it(`are asked for again if a publish begins during a call of token() (${transport})`, async (t) => {
+            const { site, natter, issuer } = await start(t);
+            await (transport === 'WebSocket' ? subscribe(natter, 'plain.a') : natter.publish('plain.a'));
+            const published = [];
+            const release = await issuer.stall(() => published.push(natter.publish('price.x', 'x')));
+            published.push(natter.publish('price.y', 'y'));
+            await subscribe(await site.connect(), 'plain.a'); // gives the node time to refuse it
+            release();
+            await Promise.all(published);
+        });
+    }
+
+    it('restore a room and a presence that were opened again during a call of token()', async (t) => {
+        const { site, natter, issuer } = await start(t);
+        (await subscribe(natter, 'room.a')).close();
+        const release = await issuer.stall(() => natter.subscribe('room.b', () => {}));
+        const a = await subscribe(natter, 'room.a'); // the old token still allows it
+        release();
+        await receives(a, await site.withTraffic(['room.a'], () => until(() => issuer.calls.length === 3)));
+
+        a.close();
+        const releaseAgain = await issuer.stall(() => natter.subscribe('room.c', () => {}));
+        let members;
+        natter.presence('brief.*', { as: 'brief.a' }, (all) => { members = all; });
+        await until(() => members?.size === 1);
+        releaseAgain();
+        await until(() => issuer.calls.at(-1).includes('brief.a'));
+        await subscribe(natter, 'plain.a');
+        await until(() => members.size === 1);
+    });
+});
+
 describe('streamed answers', { concurrency: 3 }, () => {
     // watch(subject) returns the list of an answer's changes.
     async function startAnswers(t, constants) {

@@ -12,11 +12,16 @@ export interface Refusal extends Error {
     reason: string;
 }
 
+export interface TokenRequest {
+    /** The patterns and subjects that the client uses. The user can forge them, so the issuer must check each one. */
+    subjects: string[];
+}
+
 export interface ConnectOptions {
     /** The node's WebSocket port, or a proxy. The default is "/", or the directory from which a node served the client. */
     url?: string | URL;
     /** A function is called before the token expires, and after a refusal. It may refresh a cookie and return nothing. */
-    token?: string | (() => string | void | Promise<string | void>);
+    token?: string | ((request: TokenRequest) => string | void | Promise<string | void>);
     /** For backends that authenticate with a password instead of a token. */
     user?: string;
     pass?: string;

@@ -24,6 +24,7 @@ const STABLE_MS = 5000; // a connection that fails earlier does not reset the de
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const SUBJECT_BYTES_MAX = 3000; // with an id, it fits into the default max_control_line
 const VALUE_BYTES_MAX = 4095; // a held value is sent before the node names its limit, and must not close the connection
+const RECENT_SUBJECTS_MAX = 32; // of publishes and requests, which token() still gets after they have ended
 const LIVE_SUBJECTS_MAX = 1000; // remembered by a subscription, in case they have last values
 
 const NOTICE_SUBJECT = "$SYS.CATCH_UP";
@@ -428,8 +429,9 @@ class Subscription {
 
 // --- the client
 
-// Each call of token() has a number, and so has the login that uses its result. A subscription or a held value notes
-// the latest number when it begins. If a login up to that number lacks the permission, a newer token may have it.
+// Each call of token() has a number, and so has the login that uses its result. A subscription, a held value or a
+// publish notes the latest number when it begins. If a login up to that number lacks the permission, a newer token may
+// have it, because all later calls of token() get its subject.
 class Client {
     state = "connecting";
     #options;
@@ -439,6 +441,8 @@ class Client {
     #holds = new Map(); // subject -> { value, tokenNumber, isSent, awaitsLogin, refusal, change }
     #heldAt = 0; // when they were last renewed
     #publishes = new Map(); // subject -> { sent, ended } of the last publish that has not ended
+    #sending = new Set(); // { subject } of each publish and request that has not ended
+    #recentSubjects = new Set(); // of the last ones, the oldest first
     #reconnect; // a promise, while publishes wait for the next connection
     #endReconnect;
     #inputAt = -Infinity; // when a live connection last received data
@@ -504,7 +508,8 @@ class Client {
         const before = this.#publishes.get(subject);
         let onsent;
         const sent = new Promise((resolve) => (onsent = resolve)); // with the login's number, if over the WebSocket
-        const published = this.#publishInOrder({ subject, data, headers }, before, onsent);
+        const send = () => this.#publishInOrder({ subject, data, headers }, before, onsent);
+        const published = this.#withSubject(subject, send);
         const ended = Promise.allSettled([published, before?.ended]).then(() => {
             onsent();
             if (this.#publishes.get(subject).ended === ended) this.#publishes.delete(subject);
@@ -516,7 +521,7 @@ class Client {
     async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
         data = await this.#prepare(data);
         const path = `request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`;
-        return (await this.#post(path, data, headers, timeoutMs)).text;
+        return (await this.#withSubject(subject, () => this.#post(path, data, headers, timeoutMs))).text;
     }
 
     close() {
@@ -541,14 +546,26 @@ class Client {
 
     // --- publishing
 
+    // Passes <subject> to token() while send() runs. It also stays among the recent subjects, or a client that
+    // alternates between two of them would need a token for each message.
+    #withSubject(subject, send) {
+        const [entry, recent] = [{ subject }, this.#recentSubjects];
+        recent.delete(subject);
+        recent.add(subject);
+        if (recent.size > RECENT_SUBJECTS_MAX) recent.delete(recent.values().next().value);
+        this.#sending.add(entry);
+        return send().finally(() => this.#sending.delete(entry));
+    }
+
     // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
     // both use the WebSocket with the same login: otherwise it could overtake a POST, or a retry after 403.
     async #publishInOrder({ subject, data, headers }, before, onsent) {
         const wasHeld = this.#holds.has(subject); // if presence() is closed meanwhile, a PUB would hold it again
+        const tokenNumber = this.#tokenNumber;
         data = await this.#prepare(data);
         const isEncodable = typeof (data ?? "") === "string" || data instanceof Uint8Array; // fetch() takes more types
         const earlierLogin = await before?.sent;
-        let [isRetry, deniedLogin] = [false, undefined];
+        let [isRetry, staleNumber] = [false, 0]; // a retry needs a login after that number
         for (;;) {
             const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
             const prefersSocket = isEncodable && !hold && !wasHeld && this.#subs.size > 0;
@@ -562,9 +579,8 @@ class Client {
                 return this.#changeHold(hold, data, writeHeaders(headers));
             } else if (!usesSocket) {
                 return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
-            } else if (login === deniedLogin) {
-                await (this.#renewal ??= this.#renew());
-                deniedLogin = undefined;
+            } else if (login <= staleNumber) {
+                if (await (this.#renewal ??= this.#renew()) > staleNumber) staleNumber = 0; // even if token() has failed
             } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
@@ -574,7 +590,7 @@ class Client {
                 const { token, user } = this.#options;
                 const mayChange = typeof token === "function" || (!token && !user); // a new token, or new cookies
                 if (error.status !== 403 || isRetry || !mayChange) throw error;
-                [isRetry, deniedLogin] = [true, login];
+                [isRetry, staleNumber] = [true, Math.max(login, tokenNumber)];
             }
         }
     }
@@ -612,8 +628,9 @@ class Client {
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
     async #post(path, body, fields, waitMs) {
-        for (let isRepeat = false; ; isRepeat = true) {
-            const { token } = isRepeat || !this.#latest ? await this.#fetchToken() : this.#latest;
+        const tokenNumber = this.#tokenNumber;
+        for (let isRepeat = false, staleNumber = 0; ; isRepeat = true) {
+            const { token, number } = await this.#tokenAfter(staleNumber);
             const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, asByteString(value)]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
             else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
@@ -621,12 +638,14 @@ class Client {
             if (response.ok) return { status: response.status, text: await response.text() };
             const error = await errorOf(response);
             if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
+            staleNumber = Math.max(number, tokenNumber);
         }
     }
 
     // Unlike publish(), this has its own timeout, and no proxy can change the case of the message's header names.
     [POST_MESSAGE](message, timeoutMs) {
-        return this.#post("publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
+        const post = () => this.#post("publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
+        return this.#withSubject(message.subject, post);
     }
 
     // Browsers do not say why a WebSocket has failed. A node answers this request with 400.
@@ -745,14 +764,27 @@ class Client {
 
     // --- tokens
 
+    #neededSubjects() {
+        const patterns = [...this.#subs].map(({ pattern }) => pattern);
+        const sending = [...this.#sending].map(({ subject }) => subject);
+        return [...new Set([...patterns, ...this.#holds.keys(), ...sending, ...this.#recentSubjects])];
+    }
+
     // All callers share a running call. Without a token, the cookies count.
     #fetchToken() {
         const ask = async (number) => {
             const source = this.#options.token;
-            const token = typeof source === "function" ? await inTime(source(), "token()") : source;
+            const token = typeof source === "function"
+                ? await inTime(source({ subjects: this.#neededSubjects() }), "token()") : source;
             return (this.#latest = { token, number, expiresAt: Infinity, failedRenewals: 0 });
         };
         return (this.#fetching ??= ask(++this.#tokenNumber).finally(() => (this.#fetching = undefined)));
+    }
+
+    // Returns the latest token, or a new one unless the latest comes from a call after <number>.
+    async #tokenAfter(number) {
+        while (!(this.#latest?.number > number)) await this.#fetchToken();
+        return this.#latest;
     }
 
     get #canRenew() {
@@ -776,6 +808,9 @@ class Client {
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
         const accepted = connection.flush();
         this.#sentNumber = login.number;
+        for (const hold of this.#holds.values()) {
+            if (hold.tokenNumber >= login.number) hold.isSent = false; // this token may no longer allow it
+        }
         this.#sendNew();
         const error = await accepted;
         if (error?.message === "User Changed") this.#login = login; // the token is valid, but needs a new connection
@@ -796,11 +831,14 @@ class Client {
     }
 
     // A browser sends cookies only when a WebSocket opens. If anything fails, the old token serves as long as it can.
+    // Returns the number of the token that it has tried, or 0 if the connection has ended before.
     async #renew() {
         const [connection, old] = [this.#connection, this.#login];
+        const fetching = this.#fetchToken();
+        const number = this.#tokenNumber;
         try {
-            const login = await this.#fetchToken();
-            if (connection.error) return;
+            const login = await fetching;
+            if (connection.error) return 0;
             if (login.token) {
                 await this.#logIn(login);
             } else {
@@ -814,6 +852,7 @@ class Client {
             this.#renewal = undefined;
             this.#wake();
         }
+        return number;
     }
 
     // --- the connection
