@@ -31,10 +31,10 @@ const pageWith = (name) => `<body><script type="module">import { connect } from 
     ${blocks('js').find((block) => block.includes(`function ${name}(`))} Object.assign(window, { connect, ${name} });</script>`;
 
 // Starts the guide's node, and a server that is both the backend and the proxy.
-async function startSite(t, html) {
+async function startSite(t, html, config = blocks('conf')[0]) {
     const folder = newFolder(), port = await freePort();
     fs.writeFileSync(`${folder}/token.secret`, SECRET);
-    fs.writeFileSync(`${folder}/node.conf`, blocks('conf')[0].replace('8080', port));
+    fs.writeFileSync(`${folder}/node.conf`, config.replace('8080', port));
     await startProcess(t, programs.node, ['-c', 'node.conf', '--addr', '127.0.0.1', '--port', -1], { cwd: folder, ports: [port] }).isUp();
 
     let isDown = false, refusals = 0;
@@ -176,6 +176,38 @@ test('a member of 5,000 rooms opens any of them, but gets nothing for a wildcard
     const forged = ['>', 'room.*', 'room.>', 'room.*.>', '*.7.>', 'room.5000.>'];
     assert.equal(await countOpened(forged), 0);
     assert.deepEqual((await claimsFor('ann', forged)).rooms, []);
+});
+
+test('a cursor at 60 Hz keeps up under the rate limit, and does not delay the chat', async (t) => {
+    const config = blocks('conf')[0].replace('subscribe: [', '$& "cursor.{{rooms}}.*",').replace('publish: [', '$& "cursor.{{rooms}}.{{sub}}",');
+    const tab = await (await startSite(t, pageWith('shareCursor'), config)).open();
+    const { behind, lateMs } = await tab.evaluate(async (token) => {
+        const natter = connect({ token }), drawn = [];
+        let ondraw;
+        shareCursor(natter, 7, 'ann', (user, [x]) => { drawn.push(x); ondraw?.(); });
+        await new Promise((onlive) => natter.subscribe('room.7.>', { onlive }, () => {}));
+        for (let clientX = 1; clientX <= 180; clientX++) {
+            await new Promise((resolve) => setTimeout(resolve, 1000 / 60));
+            dispatchEvent(new PointerEvent('pointermove', { clientX }));
+        }
+        const [stoppedAt, count] = [performance.now(), drawn.length];
+        await natter.publish('room.7.ann', 'hello');
+        await new Promise((resolve) => (ondraw = () => drawn.at(-1) === 180 && resolve())());
+        return { behind: drawn.length - count, lateMs: performance.now() - stoppedAt };
+    }, sign(3600));
+    t.diagnostic(`the last position and a chat message took ${Math.round(lateMs)} ms`);
+    assert.ok(behind <= 2, `${behind} positions were waiting`);
+});
+
+test('a guest reads only the public subjects, and members keep their permissions', async (t) => {
+    const site = await startSite(t, '', blocks('conf')[0].replace('tokens: [', `$& ${blocks('conf')[1].split('\n')[1]},`));
+    const guest = signClaims({ sub: 'guest-5f0c2e9a', guest: true, exp: Math.ceil(Date.now() / 1000) + 3600 });
+    const ask = (token, path, method) => fetch(site.url + path, { method, headers: { Authorization: `Bearer ${token}` } });
+    await site.publish('stock.tea', '7 left');
+    assert.match(await (await ask(guest, 'subscribe?subject=stock.*&until=now')).text(), /7 left/);
+    assert.equal((await ask(guest, 'subscribe?subject=online.*&until=now')).status, 403);
+    for (const subject of ['stock.tea', 'online.guest-5f0c2e9a']) assert.equal((await ask(guest, `publish/${subject}`, 'POST')).status, 403);
+    assert.equal((await ask(sign(3600), 'publish/room.7.ann', 'POST')).status, 204);
 });
 
 test('the htmx page shows stored and live HTML, also after an outage', async (t) => {
