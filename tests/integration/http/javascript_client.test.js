@@ -859,6 +859,80 @@ describe('tokens that name only the needed subjects', { concurrency: 3 }, () => 
     });
 });
 
+describe('revoked tokens', { concurrency: 3 }, () => {
+    // token() takes <issuer.rooms> and the time, and then awaits issuer.onissue().
+    async function start(t, count = 1) {
+        const site = await Site.start(t, count, CONFIG.replace('account: WEB,', '$& revocable: true,'));
+        const issuer = { rooms: ['a', 'b'], times: [], revoke: () => site.publish('$SYS.REVOKE.ann', '') };
+        const natter = await site.connect(undefined, {}, { async token() {
+            const iat = Math.floor(Date.now() / 1000), token = tokenOf('ann', { rooms: issuer.rooms, iat, exp: iat + 600 });
+            issuer.times.push(performance.now());
+            await issuer.onissue?.();
+            return token;
+        } });
+        issuer.revokeNextToken = () => { issuer.onissue = () => { issuer.onissue = undefined; return issuer.revoke(); }; };
+        return { site, natter, issuer };
+    }
+
+    it('are replaced a second later, without a gap, and a lost room is refused', async (t) => {
+        const { site, natter, issuer } = await start(t, 2);
+        const [a, b] = await subscribeAll(natter, 'room.a', 'room.b');
+        let revokedAt;
+        await receives(a, await site.withTraffic(['room.a'], async () => {
+            issuer.rooms = ['a'];
+            revokedAt = performance.now();
+            await issuer.revoke();
+            await site.publish('room.b', 'secret');
+            await until(() => natter.state !== 'live');
+            await natter.publish('plain.a', 'waits for the new token');
+            await receives(b, ['refused']);
+        }));
+        assert.deepEqual([natter.states, issuer.times.length, site.upgrades], [['live', 'reconnecting', 'live'], 2, 2]);
+        assert.ok(issuer.times[1] - revokedAt > 990);
+    });
+
+    it('are not reported as unauthorized if a new token is revoked before its login', async (t) => {
+        const { natter, issuer } = await start(t);
+        issuer.revokeNextToken();
+        await subscribe(natter, 'room.a');
+        issuer.revokeNextToken();
+        await issuer.revoke();
+        await until(() => natter.states.length > 1 && natter.state === 'live');
+        assert.deepEqual([natter.states, issuer.times.length], [['live', 'reconnecting', 'live'], 4]);
+    });
+
+    it('are replaced if the client was offline, or was fetching a token', async (t) => {
+        const { site, natter, issuer } = await start(t);
+        await subscribe(natter, 'room.a');
+        site.answerWith502();
+        site.cutStreams();
+        await issuer.revoke();
+        site.intercept = undefined;
+        await until(() => natter.states.length > 1 && natter.state === 'live');
+        issuer.rooms = ['a', 'z'];
+        issuer.revokeNextToken();
+        assert.deepEqual((await subscribe(natter, 'room.z')).got, []);
+        assert.ok(!natter.states.includes('unauthorized'));
+    });
+
+    it('do not fail a POST, even if the next token is revoked too', async (t) => {
+        const { natter, issuer } = await start(t);
+        await natter.publish('plain.a');
+        await issuer.revoke();
+        issuer.revokeNextToken();
+        await natter.publish('plain.a');
+        assert.equal(issuer.times.length, 3);
+    });
+
+    it('end as unauthorized if the issuer refuses a new one', async (t) => {
+        const { natter, issuer } = await start(t);
+        await subscribe(natter, 'room.a');
+        issuer.onissue = () => { throw Object.assign(new Error('banned'), { status: 403 }); };
+        await issuer.revoke();
+        await receives({ got: natter.states }, ['live', 'reconnecting', 'unauthorized']);
+    });
+});
+
 describe('streamed answers', { concurrency: 3 }, () => {
     // watch(subject) returns the list of an answer's changes.
     async function startAnswers(t, constants) {

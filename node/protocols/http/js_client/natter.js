@@ -17,6 +17,7 @@ const HEARTBEAT_MS = 15_000; // without input or output, before a PING; less wou
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
 const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
+const REVOKED_MS = 1000; // iat counts seconds, so a revocation also covers new tokens for up to this time
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 15_000;
 const QUICK_RETRIES = 4; // a proxy may choose a dead node several times
@@ -450,6 +451,7 @@ class Client {
     #fetching; // the running call of token()
     #latest; // { token, number } from the last call
     #login; // the last of these that a node has accepted, with <expiresAt>, <renewAt> and <failedRenewals>
+    #revoked = { number: 0, until: 0 }; // tokens up to that number, and those issued until then, may be revoked
     #sentNumber; // of the last login on this connection
     #renewal; // the running call of #renew()
     #renewalTimer;
@@ -627,9 +629,10 @@ class Client {
     }
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
+    // After 401, the token has usually expired. Only if its successor fails too is a revocation worth a delay.
     async #post(path, body, fields, waitMs) {
         const tokenNumber = this.#tokenNumber;
-        for (let isRepeat = false, staleNumber = 0; ; isRepeat = true) {
+        for (let attempt = 1, staleNumber = 0; ; attempt++) {
             const { token, number } = await this.#tokenAfter(staleNumber);
             const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, asByteString(value)]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
@@ -637,7 +640,9 @@ class Client {
             const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
             if (response.ok) return { status: response.status, text: await response.text() };
             const error = await errorOf(response);
-            if (![401, 403].includes(error.status) || isRepeat || typeof this.#options.token !== "function") throw error;
+            const attemptsMax = { 401: 3, 403: 2 }[error.status] ?? 1;
+            if (attempt >= attemptsMax || typeof this.#options.token !== "function") throw error;
+            if (attempt === 2) this.#noteRevocation(number);
             staleNumber = Math.max(number, tokenNumber);
         }
     }
@@ -773,7 +778,8 @@ class Client {
     // All callers share a running call. Without a token, the cookies count.
     #fetchToken() {
         const ask = async (number) => {
-            const source = this.#options.token;
+            const [source, waitMs] = [this.#options.token, this.#revoked.until - performance.now()];
+            if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs)).then(() => this.#checkUsable());
             const token = typeof source === "function"
                 ? await inTime(source({ subjects: this.#neededSubjects() }), "token()") : source;
             return (this.#latest = { token, number, expiresAt: Infinity, failedRenewals: 0 });
@@ -783,8 +789,14 @@ class Client {
 
     // Returns the latest token, or a new one unless the latest comes from a call after <number>.
     async #tokenAfter(number) {
-        while (!(this.#latest?.number > number)) await this.#fetchToken();
+        while (!(this.#latest?.number > Math.max(number, this.#revoked.number))) await this.#fetchToken();
         return this.#latest;
+    }
+
+    // A node has ended or refused the token <number> before its time. It does not say whether that was a revocation.
+    #noteRevocation(number) {
+        if (typeof this.#options.token !== "function" || number <= this.#revoked.number) return;
+        this.#revoked = { number: this.#tokenNumber, until: performance.now() + REVOKED_MS };
     }
 
     get #canRenew() {
@@ -891,12 +903,16 @@ class Client {
         });
     }
 
+    get #hasUnexpiredLogin() {
+        return this.#login?.expiresAt > performance.now() + RENEWAL_MS_MIN;
+    }
+
     // Makes one connection, and returns how it has ended.
     async #connect() {
-        const isReused = this.#login?.expiresAt > performance.now() + RENEWAL_MS_MIN;
-        let connection, liveAt;
+        const isReused = this.#hasUnexpiredLogin && this.#login.number > this.#revoked.number;
+        let connection, login, liveAt;
         try {
-            const login = isReused ? this.#login : await this.#fetchToken();
+            login = isReused ? this.#login : await this.#tokenAfter(this.#latest?.number ?? 0);
             if (this.state === "closed" || this.#isHidden) return {};
             connection = this.#connection = this.#open();
             await this.#logIn(login);
@@ -911,9 +927,13 @@ class Client {
             throw connection.error;
         } catch (error) {
             const isRefused = [401, 403].includes(error?.status) && !liveAt;
+            const isEndedEarly = liveAt && error.message === "User Authentication Expired" && this.#hasUnexpiredLogin;
+            if (isEndedEarly) this.#noteRevocation(this.#login.number);
+            if (isRefused && login) this.#noteRevocation(login.number);
             if (isRefused) this.#login = undefined;
             connection?.close(error);
-            return { error, liveAt, isBlocked: connection?.hasOpened === false, isUnauthorized: isRefused && !isReused };
+            const [isBlocked, isUnauthorized] = [connection?.hasOpened === false, isRefused && !isReused];
+            return { error, liveAt, isBlocked, isUnauthorized, mayBeRevoked: login?.number <= this.#revoked.number };
         } finally {
             this.#connection = undefined;
             clearTimeout(this.#renewalTimer);
@@ -924,16 +944,19 @@ class Client {
 
     async #run() {
         let blocked = 0; // consecutive attempts whose WebSocket did not even open
+        let refusals = 0; // of new tokens, since the last login
         while (this.state !== "closed") {
             if (this.#subs.size === 0 || this.#isHidden) {
                 await this.#nextChange();
                 continue;
             }
             const diagnosis = blocked === QUICK_RETRIES ? await this.#diagnose() : undefined;
-            const { error, liveAt, isBlocked, isUnauthorized } = await this.#connect();
+            const { error, liveAt, isBlocked, isUnauthorized, mayBeRevoked } = await this.#connect();
             const isPlanned = liveAt && error.isPlanned;
             this.#failures = isPlanned || performance.now() - liveAt > STABLE_MS ? 1 : this.#failures + 1;
             blocked = isBlocked ? blocked + 1 : 0;
+            refusals = liveAt ? 0 : refusals + (isUnauthorized ? 1 : 0);
+            if (isUnauthorized && mayBeRevoked && refusals === 1) continue; // the next token tells
             if (diagnosis && isBlocked) this.#setState("reconnecting", diagnosis, true);
             else this.#setState(isUnauthorized ? "unauthorized" : "reconnecting", error);
             if (!isPlanned) await this.#pause(retryMs(this.#failures));
