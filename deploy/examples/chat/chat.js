@@ -32,7 +32,7 @@ const natter = connect({
 });
 
 natter.presence('online.*', { as: `online.${me}` }, (members) => {
-  $('#online').replaceChildren(...[...members.keys()].sort().map((subject) => newItem(subject.split('.')[1])));
+  $('#online').replaceChildren(...[...members.keys()].sort().map((subject) => newMember(subject.split('.')[1])));
 });
 natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
   $('#notifications').prepend(newItem(subject.split('.')[2], data, ageMs));
@@ -46,15 +46,22 @@ const answers = new Map(); // subject -> the function that stops watching it
 function enterRoom() {
   room = location.hash.slice(1) || 'lobby';
   for (const link of $('nav').children) link.ariaCurrent = link.text === room;
+  leaveRoom();
+  subscription = natter.subscribe(`room.${room}.>`, {
+    last: 1000,
+    ongap: () => $('#chat').append(newItem('Note', 'Some messages may be missing here.')),
+    onrefused() {
+      leaveRoom();
+      $('#chat').append(newItem('Note', 'You are not a member of this room.'));
+    },
+  }, showMessage);
+}
+
+function leaveRoom() {
   subscription?.close();
   for (const stop of answers.values()) stop();
   answers.clear();
   $('#chat').replaceChildren();
-  subscription = natter.subscribe(`room.${room}.>`, {
-    last: 1000,
-    ongap: () => $('#chat').append(newItem('Note', 'Some messages may be missing here.')),
-    onrefused: () => $('#chat').append(newItem('Note', 'You are not a member of this room.')),
-  }, showMessage);
 }
 
 function showMessage({ subject, data, ageMs }) {
@@ -74,6 +81,20 @@ function showMessage({ subject, data, ageMs }) {
 addEventListener('hashchange', enterRoom);
 enterRoom();
 
+// --- Moderation. The backend removes the member from the room, and revokes their tokens.
+
+function newMember(name) {
+  const item = newItem(name);
+  if (me !== 'mod' || name === me) return item;
+  const button = item.appendChild(document.createElement('button'));
+  button.textContent = 'Remove';
+  button.ariaLabel = button.title = `Remove ${name} from this room`;
+  button.onclick = () => post(`/remove/${me}`, { room, member: name }).then(
+    () => $('#chat').append(newItem('Note', `You have removed ${name} from this room.`)),
+    () => { $('#say').error.value = 'The removal was not confirmed. Please try again.'; });
+  return item;
+}
+
 // --- Sending messages
 
 $('#say').onsubmit = async (event) => {
@@ -89,8 +110,8 @@ $('#say').onsubmit = async (event) => {
       await natter.publish(`room.${room}.${me}`, line);
       if (to) await post(`/ask/${room}`);
     }
-  } catch {
+  } catch ({ status }) {
     text.value ||= line;
-    error.value = 'The message was not confirmed. Please try again.';
+    error.value = status === 403 ? 'You may not write here.' : 'The message was not confirmed. Please try again.';
   }
 };

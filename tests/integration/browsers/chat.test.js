@@ -223,6 +223,36 @@ async function killNodeOfPage(t, delaysMs, choose) {
     await close(ann);
 }
 
+async function removeMember(t) {
+    const example = await startExample(t);
+    const mod = await openChat(example, 'mod');
+    const eve = await openChat(example, 'eve');
+    await seesOnline(mod, ['eve', 'mod']);
+    const oldToken = await fetchToken(example, 'eve', ['room.lobby.>']);
+    const [states, lists] = [await watchStates(eve), await watchOnline(mod)];
+    const removal = { method: 'POST', body: JSON.stringify({ room: 'lobby', member: 'mod' }) };
+    assert.equal((await fetch(`${example.url}/remove/eve`, removal)).status, 400, 'only the moderator removes members');
+    await say(eve, '@bot Buy my coins!');
+    await eve.sees('I know only one answer', '#chat');
+
+    await mod.press('Remove eve from this room');
+    await mod.sees('You have removed eve', '#chat');
+    for (const { url } of example.nodes)
+        assert.equal((await fetch(`${url}/subscribe?subject=room.lobby.>`, { headers: { Authorization: `Bearer ${oldToken}` } })).status, 401);
+    await say(mod, '@eve No advertising, please.');
+    await eve.sees('not a member', '#chat');
+    await eve.sees('No advertising', '#notifications');
+    await eve.type('Message', 'Let me in!');
+    await eve.press('Send');
+    await eve.sees('You may not write here.', '#say');
+
+    await eve.page.click('[href="#design"]');
+    await say(eve, 'The other rooms still work.');
+    assert.deepEqual((await states()).map(({ text }) => text), ['reconnecting…', 'Logged in as eve']);
+    assert.deepEqual(await lists(), []);
+    await close(mod, eve);
+}
+
 async function hangNodeOfPage(t) {
     const example = await startExample(t);
     const ann = await openChat(example, 'ann');
@@ -363,6 +393,7 @@ describe('the chat', { concurrency: true }, () => {
     describe('meanwhile', { concurrency: 1 }, () => {
         describe('with tokens of an hour', { concurrency: 3 }, () => {
             it('end users chat in rooms, get notifications, and see who is online', { concurrency: 1 }, chat);
+            it('a moderator removes a member from one room', removeMember);
             it('an end user who leaves while the browser reconnects goes offline', leaveDuringReconnect);
             it('when its node is killed, the browser misses no message and shows none twice', (t) => killNodeOfPage(t, [0, 0, 0], (victim, nodes) => [nodes.find((node) => node !== victim)]));
             it('the same with publishers at all nodes, and delays between the nodes', (t) => killNodeOfPage(t, [40, 150, 300], (victim, nodes) => nodes));
