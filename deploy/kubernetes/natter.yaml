@@ -143,7 +143,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-ee2e4192d7
+  name: natter-access-22134e2680
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -159,7 +159,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-ee2e4192d7
+  name: natter-node-22134e2680
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -521,13 +521,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-ee2e4192d7}
+          configMap: {name: natter-node-22134e2680}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-ee2e4192d7}
+          secret: {secretName: natter-access-22134e2680}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
@@ -566,8 +566,10 @@ spec:
             failureThreshold: 60
           livenessProbe:
             httpGet: {path: /livez, port: monitoring}
-            timeoutSeconds: 5
-            failureThreshold: 6
+            # It fails after 12 silent seconds. A busy node with a tenth of a CPU can need almost 3 s for an answer.
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 4
             # A hung node cannot drain, and its clients wait until it is killed.
             terminationGracePeriodSeconds: 1
           readinessProbe:

@@ -174,6 +174,7 @@ foreach(path auth/public_ports auth/token_keys clients/proxy_balancers discovery
         redis/applications redis/socket_io redis/tools)
     natter_test_js(${path} LABELS slow)
 endforeach()
+natter_test_unsanitized(cluster/hung_node LABELS slow) # HAProxy gives a flooded node only a second to answer
 natter_test_run(discovery/consul_agent LABELS slow)
 natter_test_run(discovery/consul_clients LABELS slow)
 natter_test_unsanitized(auth/callout_outage LABELS slow) # auth/login_outages runs the same code
@@ -256,6 +257,7 @@ natter_test_with_nats_server(redis/cluster)
 
 natter_test_timed(auth/unauthenticated ARGS --jobs 1)
 natter_test_timed(clients/flush ARGS --filter */*by_few_seconds)
+natter_test_timed(cluster/hung_node ARGS --test-name-pattern=within)
 natter_test_timed(cluster/leave)
 natter_test_timed(cluster/malicious_peers)
 natter_test_timed(cluster/members ARGS --filter */*_in_time_*)

@@ -150,7 +150,7 @@ async function steerNewConnections(t, proxy) {
     const { url, nodes: [node] } = await startSite(t, proxy);
     const { server_id: id } = await node.page('varz');
     const openSocketAtNode = () => until(() => openSocket(t, url).then((socket) => socket.heard.includes(id) && socket));
-    const socket = await openSocketAtNode();
+    await openSocketAtNode();
 
     node.signal('SIGSTOP');
     const getClient = async () => (await fetch(`${url}/natter.js`)).text();
@@ -160,7 +160,7 @@ async function steerNewConnections(t, proxy) {
     }, `${proxy} avoids the hung node`);
     await Promise.all(Array.from({ length: 20 }, () => openSocket(t, url)));
     node.signal('SIGCONT');
-    await openSocketAtNode();
+    const socket = await openSocketAtNode();
 
     node.signal('SIGTERM'); // /readyz fails for five seconds before the node asks its clients to move
     await until(() => socket.heard.includes('"ldm":true') || socket.readyState === WebSocket.CLOSED);

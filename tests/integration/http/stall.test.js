@@ -85,7 +85,8 @@ describe('a node that has stalled', { concurrency: true }, () => {
 
     it('drops a POST that timed out behind the HAProxy of the guide', { skip: !fs.existsSync(HAPROXY) && 'no HAProxy' }, async (t) => {
         const node = await storingNode(t), port = await freePort();
-        const lines = blocks('haproxy')[0].replace(':80\n', `127.0.0.1:${port}\n`).replace(/10\.0\.0\.\d:8080/g, `127.0.0.1:${node.websocketPort}`);
+        const lines = blocks('haproxy')[0].replace(':80\n', `127.0.0.1:${port}\n`).replace(/10\.0\.0\.\d:8080/g, `127.0.0.1:${node.websocketPort}`)
+            .replace(/.* check port .*\n/g, ''); // a failed check would close the connection, too
         await startProcess(t, HAPROXY, ['-n', '100', '-f', writeFile('haproxy.cfg', lines)], { ports: [port] }).isUp();
         const hexPort = node.websocketPort.toString(16).padStart(4, '0');
         const unreadAndOpen = new RegExp(`:${hexPort} \\S+ 01 \\w+:0*[1-9a-f]`, 'i');

@@ -49,8 +49,10 @@ spec:
             failureThreshold: 60
           livenessProbe:
             httpGet: {path: /livez, port: monitoring}
-            timeoutSeconds: 5
-            failureThreshold: 6
+            # It fails after 12 silent seconds. A busy node with a tenth of a CPU can need almost 3 s for an answer.
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 4
             # A hung node cannot drain, and its clients wait until it is killed.
             terminationGracePeriodSeconds: 1
           readinessProbe:
