@@ -82,7 +82,8 @@ class Feed {
         for (const message of this.messages) {
             if (!message.isConfirmed || seen.has(message)) continue;
             // A PONG confirms only that one node has the message, so a stored one can die with that node.
-            const hasDied = this.row.column.endsConnections && message.source?.wasAway?.(message.at, message.at + this.delayMsMax);
+            const hasDied = this.row.column.endsConnections
+                && message.source?.wasAway?.(message.at, message.at + this.delayMsMax + (this.row.leftAfterMs ?? 0));
             yield fault('missing', message, this.hasHistory
                 ? { isExcused: this.fellIntoGap(message, reader) || hasDied }
                 : { nodes: wayOf(message), isExcused: this.fellIntoBreak(message, reader) });

@@ -30,6 +30,8 @@ function bound(row, column) {
     const { delayMs, hasHistory, slackMs = SLACK_MS, wayMs = WAY_MS } = ROWS[row];
     const reconnectTime = seconds(delayMs + slackMs);
     const reconnects = column.reconnects > 1 ? `up to ${column.reconnects} reconnects of ${reconnectTime} each` : `one reconnect of ${reconnectTime}`;
+    const leftAfterMs = column.leftAfterMs?.[row] ?? column.leftAfterMs?.others;
+    if (leftAfterMs) return `leaves the node and is back within ${seconds(leftAfterMs + delayMs + slackMs)}; ${harm(row, column)}`;
     if (column.harms) return column.endsConnections ? `reconnects within ${reconnectTime}; ${harm(row, column)}` : harm(row, column);
     const whole = row === 'instances' ? 'all instances stay listed' : 'no loss';
     if (column.reconnects > 0) return `${reconnects}; ${hasHistory || row === 'instances' ? whole : 'loss only while reconnecting'}`;

@@ -43,7 +43,7 @@ async function runColumn(site, name, names) {
     const noticed = () => problems.expectFailure();
     const dashboard = name === 'upgrade' && !IS_HELM ? new Dashboard() : null;
     try {
-        await site.start(variant?.firstVersion);
+        await site.start(variant?.firstVersion, column);
         await dashboard?.start();
         let expiry;
         for (const row of rows) { // one after another, so that the proxy gives each node some clients of each row

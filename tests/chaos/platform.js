@@ -11,6 +11,7 @@ const https = require('node:https');
 const path = require('node:path');
 const { promisify } = require('node:util');
 const { Process, tcpResponse } = require('../support/harness');
+const { HAPROXY } = require('../support/js/health_checks.js');
 
 const HOST = '10.0.0.1'; // of all clients, and of the API server
 const PODS_MAX = 6; // of each kind, including those that have stopped
@@ -46,17 +47,23 @@ const HTTP_OPTIONS = `option abortonclose
         retry-on conn-failure empty-response
         http-request disable-l7-retry unless METH_GET`;
 
+// The first is like the readiness probe behind a Service, which leaves connections open.
+const SERVICE_CHECK = 'timeout check 5s\n default-server inter 2s fall 3 rise 1';
+const GUIDE_CHECK = HAPROXY.websocketPort.match(/^ *(http-check|default-server) .*/gm).join('\n');
+
 const podsOf = (kind) => Array.from({ length: PODS_MAX }, (_, i) => (
     { kind, seat: SEATS[i % 2], name: `${kind.program}-${i + 1}`, ip: `${kind.network}.${i + 1}` }));
 
-const proxySection = (kind, mode, [port, address]) => `
+const proxySection = (kind, mode, check, [port, address]) => `
     listen ${port}
         bind ${address}
         ${mode === 'http' ? HTTP_OPTIONS : ''}
-        default-server disabled check port ${kind.httpPort} inter 2s fall 3 rise 1
+        option httpchk GET /readyz
+        ${check}
+        default-server disabled check port ${kind.httpPort}
         ${podsOf(kind).map(({ name, ip }) => `server ${name} ${ip}:${port}`).join('\n')}`;
 
-const proxyConfig = ({ adminPort, kind, mode, binds }) => `
+const proxyConfig = ({ adminPort, kind, mode, binds }, hasGuideCheck) => `
     global
         maxconn 9000
         nbthread 1
@@ -65,13 +72,11 @@ const proxyConfig = ({ adminPort, kind, mode, binds }) => `
     defaults
         mode ${mode}
         balance roundrobin
-        option httpchk GET /readyz
         option redispatch 1
         timeout connect 5s
-        timeout check 5s
         timeout client 1h
         timeout server 1h
-    ${Object.entries(binds).map((bind) => proxySection(kind, mode, bind)).join('')}\n`;
+    ${Object.entries(binds).map((bind) => proxySection(kind, mode, hasGuideCheck && mode === 'http' ? GUIDE_CHECK : SERVICE_CHECK, bind)).join('')}\n`;
 
 // Returns the example of the guide that begins with <start>, with our addresses.
 const linesOfGuide = (start) => fs.readFileSync(path.join(__dirname, '../../docs/guides/service-discovery.md'), 'utf8')
@@ -122,14 +127,14 @@ class Platform {
     filtered = new Set(); // the pods that drop packets
     keys = crypto.generateKeyPairSync('rsa', { modulusLength: 2048 });
 
-    async start(certificate) {
+    async start(certificate, hasGuideCheck) {
         if (!Platform.hasNetwork) makeNetwork();
         Platform.hasNetwork = true;
         const jwks = JSON.stringify({ keys: [{ ...this.keys.publicKey.export({ format: 'jwk' }), kid: 'chaos', alg: 'RS256' }] });
         this.apiServer = https.createServer({ cert: certificate['tls.crt'], key: certificate['tls.key'] },
             (_, response) => response.end(jwks)).listen(443, HOST);
         this.dnsServices = SEATS.map((seat) => this.startDnsService(seat));
-        await Promise.all([...PROXIES.map((proxy) => this.addTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy))),
+        await Promise.all([...PROXIES.map((proxy) => this.addTool('haproxy', proxy.adminPort, '-f', proxyConfig(proxy, hasGuideCheck))),
             this.addTool('coredns', 53, '-conf', linesOfGuide('natter:53').replace('{', '{\n bind 127.0.0.1'))]);
     }
 

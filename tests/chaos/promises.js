@@ -9,6 +9,8 @@ const SPREAD_MS = 1000; // the subscriptions of a client that has returned reach
 const RECOVERY_MS = 15_000; // after the end of a failure
 const PROBLEMS_MS = 30_000; // /problems is empty this long after the clients have stopped
 const HANG_MS = 20_000;
+const HAPROXY_MS = 5000; // with the guide's health check, HAProxy has closed the connections of a hung node by then
+const LIVENESS_MS = 18_000; // the kubelet has killed a hung node by then
 const CUT_MS = 25_000; // a daemon needs 20 s to forget the other side
 const SILENCE_MS = 12_000; // a node closes a silent route by then
 const CHECK_MS = 11_000; // a check runs each second, and a lease lasts up to ten
@@ -23,6 +25,8 @@ const ANY_NODE = 'any'; // a queue group or the proxy has chosen a node, and the
 //   harms           a failure may harm only the traffic that passes all of these nodes
 //   avoidedAfterMs  from then on, nothing chooses such a way any more
 //   endsConnections, delaysConnections   what the failure does to the clients of its node
+//   leftAfterMs     by row: its clients have left the harmed node by then, and so are back a reconnect later
+//   hasGuideCheck   the HAProxy for browsers has the health check of the guide, and not that of a Service
 //   listsNodes      all sidecars have the same list of nodes, which begins with the harmed one. Nothing may harm them
 //   problem         what /problems must show within <namedMs>, except at the <blindDaemon>
 //   hiddenNode      the <blindDaemon> has lost only its link to this node
@@ -39,6 +43,9 @@ const COLUMNS = {
     memory: { title: 'memory pressure on one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
     kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },
     hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
+    liveness: { ...FAILURE, title: 'a node hangs until its liveness probe kills it', avoidedAfterMs: LIVENESS_MS, endsConnections: true,
+        delaysConnections: true, remains: 'node_crashed', hasGuideCheck: true,
+        leftAfterMs: { fanout: HAPROXY_MS, browsers: HAPROXY_MS, others: LIVENESS_MS } },
     partition: { ...CUT, title: 'a node and a daemon are partitioned' },
     isolate: { ...FAILURE, title: 'a node is isolated', avoidedAfterMs: SILENCE_MS, listsNodes: true },
     link: { ...CUT, title: 'a link is broken', harms: [FIRST, SECOND], hiddenNode: THIRD, problem: 'no_route', namedMs: 50_000 },

@@ -13,6 +13,7 @@ class Connection {
     breaks = [];
     stays = [];
     isUp = false;
+    isClosed = false; // by the row itself
 
     // The client has connected, and its node has the subscriptions.
     up() {
@@ -102,6 +103,7 @@ class Row {
         this.column = column;
         const slackMs = Math.max(ROWS[NAME].slackMs ?? SLACK_MS, addresses.slackMs ?? 0);
         this.awayMsMax = ROWS[NAME].delayMs + slackMs;
+        this.leftAfterMs = column.leftAfterMs?.[NAME] ?? column.leftAfterMs?.others;
         this.wayMsMax = Math.max(column.wayMs ?? ROWS[NAME].wayMs ?? WAY_MS, addresses.slackMs ?? 0);
         await require(`./rows/${NAME}.js`)(this, addresses);
         await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
@@ -133,7 +135,7 @@ class Row {
 
         const cell = { traffic: this.traffic, allowed: this.peaks, broken: {}, examples: {}, seconds: 0 };
         const last = await this.finalFaults();
-        for (const fault of [...this.faults, ...last, ...this.trafficFaults()]) {
+        for (const fault of [...this.faults, ...last, ...this.trafficFaults(), ...this.hangFaults()]) {
             const counts = this.isAllowed(fault) ? cell.allowed : cell.broken;
             const where = fault.nodes ? ` at ${[...new Set(fault.nodes)].join(', ')}` : '';
             const when = fault.at ? ` (${((fault.at - event.begin) / 1000).toFixed(1)} s after the event began)` : '';
@@ -210,6 +212,18 @@ class Row {
                 if (isExpiry) yield { measure: 'pods closed at the expiry', example, at };
                 else yield { measure: 'reconnects', example, at, isExcused: ++count <= limit };
             }
+        }
+    }
+
+    * hangFaults() {
+        if (this.leftAfterMs === undefined) return;
+        const { begin } = this.event, [node] = this.column.harms;
+        for (const connection of this.connections) {
+            if (connection.isClosed || !connection.nodesIn(begin, begin).includes(node)) continue;
+            const backAt = connection.breaksIn(begin)[0]?.to ?? Infinity;
+            const ms = backAt - begin - this.stalledMs(begin, backAt);
+            this.peak('longest time to replace the hung node in ms', ms);
+            if (ms > this.leftAfterMs + this.awayMsMax) yield { measure: 'clients kept by a hung node', example: `back after ${ms} ms` };
         }
     }
 }

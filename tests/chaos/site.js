@@ -12,6 +12,7 @@ const { promisify } = require('node:util');
 const nats = require('@nats-io/transport-node');
 const { environment, find, mount, parse } = require('../deploy/chart/render.js');
 const { Process, TIMEOUT_MS, pause, until } = require('../support/harness');
+const { runLivenessProbe } = require('../support/js/health_checks.js');
 const { BACKEND } = require('./clients.js');
 const { ADDRESSES, DAEMON, HOST, NODE, Platform, inside, podsOf } = require('./platform.js');
 const { CUT_MS, HANG_MS } = require('./promises.js');
@@ -52,8 +53,8 @@ class Site {
     };
     servers = [];
 
-    async start(version) {
-        await Promise.all([this.useVersion(version), this.platform.start(this.secrets.certificate)]);
+    async start(version, { hasGuideCheck } = {}) {
+        await Promise.all([this.useVersion(version), this.platform.start(this.secrets.certificate, hasGuideCheck)]);
         this.writeTokens(PODS, Date.now() + HOUR_MS);
         await Promise.all([DAEMON, NODE].flatMap((kind) => Array.from({ length: this.spec(kind).replicas }, () => this.add(kind))));
         await until(async () => Object.values(await this.askDaemons('nodes')).every((nodes) => nodes.length === 3));
@@ -183,6 +184,14 @@ class Site {
         node.signal('SIGSTOP');
         await Promise.all([pause(HANG_MS), noticed()]);
         node.signal('SIGCONT');
+    }
+
+    async liveness(noticed) {
+        const [node] = this.running(NODE);
+        node.signal('SIGSTOP');
+        const isNoticed = noticed();
+        await runLivenessProbe(node, `${node.ip}:${NODE.httpPort}`, this.spec(NODE).template.spec.containers[0].livenessProbe);
+        await this.kill(() => isNoticed, [node]);
     }
 
     async partition(noticed, machine = [this.running(NODE)[0], this.running(DAEMON)[0]]) {

@@ -35,7 +35,7 @@ async function openBrowser(row, site, user, reader, firstTokenSeconds) {
     const browser = { user, connection, online: new Set() };
     const onstate = (state) => {
         if (state === 'live') connection.up();
-        else if (!browser.isClosed) connection.down();
+        else if (!connection.isClosed) connection.down();
     };
     const token = () => makeToken(site, user, connection.node ? undefined : firstTokenSeconds);
     browsers.set(user, browser);
@@ -62,7 +62,7 @@ async function visit(row, site, user, chat, residents) {
     for (const node of new Set([...unread].flatMap(({ nodes }) => nodes)))
         row.fault('histories incomplete', user, { at, nodes: [node, ...nodesOf(browser)] });
     for (const resident of unseen()) row.fault('members missing', `${user} and ${resident.user}`, { at, nodes: nodesOf(browser, resident) });
-    browser.isClosed = true;
+    browser.connection.isClosed = true;
     browser.connection.up(); // its last break ends here
     browser.natter.close();
 }
