@@ -8,7 +8,8 @@ const WAY_MS = 5000; // from a publisher to a connected subscriber
 const SPREAD_MS = 1000; // the subscriptions of a client that has returned reach the other nodes in this time
 const RECOVERY_MS = 15_000; // after the end of a failure
 const PROBLEMS_MS = 30_000; // /problems is empty this long after the clients have stopped
-const HANG_MS = 20_000;
+const HANG_MS = 30_000;
+const NATTER_JS_MS = 27_000; // it has left a silent node by then
 const HAPROXY_MS = 5000; // with the guide's health check, HAProxy has closed the connections of a hung node by then
 const LIVENESS_MS = 18_000; // the kubelet has killed a hung node by then
 const CUT_MS = 25_000; // a daemon needs 20 s to forget the other side
@@ -42,7 +43,8 @@ const COLUMNS = {
     scale: { title: 'two nodes are added, then two removed', reconnects: 1, lastsAMinute: true },
     memory: { title: 'memory pressure on one node', reconnects: 0, leaves: ['slow_consumers', 'lost_messages'] },
     kill: { ...FAILURE, title: 'a node is killed', avoidedAfterMs: 0, endsConnections: true, remains: 'node_crashed' },
-    hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true },
+    hang: { ...FAILURE, title: `a node hangs for ${HANG_MS / 1000} s`, avoidedAfterMs: HANG_MS, delaysConnections: true,
+        leftAfterMs: { browsers: NATTER_JS_MS } },
     liveness: { ...FAILURE, title: 'a node hangs until its liveness probe kills it', avoidedAfterMs: LIVENESS_MS, endsConnections: true,
         delaysConnections: true, remains: 'node_crashed', hasGuideCheck: true,
         leftAfterMs: { fanout: HAPROXY_MS, browsers: HAPROXY_MS, others: LIVENESS_MS } },
@@ -76,4 +78,4 @@ function isHarmed({ harms, avoidedAfterMs }, event, { at, nodes = [] }) {
 // Returns the entries of open.js for a cell.
 const openIn = (row, column) => OPEN.filter((entry) => entry.rows.includes(row) && column in entry.measured);
 
-module.exports = { ANY_NODE, CHECK_MS, COLUMNS, CUT_MS, HANG_MS, OPEN, PROBLEMS_MS, RECOVERY_MS, ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed, openIn };
+module.exports = { ANY_NODE, CHECK_MS, COLUMNS, CUT_MS, HANG_MS, HAPROXY_MS, OPEN, PROBLEMS_MS, RECOVERY_MS, ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed, openIn };

@@ -15,7 +15,7 @@ const { Process, TIMEOUT_MS, pause, until } = require('../support/harness');
 const { runLivenessProbe } = require('../support/js/health_checks.js');
 const { BACKEND } = require('./clients.js');
 const { ADDRESSES, DAEMON, HOST, NODE, Platform, inside, podsOf } = require('./platform.js');
-const { CUT_MS, HANG_MS } = require('./promises.js');
+const { CUT_MS, HANG_MS, HAPROXY_MS } = require('./promises.js');
 const { CHART, PODS, makeCertificate, makeValues } = require('./values.js');
 
 const SHARDS = process.env.NATTER_SHARDS ?? 4;
@@ -179,11 +179,13 @@ class Site {
         await Promise.all(nodes.map((node) => this.admit(node.start())));
     }
 
+    // The proxy sends no new connections to the node, but closes none. Nothing kills the node.
     async hang(noticed) {
         const [node] = this.running(NODE);
         node.signal('SIGSTOP');
-        await Promise.all([pause(HANG_MS), noticed()]);
+        await Promise.all([pause(HANG_MS), noticed(), pause(HAPROXY_MS).then(() => this.platform.setEndpoint(node, false))]);
         node.signal('SIGCONT');
+        await this.admit(node);
     }
 
     async liveness(noticed) {
