@@ -582,7 +582,8 @@ class Client {
             } else if (!usesSocket) {
                 return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
             } else if (login <= staleNumber) {
-                if (await (this.#renewal ??= this.#renew()) > staleNumber) staleNumber = 0; // even if token() has failed
+                // This also ends the wait if token() has failed.
+                if (await (this.#renewal ??= this.#renew()) > staleNumber) staleNumber = 0;
             } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
