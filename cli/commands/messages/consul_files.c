@@ -1,6 +1,7 @@
 #include "cli/commands/messages/consul_files.h"
 
 #include "cli/base/report.h"
+#include "cli/commands/messages/hcl.h"
 #include "cli/commands/messages/micro_service.h"
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
@@ -269,10 +270,33 @@ bool consul_files_get_check(const json_t *check, struct health_check *out)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-static bool read_file(struct reader *r)
+/* Like json_load_file(). */
+static json_t *load_hcl_file(const char *path, json_error_t *error)
+{
+    struct buffer text = {.max = CONF_FILE_BYTES_MAX};
+    FILE *file = fopen(path, "r");
+    json_t *document = NULL;
+    char piece[4096];
+
+    *error = (json_error_t){0};
+    buffer_put_str(&text, " "); /* so that an empty file has a text, too */
+    while (file != NULL && !feof(file) && !ferror(file) && !text.has_failed)
+        buffer_put(&text, bytes_of(piece, fread(piece, 1, sizeof piece, file)));
+    if (file == NULL || ferror(file) || text.has_failed)
+        snprintf(error->text, sizeof error->text, "%s", strerror(text.has_failed ? EFBIG : errno));
+    else
+        document = hcl_read(buffer_bytes(&text), error);
+    if (file != NULL)
+        fclose(file);
+    buffer_fini(&text);
+    return document;
+}
+
+static bool read_file(struct reader *r, bool is_hcl)
 {
     json_error_t error;
-    json_auto_t *document = json_load_file(r->path, JSON_REJECT_DUPLICATES, &error);
+    json_auto_t *document = is_hcl ? load_hcl_file(r->path, &error)
+                                   : json_load_file(r->path, JSON_REJECT_DUPLICATES, &error);
     json_auto_t *fields = json_object();
     json_auto_t *services = NULL;
 
@@ -287,6 +311,11 @@ static bool read_file(struct reader *r)
         return report_error("%s: expected a JSON object", r->path);
     if (!read_fields(r, document, file_fields, "", fields))
         return false;
+    if (json_is_true(json_object_get(json_object_get(document, "dns_config"), "only_passing")))
+        report_notice(
+            "%s: warning: natter has no dns_config.only_passing, so DNS serves an instance "
+            "whose script exits with 1; let such scripts exit with 2",
+            r->path);
     services = join_members(fields, "service", "services");
     for (size_t i = 0; i < json_array_size(services); i++) {
         if (!add_service(r, json_array_get(services, i)))
@@ -315,14 +344,13 @@ static bool read_entry(const char *dir, const char *name, const char *address, j
     json_auto_t *ignored = json_object();
     struct reader r = {.path = path, .address = address, .services = services, .ignored = ignored};
     struct stat file;
+    bool is_hcl;
 
     snprintf(path, sizeof path, "%s/%s", dir, name);
     if (extension == NULL || (stat(path, &file) == 0 && !S_ISREG(file.st_mode)))
         return true;
-    if (strcmp(extension, ".hcl") == 0)
-        return report_error("%s: HCL is not supported; convert the file to JSON, or remove it",
-                            path);
-    if (strcmp(extension, ".json") == 0 && !read_file(&r))
+    is_hcl = strcmp(extension, ".hcl") == 0;
+    if ((is_hcl || strcmp(extension, ".json") == 0) && !read_file(&r, is_hcl))
         return false;
     warn_about_ignored(&r);
     return true;

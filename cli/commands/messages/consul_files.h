@@ -11,10 +11,10 @@
 
 #include <jansson.h>
 
-/* Reads the files *.json in <dir>, and returns a new object that maps the id of each service to its "name", "metadata"
- * and "checks". json_equal() tells whether a service has changed. <address> is for services that have none, and may
- * be NULL. Warns once per file about the fields that it ignores. Returns NULL if the directory cannot be read or a
- * file is invalid, after reporting the first error of each file. */
+/* Reads the files *.json and *.hcl in <dir>, and returns a new object that maps the id of each service to its "name",
+ * "metadata" and "checks". json_equal() tells whether a service has changed. <address> is for services that have none,
+ * and may be NULL. Warns once per file about the fields that it ignores. Returns NULL if the directory cannot be read
+ * or a file is invalid, after reporting the first error of each file. */
 json_t *consul_files_read(const char *dir, const char *address);
 
 /* Converts an element of "checks". The result points into <check>, and its <program> is never freed. Returns false if

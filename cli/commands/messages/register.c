@@ -318,7 +318,7 @@ static const struct args_option instance_options[] = {
      "delay before signalling COMMAND"},
     {0, "connections", "N", ARGS_NUMBER, 1, FIELD(connections), "stay connected to up to N nodes"},
     {0, "config-dir", "DIR", ARGS_TEXT, 0, FIELD(config_dir),
-     "register the services of Consul's JSON\nfiles in DIR, in place of NAME"},
+     "register the services of Consul's JSON\nand HCL files in DIR, in place of NAME"},
     {0, "validate", NULL, ARGS_FLAG, 0, FIELD(validates), "only check those files"},
 };
 

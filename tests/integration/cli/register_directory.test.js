@@ -1,5 +1,5 @@
 'use strict'
-// natter register --config-dir: one sidecar for each service in Consul's JSON files.
+// natter register --config-dir: one sidecar for each service in Consul's JSON and HCL files.
 const assert = require('node:assert/strict')
 const { execFileSync } = require('node:child_process')
 const { once } = require('node:events')
@@ -88,10 +88,50 @@ test('an error names the file and the field, and shows no secret', async () => {
         ['{"token"\n"SECRET"}', "2: ':' expected"],
         ['[]', 'expected a JSON object'],
     ]
-    const { status, stderr } = await validate({ 'consul.hcl': '', ...Object.fromEntries(cases.map(([value], i) => [`${i}.json`, value])) })
+    const { status, stderr } = await validate(Object.fromEntries(cases.map(([value], i) => [`${i}.json`, value])))
     assert.equal(status, 2)
     cases.forEach(([, error], i) => assert.match(stderr, new RegExp(`/${i}\\.json:.*${error}`)))
-    assert.match(stderr, /consul\.hcl: HCL is not supported/)
+    assert.doesNotMatch(stderr, /SECRET/)
+})
+
+test('HCL files are read as Consul reads them', async (t) => {
+    const program = register(t, write(newFolder(), {
+        'empty.hcl': '',
+        'consul.hcl': `data_dir = "/opt/consul" // a comment
+            performance { raft_multiplier = 1 }, limits { rpc_rate = -1.5 }
+            segment "east" "west" { port = 8303 }
+            dns_config { only_passing = true }`,
+        'shop.hcl': String.raw`/* services { name = "hidden" }
+            */ services{name="first" port=010 tags=["a", "# b", "/* c */",]} # the port is octal
+            services = { "name" = "second"
+                meta { plain = "$HOME \"x\" \\", kept = "${'${A:-"\\n"}'}", include = "é" } }`,
+    }), '--address', '10.0.0.7')
+    assert.deepEqual((await listed('first')).metadata, { address: '10.0.0.7', port: '8', tags: 'a,# b,/* c */' })
+    assert.deepEqual((await listed('second')).metadata, { address: '10.0.0.7', plain: '$HOME "x" \\', kept: '${A:-"\\n"}', include: 'é' })
+    await program.says('stderr', /only_passing.* exit with 2[^]* has 2 services/)
+})
+
+test('HCL that is not supported is an error with its line', async () => {
+    const cases = [
+        ['notes = <<EOF\nSECRET\nEOF', 'a heredoc is not supported'],
+        ['token = SECRET', 'a string needs double quotes'],
+        ['token = $SECRET', 'a string needs double quotes'],
+        ['token: "SECRET"', "expected '=' or '{'"],
+        ['token = "SECRET\\x41"', 'this escape is not supported'],
+        ['token = "SECRET', 'the string does not end'],
+        ['token = "${SECRET"', 'the string does not end'],
+        ['port = 2k', 'invalid number'],
+        ['port = 1 port = 2', 'this key occurs twice'],
+        ['tags = ["a" "b"]', "expected ',' or ']'"],
+        ['/* SECRET', 'the comment does not end'],
+        [`tags = ${'['.repeat(100_000)}`, 'the nesting is too deep'],
+        ['a '.repeat(100_000), 'the nesting is too deep'],
+    ]
+    const { status, stderr } = await validate({ 'cut.hcl': 'service {\n', 'label.hcl': 'service "web" { port = 1 }',
+        ...Object.fromEntries(cases.map(([line], i) => [`${i}.hcl`, `service {\n  name = "s${i}"\n  ${line}\n}\n`])) })
+    assert.equal(status, 2)
+    cases.forEach(([, error], i) => assert.match(stderr, new RegExp(`/${i}\\.hcl:3: .*${error}`)))
+    assert.match(stderr, /cut\.hcl:2: expected '}'[^]*label\.hcl: service\.web is not supported/)
     assert.doesNotMatch(stderr, /SECRET/)
 })
 

@@ -10,7 +10,7 @@ const path = require('node:path');
 const { freePort, newFolder, programs, startProcess, until, withCluster } = require('../../support/harness');
 const { dig, dnsDaemon, records } = require('./dns.js');
 
-const NAMES = ['db', 'primary.db', 'replica.db', 'web', 'v1.web', 'v2.web', 'cache', 'exporter'];
+const NAMES = ['db', 'primary.db', 'replica.db', 'web', 'v1.web', 'v2.web', 'cache', 'exporter', 'mail'];
 
 // For each name: its A records, and the address and port of its SRV records. The targets' names differ by design.
 async function answers(port) {
@@ -43,6 +43,15 @@ it('Consul and natter give the same DNS answers, also after checks fail and afte
         checks: [{ http: `http://${at}/${role}`, interval: '1s' }, { tcp: at, interval: '1s', timeout: '45s' }] })) });
     const web = (tag, Port) => write('web.json', { service: { Name: 'web', Address: '10.0.0.3', Port, Tags: [tag],
         enable_tag_override: false, Check: { HTTP: `http://${at}/web`, Interval: '1s', TLSSkipVerify: true } } });
+    fs.writeFileSync(path.join(dir, 'consul.hcl'), 'log_level = "warn" # for the agent\nperformance { raft_multiplier = 1 }\n');
+    fs.writeFileSync(path.join(dir, 'mail.hcl'), `// Only one of these passes both of its checks.
+        services{name="mail" id="in" address="10.0.0.5" port=031
+            meta { plain = "$HOME \\"x\\" \\\\", kept = "\${A:-"\\n"} $\${B}", comment = "/* # // */" }
+            checks { tcp = "${at}", interval = "1s" } /* checks { tcp = "127.0.0.1:1", interval = "1s" } */
+            checks = { args = ["sh", "-c", "test \${UNSET:-"a"} = a",], interval = "1s" } }
+        services { name = "mail", id = "out", address = "10.0.0.6", port = 587
+            checks { args = ["sh", "-c", "exit 2"], interval = "1s" }
+            checks { tcp = "${at}", interval = "1s" } }`);
     web('v1', 80);
     write('exit-status', 1);
     write('cache.json', { watches: [], service: { name: 'cache', address: '', port: 6379, meta: { version: '7' }, check: {
@@ -54,12 +63,17 @@ it('Consul and natter give the same DNS answers, also after checks fail and afte
         '-hcl', `ports { http=${port} serf_lan=${serf} server=${rpc} dns=${dns} grpc=-1 serf_wan=-1 }`], { ports: [port] }).isUp();
     const natter = startProcess(t, programs.natter, ['register', '--config-dir', dir, '-s', node.url]);
     async function bothServe(instances) {
-        const expected = Object.fromEntries(Object.entries(instances).map(([name, one]) => [name, { a: [one.split(':')[0]], srv: [one] }]));
+        const expected = Object.fromEntries(Object.entries({ mail: '10.0.0.5:25', ...instances })
+            .map(([name, one]) => [name, { a: [one.split(':')[0]], srv: [one] }]));
         for (const [who, dnsPort] of [['Consul', dns], ['natter', daemon.dnsPort]])
             await until(async () => assert.deepEqual(await answers(dnsPort), expected) ?? true, `${who} has the expected answers`);
     }
 
     await bothServe({ db: '10.0.0.1:6432', 'primary.db': '10.0.0.1:6432', web: '10.0.0.3:80', 'v1.web': '10.0.0.3:80', cache: '127.0.0.1:6379' });
+
+    const metaOf = async (httpPort) => (await (await fetch(`http://127.0.0.1:${httpPort}/v1/health/service/mail?passing`)).json())[0].Service.Meta;
+    const [theirs, ours] = [await metaOf(port), await metaOf(daemon.httpPort)];
+    for (const key of ['plain', 'kept', 'comment']) assert.equal(ours[key], theirs[key] ?? 'missing', key);
 
     // DNS serves an instance with a warning, but it is not passing.
     async function bothReport(status) {
