@@ -154,3 +154,13 @@ bool health_checks_start(const char *label, const struct health_check *checks, s
     pthread_barrier_wait(&health.first_results);
     return true;
 }
+
+bool health_checks_fail(void)
+{
+    bool is_failing;
+
+    pthread_mutex_lock(&health.lock);
+    is_failing = health.is_failing;
+    pthread_mutex_unlock(&health.lock);
+    return is_failing;
+}

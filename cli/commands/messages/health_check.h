@@ -33,4 +33,7 @@ struct health_check {
 bool health_checks_start(const char *label, const struct health_check *checks, size_t count,
                          uint64_t patience_ms);
 
+/* Whether a check fails at the moment. Any thread. */
+bool health_checks_fail(void);
+
 #endif

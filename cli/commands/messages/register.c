@@ -16,6 +16,8 @@
 
 #define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
 #define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* without any connection, before it starts over */
+/* A lookup daemon lists an instance only after it has asked it, about 0.2 s after the registration. */
+#define LISTING_NS CLOCK_NS_PER_SEC
 
 struct register_options {
     struct command_common common;
@@ -72,6 +74,7 @@ static bool serve(const struct registration *r, struct connection *c)
 {
     bool has_warned = false;
     uint64_t connected_ns = clock_now_ns();
+    uint64_t take_over_ns; /* UINT64_MAX: never, or it is done */
     natsStatus s = micro_service_start(c, &r->service);
 
     if (s != NATS_OK) {
@@ -84,11 +87,16 @@ static bool serve(const struct registration *r, struct connection *c)
     report_notice("registered %s as instance %s", r->label, micro_service_id());
     micro_service_refresh(c);
     standby_start(c, r->options->connections - 1);
+    take_over_ns = r->options->config_dir != NULL ? clock_now_ns() + LISTING_NS : UINT64_MAX;
     while (!connection_has_ended()) {
         nats_Sleep(INTERRUPT_POLL_MS);
         micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
+        if (clock_now_ns() >= take_over_ns && !connection_is_lost()) {
+            sidecar_pool_take_over();
+            take_over_ns = UINT64_MAX;
+        }
         /* libnats does not ask a lookup daemon. Starting over does, but ends the standbys. */
         if (!connection_is_lost() || standby_is_connected())
             connected_ns = clock_now_ns();
@@ -119,6 +127,8 @@ static enum command_status stay_registered(const void *arg)
     if (!health_checks_start(r->label, r->checks, r->check_count,
                              r->options->program.count > 0 ? START_MS : 0))
         return COMMAND_FAILED;
+    if (r->options->config_dir != NULL && health_checks_fail())
+        sidecar_pool_take_over(); /* the service must not stay listed with its old checks */
     while (is_allowed) {
         struct connection c;
         enum command_status status;

@@ -12,10 +12,13 @@
 #include <unistd.h>
 
 #define BACKOFF_NS_MAX (32 * CLOCK_NS_PER_SEC)
+#define TAKEOVER_SIGNAL SIGRTMIN /* it is queued, so the signals of several children do not merge */
 
 struct child {
-    const char *id;    /* a key of the pool's services */
-    pid_t pid;         /* 0: it is not running */
+    const char *id; /* a key of the pool's services */
+    pid_t pid;      /* 0: it is not running */
+    pid_t
+        predecessor; /* runs the service as it was before a reload, until <pid> takes over; 0: none */
     uint64_t start_ns; /* when it has started, or will */
     uint64_t backoff_ns;
 };
@@ -27,7 +30,28 @@ struct pool {
     struct child *children; /* one for each service, and then one without an id */
 };
 
-/* Takes over <services>, which may be NULL. Keeps the children of unchanged services, and kills the others. */
+static void end_processes(struct child *child)
+{
+    supervisor_end_child(&child->pid);
+    supervisor_end_child(&child->predecessor);
+}
+
+/* Moves the processes of <old> that go on running to <next>, which has the same id. */
+static void inherit(struct child *next, struct child *old, bool is_unchanged)
+{
+    /* A child that has not taken over yet leaves the service to its own predecessor. */
+    pid_t *serving = old->predecessor > 0 ? &old->predecessor : &old->pid;
+
+    if (is_unchanged) {
+        *next = *old;
+        old->pid = old->predecessor = 0;
+    } else {
+        next->predecessor = *serving;
+        *serving = 0;
+    }
+}
+
+/* Takes over <services>, which may be NULL. Kills the children of removed services. */
 static bool replace_services(struct pool *p, json_t *services)
 {
     struct child *children =
@@ -43,16 +67,14 @@ static bool replace_services(struct pool *p, json_t *services)
         const char *id = json_object_iter_key(at);
 
         for (struct child *old = p->children; old != NULL && old->id != NULL; old++) {
-            if (strcmp(old->id, id) == 0 &&
-                json_equal(json_object_get(p->services, id), json_object_iter_value(at))) {
-                *next = *old;
-                old->pid = 0;
-            }
+            if (strcmp(old->id, id) == 0)
+                inherit(next, old,
+                        json_equal(json_object_get(p->services, id), json_object_iter_value(at)));
         }
         next->id = id;
     }
     for (struct child *old = p->children; old != NULL && old->id != NULL; old++)
-        supervisor_end_child(&old->pid);
+        end_processes(old);
     free(p->children);
     json_decref(p->services);
     p->children = children;
@@ -70,6 +92,7 @@ static void schedule_restart(struct child *child, const char *reason)
         child->backoff_ns = min_of(2 * child->backoff_ns, BACKOFF_NS_MAX);
     child->start_ns = now_ns + child->backoff_ns;
     child->pid = 0;
+    supervisor_end_child(&child->predecessor);
     report_error("the sidecar of %s %s; trying again in %d s", child->id, reason,
                  (int)(child->backoff_ns / CLOCK_NS_PER_SEC));
 }
@@ -90,11 +113,30 @@ static void start_if_due(const struct pool *p, struct child *child)
     }
 }
 
+void sidecar_pool_take_over(void)
+{
+    kill(getppid(), TAKEOVER_SIGNAL);
+}
+
+/* As the first process of a container, natter also inherits the processes of checks. */
+static void reap_children(const struct pool *p)
+{
+    for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG)) > 0;) {
+        for (struct child *child = p->children; child->id != NULL; child++) {
+            if (child->predecessor == pid)
+                child->predecessor = 0;
+            else if (child->pid == pid)
+                schedule_restart(child, "has ended");
+        }
+    }
+}
+
 enum command_status sidecar_pool_run(const struct sidecar_pool_options *options)
 {
-    static const int numbers[] = {SIGCHLD, SIGHUP, SIGTERM, SIGINT, SIGQUIT};
+    const int numbers[] = {SIGCHLD, SIGHUP, SIGTERM, SIGINT, SIGQUIT, TAKEOVER_SIGNAL};
     struct pool p = {.options = options};
     sigset_t signals;
+    siginfo_t sender = {0};
     int number = 0;
 
     sigemptyset(&signals);
@@ -107,19 +149,16 @@ enum command_status sidecar_pool_run(const struct sidecar_pool_options *options)
     while (number != SIGTERM && number != SIGINT && number != SIGQUIT) {
         if (number == SIGHUP && !replace_services(&p, options->read(options->arg)))
             report_error("the reload has failed; the running services stay as they are");
-        /* As the first process of a container, natter also inherits the processes of checks. */
-        for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG)) > 0;) {
-            for (struct child *child = p.children; child->id != NULL; child++) {
-                if (child->pid == pid)
-                    schedule_restart(child, "has ended");
-            }
-        }
-        for (struct child *child = p.children; child->id != NULL; child++)
+        reap_children(&p);
+        for (struct child *child = p.children; child->id != NULL; child++) {
+            if (number == TAKEOVER_SIGNAL && sender.si_pid == child->pid)
+                supervisor_end_child(&child->predecessor);
             start_if_due(&p, child);
-        number = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
+        }
+        number = sigtimedwait(&signals, &sender, &(struct timespec){.tv_sec = 1});
     }
     for (struct child *child = p.children; child->id != NULL; child++)
-        supervisor_end_child(&child->pid);
+        end_processes(child);
     free(p.children);
     json_decref(p.services);
     return COMMAND_DONE;

@@ -4,7 +4,8 @@
  * started again after a second, and that delay doubles up to 32 s unless the child has lived that long. The kernel
  * kills the children when natter ends.
  *
- *     SIGHUP                     reads the services again, and restarts only those that have changed
+ *     SIGHUP                     reads the services again, and starts a new child for each that has changed. The old
+ *                                child runs until the new one takes over, or ends
  *     SIGTERM, SIGINT, SIGQUIT   kill all children, which deregisters their instances
  *
  * Threads   The main thread, before libnats or libcurl is used. Blocks those signals for good. */
@@ -26,5 +27,8 @@ struct sidecar_pool_options {
 /* Returns COMMAND_DONE after a stop signal, or COMMAND_USAGE if the first read fails. After a later read has failed,
  * the children keep running. */
 enum command_status sidecar_pool_run(const struct sidecar_pool_options *options);
+
+/* Only in a child: kills the child that it replaces, if there is one. */
+void sidecar_pool_take_over(void);
 
 #endif

@@ -211,9 +211,34 @@ test('SIGHUP touches only the services that have changed, and none if a file is 
     program.child.kill('SIGHUP')
     await listed('added')
     await unlisted('removed')
+    await until(() => childrenOf(program).length === 3, 'the old sidecar has ended')
     await until(async () => (await stats('changed'))?.metadata.port === '2', 'it has the new port')
     assert.deepEqual(await ids('same'), [first[0]])
-    assert.equal(childrenOf(program).length, 3)
+})
+
+test('after a reload, the old sidecar stays until the new one has a result or ends', async (t) => {
+    const dir = newFolder()
+    const files = (port, script) => write(dir, { 'a.json': { service: { name: 'relay', port,
+        check: { args: ['sh', '-c', `cd "$0"; touch ran${port}; ${script}`, dir], interval: '1h', timeout: '10m' } } } })
+    const program = register(t, files(1, 'true'))
+    async function reload(port, script) {
+        files(port, script)
+        program.child.kill('SIGHUP')
+        await until(() => fs.existsSync(path.join(dir, `ran${port}`)), 'the new check runs')
+    }
+    await listed('relay')
+    const [first] = childrenOf(program)
+    await reload(2, 'sleep 600')
+    await reload(3, 'until [ -e fail ]; do sleep 0.05; done; exit 2')
+    assert.equal(childrenOf(program).length, 2)
+    assert.equal((await stats('relay')).metadata.port, '1')
+    write(dir, { fail: '' })
+    await until(async () => !childrenOf(program).includes(first) && (await checkOf('relay')).check === 'failing', 'it fails')
+
+    const [third] = childrenOf(program)
+    await reload(4, 'sleep 600')
+    process.kill(childrenOf(program).find((pid) => pid !== third), 'SIGKILL')
+    await unlisted('relay')
 })
 
 test('a sidecar that crashes is restarted with a growing delay', async (t) => {

@@ -3,11 +3,12 @@
 
 const { it } = require('node:test');
 const assert = require('node:assert/strict');
+const { Resolver } = require('node:dns/promises');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const http = require('node:http');
 const path = require('node:path');
-const { freePort, newFolder, programs, startProcess, until, withCluster } = require('../../support/harness');
+const { TIMEOUT_MS, freePort, newFolder, programs, startProcess, until, withCluster } = require('../../support/harness');
 const { dig, dnsDaemon, records } = require('./dns.js');
 
 const NAMES = ['db', 'primary.db', 'replica.db', 'web', 'v1.web', 'v2.web', 'cache', 'exporter', 'mail'];
@@ -103,4 +104,25 @@ it('Consul and natter give the same DNS answers, also after checks fail and afte
     fs.rmSync(path.join(dir, 'db.json'));
     for (const agent of [consul, natter]) agent.signal('SIGHUP');
     await bothServe(reloaded);
+}));
+
+it('lookups during a reload never miss a healthy service', withCluster(async (cluster, t) => {
+    const daemon = await dnsDaemon(cluster, 'host: 127.0.0.1, accounts: ["$G"], domain: consul');
+    const node = await cluster.node();
+    const dir = newFolder();
+    const write = (tag) => fs.writeFileSync(path.join(dir, 'web.json'), JSON.stringify({ service: {
+        name: 'web', address: '10.0.0.3', port: 80, tags: [tag], check: { args: ['sleep', '0.3'], interval: '1s' } } }));
+    const resolver = new Resolver({ timeout: TIMEOUT_MS });
+    resolver.setServers([`127.0.0.1:${daemon.dnsPort}`]);
+    const isListed = (name) => resolver.resolve4(`${name}.service.consul`).then(() => true, () => false);
+    write('v0');
+    const natter = startProcess(t, programs.natter, ['register', '--config-dir', dir, '-s', node.url]);
+    await until(() => isListed('web'));
+    for (let version = 1; version <= 3; version++) {
+        write(`v${version}`);
+        natter.signal('SIGHUP');
+        const end = Date.now() + TIMEOUT_MS;
+        while (await isListed(`v${version - 1}.web`)) assert.ok(await isListed('web') && Date.now() < end);
+        assert.ok(await isListed(`v${version}.web`));
+    }
 }));
