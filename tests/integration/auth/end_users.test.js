@@ -212,11 +212,11 @@ async function assertEvictedWithoutPause(node, publisher) {
     assert.equal((await node.page('varz')).stalled_clients, 0);
 }
 
-it('closes a stalled end user with many copies, and does not pause the backend', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
-    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`.replace('limits {', '$& max_subscriptions: -1,'));
+it('closes a stalled end user with many backlogs, and does not pause the backend', { skip: Boolean(process.env.NATTER_SANITIZED) }, async (t) => {
+    const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
     const publisher = await backend(node);
-    for (let i = 0; i < 10; i++) (await person(node, 'eve', times(100, (k) => `SUB news.> ${i}.${k}\r\n`).join(''))).pause();
-    for (let i = 0; i < 300; i++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`);
+    for (let i = 0; i < 10; i++) (await person(node, 'eve', `SUB news.${i} 1\r\n`)).pause();
+    for (let i = 0; i < 1500; i++) await say(publisher, `PUB news.${i % 10} 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(120));
     await assertEvictedWithoutPause(node, publisher);
 });
 
@@ -242,8 +242,8 @@ it('drops the output of the ended connections of an end user at the memory limit
     const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
     const publisher = await backend(node);
     for (let i = 0; i < 15; i++) {
-        const eve = (await person(node, 'eve', times(100, (k) => `SUB news.> ${k}\r\n`).join(''))).pause();
-        await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(120));
+        const eve = (await person(node, 'eve', 'SUB news.> 1\r\n')).pause();
+        for (let k = 0; k < 100; k++) await say(publisher, `PUB news.a 1000\r\n${'x'.repeat(1000)}\r\n`.repeat(120));
         eve.write('NONSENSE\r\n');
         await until(async () => (await node.page('varz')).connections === 1);
     }
