@@ -390,6 +390,9 @@ Test(http, message_needs_no_allocation)
     struct client *from = join(0);
 
     leave(watcher);
+    for (int i = 0; i < 2; i++) /* puts blocks of both sizes into the pool */
+        say(from, "PUB a 2\r\nhi\r\n");
+    heard(c);
     say(from, "PUB a 2\r\nhi\r\n");
     out_of_memory_begin(1, true);
     turn_input(&from->peer, bytes_of_str("PUB a 2\r\nhi\r\n"), NULL, fixture.now_ns);
