@@ -202,6 +202,9 @@ static void read_source(struct reading *reading, const struct conf_value *map,
 /* Returns an error text if the entry's fields contradict each other, or NULL. */
 static const char *find_contradiction(const struct wanted_import *entry)
 {
+    if (entry->kind == IMPORT_SERVICE && entry->subject != NULL &&
+        subject_is_revocation(bytes_of_str(entry->subject)))
+        return "imports: only the backends of an account itself can revoke its tokens";
     if (entry->kind == IMPORT_SERVICE && entry->allows_trace)
         return "Detected allow_trace directive on a non-stream";
     if (entry->prefix == NULL)

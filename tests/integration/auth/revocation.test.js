@@ -301,11 +301,14 @@ it('does not cross leaf connections', async (t) => {
 });
 
 it('refuses configurations in which it could not work', () => {
-    const check = (...entries) => {
-        fs.writeFileSync(file('checked.conf'), `accounts { A {}, B {} }, authorization { tokens: [ ${entries.map(tokenEntry).join('\n')} ] }`);
+    const checkText = (text) => {
+        fs.writeFileSync(file('checked.conf'), text);
         const { stdout, stderr } = spawnSync(programs.node, ['-t', '-c', file('checked.conf')], { encoding: 'utf8' });
         return stdout + stderr;
     };
+    const check = (...entries) => checkText(`accounts { A {}, B {} }, authorization { tokens: [ ${entries.map(tokenEntry).join('\n')} ] }`);
+    assert.match(checkText(`accounts { A { exports: [ { service: ">" } ] }
+        B { imports: [ { service: { account: A, subject: "$SYS.REVOKE.*" }, to: "kick.*" } ] } }`), /an account itself can revoke/);
     const entry = (more) => `permissions { subscribe: a }, ${more}`;
     const admins = entry('revocable: true, account: A, require { role: admin }');
     assert.match(check(entry('revocable: true, backends: true')), /not work for backends or leaf nodes/);

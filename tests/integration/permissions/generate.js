@@ -144,7 +144,7 @@ function generate(seed) {
 
     // Half of the users may name the subjects of revocations.js, which is not enough for an end user.
     for (const { publish, subscribe } of users.map((user) => user.permissions.at(-1))) {
-        if (chance(0.5)) publish.allow?.push('$SYS.REVOKE.*', 'gone.*', 'kick.*', 'ban.*');
+        if (chance(0.5)) publish.allow?.push('$SYS.REVOKE.*', 'gone.*', 'kick.*.*', 'ban.*');
         if (chance(0.5)) subscribe.allow?.push('$SYS.REVOKE.*', 'seen.*');
     }
     const revocations = Array.from({ length: REVOCATIONS }, (_, i) => ({ name: `v${i}`, client: pick(clients), path: pick(PATHS) }));
@@ -166,11 +166,11 @@ function configOf({ accounts, users }, epoch) {
         mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(', ')}
                    "gone.*": "$SYS.REVOKE.{{wildcard(1)}}" }
         imports: [ ${imports.map(importLine).join(', ')}
-                   { service: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "kick.*" }
+                   { service: { account: ${next}, subject: "$SYS.*.*" }, to: "kick.*.*" }
                    { stream: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "seen.*" }
                    { stream: { account: ${next}, subject: "ban.*" }, to: "$SYS.REVOKE.*" } ]
         exports: [ { stream: "news.>" }, { stream: "chat.>" }
-                   { service: "$SYS.REVOKE.*" }, { stream: "$SYS.REVOKE.*" }, { stream: "ban.*" }
+                   { service: "$SYS.*.*" }, { stream: "$SYS.REVOKE.*" }, { stream: "ban.*" }
                    { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
         last_value: [ "state.>", { subject: "chat.>", keep: 5 } ]
         work_queues: [ { subject: "jobs.>", group: workers, max_wait: 100ms, max_work: 1s }

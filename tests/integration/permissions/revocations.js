@@ -7,7 +7,7 @@ const { tokenOf } = require('../../support/js/tokens.js');
 const { mayRevoke } = require('./model.js');
 
 // The mappings and imports of generate.js lead from these prefixes to $SYS.REVOKE.
-const PREFIXES = { direct: '$SYS.REVOKE', mapping: 'gone', 'service import': 'kick', 'stream import': 'ban' };
+const PREFIXES = { direct: '$SYS.REVOKE', mapping: 'gone', 'service import': 'kick.REVOKE', 'stream import': 'ban' };
 
 async function leaveWithWill(node, { user }, name) {
     const device = await mqtt.open(node.mqttPort);
