@@ -1,6 +1,6 @@
 /* last_value_option: the subjects of which an account keeps the newest message, and the limits for that.
  *
- *     last_value: [ "prices.>", { subject: "presence.*", ends_with_client: true, grace: 5s } ]
+ *     last_value: [ "prices.>", { subject: "presence.*", presence: true, grace: 5s } ]
  *     limits { max_last_values: 1000, max_last_value_bytes: 1mb, max_last_value_age: 24h }
  *
  * The store is node/features/values.
@@ -15,20 +15,20 @@
 #define LAST_VALUE_RULES_MAX 256    /* of one account */
 #define LAST_VALUE_SUBJECT_MAX 1024 /* bytes; longer subjects have no value */
 
-#define LAST_VALUE_KEEP_MAX 100000
+#define LAST_VALUE_HISTORY_MAX 100000
 #define LAST_VALUE_GRACE_DEFAULT_NS (INT64_C(5) * 1000 * 1000 * 1000)
 #define LAST_VALUE_COUNT_DEFAULT 1000000
 #define LAST_VALUE_BYTES_DEFAULT (INT64_C(256) << 20)
 
 struct last_value_rule {
     const char *pattern;
-    int64_t max_age_ns; /* -1: no limit */
-    uint32_t keep;      /* messages of each subject; 0 and 1: only the newest */
-    int64_t max_count;  /* these two are for all its subjects together; -1: no limit */
+    int64_t max_age_ns;   /* -1: no limit */
+    uint32_t history_max; /* messages of each subject; 0 and 1: only the newest */
+    int64_t max_count;    /* these two are for all its subjects together; -1: no limit */
     int64_t max_bytes;
     int64_t max_bytes_per_end_user; /* -1: no limit; 0: the default */
-    bool ends_with_client;
-    /* with <ends_with_client>: a value outlives its connection or its node by this time */
+    bool is_presence;
+    /* with <is_presence>: a value outlives its connection or its node by this time */
     int64_t grace_ns;
 };
 

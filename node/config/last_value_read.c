@@ -1,9 +1,9 @@
 /* Reads the option last_value: see last_value_option.h. An entry is a subject, or a block with a subject and limits:
  *
- *     last_value: [ "prices.>", { subject: "chat.*", keep: 100 }, { subject: "online.*", ends_with_client: true } ]
+ *     last_value: [ "prices.>", { subject: "chat.*", history: 100 }, { subject: "online.*", presence: true } ]
  *
  * The node stores the newest message of each matching subject for later subscribers, or the newest <keep> messages.
- * With ends_with_client, a value is removed <grace> after its publisher has gone. */
+ * With presence, a value is removed <grace> after its publisher has gone. */
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
@@ -57,7 +57,7 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                       struct last_value_option *option)
 {
     struct last_value_rule rule = {.max_age_ns = -1,
-                                   .keep = 1,
+                                   .history_max = 1,
                                    .max_count = -1,
                                    .max_bytes = -1,
                                    .grace_ns = LAST_VALUE_GRACE_DEFAULT_NS};
@@ -68,10 +68,10 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
             if (auth_is_key(value, "max_age"))
                 last_value_read_age(r, value, &rule.max_age_ns);
-            else if (auth_is_key(value, "keep"))
-                rule.keep = (uint32_t)auth_read_count(r, value, LAST_VALUE_KEEP_MAX);
-            else if (auth_is_key(value, "ends_with_client"))
-                rule.ends_with_client = auth_read_flag(r, value);
+            else if (auth_is_key(value, "history"))
+                rule.history_max = (uint32_t)auth_read_count(r, value, LAST_VALUE_HISTORY_MAX);
+            else if (auth_is_key(value, "presence"))
+                rule.is_presence = auth_read_flag(r, value);
             else if (auth_is_key(value, "max_messages"))
                 auth_read_limit(r, value, &rule.max_count);
             else if (auth_is_key(value, "max_bytes"))
@@ -88,9 +88,8 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         auth_report(r, entry->place, "last_value: this entry has no subject");
         return;
     }
-    if (rule.keep > 1 && rule.ends_with_client) /* the history would bring ended values back */
-        auth_report(r, entry->place,
-                    "last_value: an entry can have either keep or ends_with_client");
+    if (rule.history_max > 1 && rule.is_presence) /* the history would bring ended values back */
+        auth_report(r, entry->place, "last_value: an entry can have either history or presence");
     rule.pattern = read_pattern(r, subject);
     if (rule.pattern == NULL)
         return;

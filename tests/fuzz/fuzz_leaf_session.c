@@ -69,8 +69,8 @@ static void run_step(struct bytes text)
     else if (what == 'a')
         heard_bytes(client);
     else if (what == 'V')
-        configure("last_value: [ {subject: foo.k, keep: 2, max_age: 9s}, "
-                  "{subject: \"foo.p.*\", ends_with_client: true, grace: 1s}, \"foo.>\" ]");
+        configure("last_value: [ {subject: foo.k, history: 2, max_age: 9s}, "
+                  "{subject: \"foo.p.*\", presence: true, grace: 1s}, \"foo.>\" ]");
     else if (what == 'T')
         pass(rest.len < PASS_SECONDS_MAX ? (double)rest.len : PASS_SECONDS_MAX);
     fixture_carry();

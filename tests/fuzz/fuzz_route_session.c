@@ -157,8 +157,8 @@ static void run_step(struct bytes text)
         connect_node(0);
         nodes[0]->more = ",\"value_versions\":true";
         fake_route_introduces_itself(nodes[0]);
-        configure("last_value: [ {subject: foo.k, keep: 2, max_age: 9s}, "
-                  "{subject: \"foo.p.*\", ends_with_client: true, grace: 1s}, \"foo.>\" ]");
+        configure("last_value: [ {subject: foo.k, history: 2, max_age: 9s}, "
+                  "{subject: \"foo.p.*\", presence: true, grace: 1s}, \"foo.>\" ]");
     } else if (what == 'W' && rest.len > 0) {
         configure("");
     } else if (what == 'W') {

@@ -35,8 +35,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
     "accounts { SHOP { users: [ {user: ali, password: x}, {user: default, password: x, "           \
     "permissions: {publish: {deny: a.no}, subscribe: {allow: \"a.>\", deny: a.no}}} ]\n"           \
     "mappings: {\"m.*\": \"a.$1\"}, "                                                              \
-    "last_value: [ \"a.v.>\", {subject: \"a.k.*\", keep: 3}, {subject: \"a.p.*\", "                \
-    "ends_with_client: true} ]\n"                                                                  \
+    "last_value: [ \"a.v.>\", {subject: \"a.k.*\", history: 3}, {subject: \"a.p.*\", "             \
+    "presence: true} ]\n"                                                                          \
     "exports: [ {stream: \"a.>\"} ]\n"                                                             \
     "limits { " limits " } }\n"                                                                    \
     "WEB { users: [ {user: eve, password: x} ], "                                                  \

@@ -203,11 +203,11 @@ static void subscribe(const struct history_reader *r)
     }
 }
 
-/* A new reader has no claim to what `keep` has already removed at its first node. Other nodes may still have those
+/* A new reader has no claim to what `history` has already removed at its first node. Other nodes may still have those
  * messages for good, if that node crashes before it has replicated their successors. */
 static void note_full_histories(struct history_reader *r, const struct sim_node *node)
 {
-    uint32_t numbers[STORES_KEEP_MAX];
+    uint32_t numbers[STORES_HISTORY_MAX];
 
     for (unsigned i = LONG_END; i < SHORT_END; i++) {
         bool is_full = stores_history(node, r->account, subjects[i], numbers) == SHORT_KEEP;
@@ -283,7 +283,7 @@ void history_oracle_forget(const struct sim_node *node)
 static const bool *list_stored(const struct sim_node *node)
 {
     static bool is_stored[MESSAGES_MAX];
-    uint32_t numbers[STORES_KEEP_MAX];
+    uint32_t numbers[STORES_HISTORY_MAX];
 
     memset(is_stored, 0, sizeof is_stored);
     for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END && stores_have_rules(node); i++) {
@@ -316,7 +316,7 @@ void history_oracle_check_fetched(const struct sim_node *node, uint32_t last)
 
 /* Writes the history without the messages that may be absent, and then 0. */
 static void list_comparable(const struct sim_node *node, unsigned account, const char *subject,
-                            uint32_t numbers[STORES_KEEP_MAX + 1])
+                            uint32_t numbers[STORES_HISTORY_MAX + 1])
 {
     unsigned count = stores_history(node, account, subject, numbers);
     unsigned left = 0;
@@ -330,8 +330,8 @@ static void list_comparable(const struct sim_node *node, unsigned account, const
 
 static const char *equality_flaw(const struct sim_node *a, const struct sim_node *b)
 {
-    uint32_t at_a[STORES_KEEP_MAX + 1];
-    uint32_t at_b[STORES_KEEP_MAX + 1];
+    uint32_t at_a[STORES_HISTORY_MAX + 1];
+    uint32_t at_b[STORES_HISTORY_MAX + 1];
 
     for (unsigned i = 0; i < VALUE_ACCOUNTS * SHORT_END; i++) {
         const char *subject = subjects[i % SHORT_END];

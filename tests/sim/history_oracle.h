@@ -19,8 +19,8 @@ struct sim_node;
 
 /* <limit> is further text for the rule of the long histories. */
 #define HISTORY_RULES(limit)                                                                       \
-    "{subject: \"long.*\", keep: 1000" limit "}, {subject: \"short.*\", keep: 3}, "                \
-    "{subject: \"expiring.*\", keep: 5, max_age: \"1s\"}"
+    "{subject: \"long.*\", history: 1000" limit "}, {subject: \"short.*\", history: 3}, "          \
+    "{subject: \"expiring.*\", history: 5, max_age: \"1s\"}"
 
 void history_oracle_init(struct sim *sim);
 

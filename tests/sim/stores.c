@@ -100,7 +100,7 @@ uint32_t stores_value(const struct sim_node *node, unsigned account, const char 
 }
 
 unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
-                        uint32_t numbers[STORES_KEEP_MAX])
+                        uint32_t numbers[STORES_HISTORY_MAX])
 {
     const struct subject *s = find_subject(node, account, subject);
     struct entry_key key = entry_key_behind(0);
@@ -108,7 +108,7 @@ unsigned stores_history(const struct sim_node *node, unsigned account, const cha
     unsigned count = 0;
 
     while (s != NULL && (e = entry_after(s->history, IN_HISTORY, key)) != NULL) {
-        assert(count < STORES_KEEP_MAX);
+        assert(count < STORES_HISTORY_MAX);
         numbers[count++] = number_of(e);
         key = entry_key_of(e);
     }

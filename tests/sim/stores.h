@@ -43,13 +43,13 @@ uint64_t stores_change(const struct sim_node *node);
 uint32_t stores_value(const struct sim_node *node, unsigned account, const char *subject);
 
 /* Writes these numbers for the history messages of the subject, oldest first. Returns their count. */
-#define STORES_KEEP_MAX 1000
+#define STORES_HISTORY_MAX 1000
 unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
-                        uint32_t numbers[STORES_KEEP_MAX]);
+                        uint32_t numbers[STORES_HISTORY_MAX]);
 
 /* Whether a message in the middle of the history was removed at its own node, which has then crashed with newer ones.
- * With keep: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a tombstone
- * that gives its readers a gap. It never fetches 3, although another node may still have that. */
+ * With history: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a
+ * tombstone that gives its readers a gap. It never fetches 3, although another node may still have that. */
 bool stores_history_is_torn(const struct sim_node *node, unsigned account, const char *subject);
 
 /* Visits each stored subject of the account with this name. */

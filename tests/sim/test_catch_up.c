@@ -110,12 +110,12 @@ static void start(unsigned node)
     sim_node_reload(&w.sim->nodes[node], w.auth);
 }
 
-static void begin(uint64_t seed, unsigned keep)
+static void begin(uint64_t seed, unsigned history)
 {
     struct conf_error error;
     char text[100];
 
-    snprintf(text, sizeof text, "last_value: [ { subject: \"chat.>\", keep: %u } ]", keep);
+    snprintf(text, sizeof text, "last_value: [ { subject: \"chat.>\", history: %u } ]", history);
     w = (struct world){.conf = conf_read_text(bytes_of_str(text), NULL, &error)};
     w.auth =
         auth_build(&(struct auth_sources){.last_value = conf_find(conf_root(w.conf), "last_value")},

@@ -112,7 +112,7 @@ static void play_round(void)
 
 Test(presence, each_node_of_a_cluster_shows_exactly_the_living_holders)
 {
-    static const char text[] = "last_value: {subject: \"p.*\", ends_with_client: true}";
+    static const char text[] = "last_value: {subject: \"p.*\", presence: true}";
     const char *seeds = getenv("NATTER_SIM_SEEDS");
     struct conf_error error;
     struct conf *conf = conf_read_text(bytes_of_str(text), NULL, &error);

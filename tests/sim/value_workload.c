@@ -35,10 +35,11 @@ enum limit { NODE_BYTES, ACCOUNT_COUNT, ACCOUNT_BYTES, RULE_COUNT, RULE_BYTES, N
     option "authorization { " limits "users: [ {user: \"$G\", password: x} ] }\n"                  \
            "accounts { shop { " option limits "users: [ {user: shop, password: x} ] } }"
 
-#define PRESENCE_RULE "{subject: \"online.*\", ends_with_client: true}"
-#define RULES(keep, limit)                                                                         \
-    "last_value: [{subject: \"v.>\"" keep limit "}, " HISTORY_RULES(limit) ", " PRESENCE_RULE "]"  \
-                                                                           "\n"
+#define PRESENCE_RULE "{subject: \"online.*\", presence: true}"
+#define RULES(history, limit)                                                                      \
+    "last_value: [{subject: \"v.>\"" history limit "}, " HISTORY_RULES(limit) ", " PRESENCE_RULE   \
+                                                                              "]"                  \
+                                                                              "\n"
 
 struct configuration {
     struct conf *conf;
@@ -107,8 +108,8 @@ static struct configuration read_rules(const struct sim *sim, enum limit limit)
     if (limit == RULE_COUNT || limit == RULE_BYTES)
         snprintf(of_rule, sizeof of_rule, ", %s: %u",
                  limit == RULE_COUNT ? "max_messages" : "max_bytes", bound_of(limit));
-    snprintf(rules, sizeof rules, RULES("%s", "%s"), keeps_values(sim) ? ", keep: 3" : "", of_rule,
-             of_rule);
+    snprintf(rules, sizeof rules, RULES("%s", "%s"), keeps_values(sim) ? ", history: 3" : "",
+             of_rule, of_rule);
     snprintf(text, sizeof text, CONFIGURATION("%s", "%s"), rules, of_account, rules, of_account);
     return read_configuration(text);
 }

@@ -235,7 +235,7 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
 static const struct last_value_option *history_rules_of(const struct auth_account *configured)
 {
     for (uint32_t i = 0; i < configured->last_value.rule_count; i++) {
-        if (configured->last_value.rules[i].keep > 1)
+        if (configured->last_value.rules[i].history_max > 1)
             return configured->shared_last_value != NULL ? configured->shared_last_value
                                                          : &configured->last_value;
     }

@@ -1,7 +1,7 @@
 /* history: lets the client of a protocol catch up with history messages, hold presence values, and wait until its own
  * messages are stored.
  *
- * *History messages* are retained for a subject whose rule has `keep`. A *reader* is a client that gets each of them
+ * *History messages* are retained for a subject whose rule has `history`. A *reader* is a client that gets each of them
  * once, or NOTICE_GAP if it may have missed some. A protocol makes its client a reader with these calls, and gets
  * the notices through its notify():
  *

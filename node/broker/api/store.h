@@ -121,7 +121,7 @@ struct store_callbacks {
                       const struct auth_account *options, bool retains);
     /* Whether a message to <pattern> may be stored without the retain flag. Any shard. */
     bool (*overlaps)(const struct account *account, struct bytes pattern);
-    /* Whether a rule with ends_with_client matches <subject>. Any shard. */
+    /* Whether a rule with presence matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
     /* Returns when the user of this subject was last revoked, since 1970; or 0. <account> may be NULL. Any shard. */
     uint64_t (*revoked_ns)(const struct account *account, struct bytes subject);

@@ -267,8 +267,7 @@ static bool check_reply(struct client *c, struct event *e)
     const char *fault = NULL;
 
     if (!end_user_may_request(c, e->subject)) {
-        deny_publish(c, "Publish to", e->subject,
-                     " with a reply; the subject has ends_with_client");
+        deny_publish(c, "Publish to", e->subject, " with a reply; the subject has a presence rule");
         return false;
     }
     /* The Ruby client repeats the subject of a response as its reply. That must not permit further responses. */
@@ -394,7 +393,7 @@ static bool publish_held_value(struct client *c, struct event *e)
 
     (void)client_take_refusal(c); /* of an earlier message */
     if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
-        denial.more = ", which is not stored with ends_with_client";
+        denial.more = ", which has no presence rule";
     } else if (!publish_singly(c, e, NULL, 0)) {
         if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
             return false;

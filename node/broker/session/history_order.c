@@ -10,7 +10,7 @@ static bool is_history(const struct account *account, const struct event *e)
 
     for (uint32_t i = 0; option != NULL && e->reply.len == 0 && i < option->rule_count; i++) {
         if (subject_matches(bytes_of_str(option->rules[i].pattern), e->subject))
-            return option->rules[i].keep > 1;
+            return option->rules[i].history_max > 1;
     }
     return false;
 }

@@ -212,7 +212,8 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         struct subject *s = store->pinned;
 
         arrival->number = ++store->node->number;
-        arrival->is_history = rule->keep > 0 && sequence_is_history(arrival->stamp.sequence_id);
+        arrival->is_history =
+            rule->history_max > 0 && sequence_is_history(arrival->stamp.sequence_id);
         if (add_messages(store, shard, rule, arrival) && s != NULL) {
             s->number = arrival->number;
             atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,

@@ -3,7 +3,7 @@
  * History messages. An event id says "all of this sequence up to this time", so a reader must not get message 3 while
  * message 2 is missing. Each sequence therefore has a queue, from which the home shard *releases* a message once no
  * hole precedes it. All live readers get the same id with it, so the broker renders it only once. The queue has
- * copies, because a burst beyond `keep` can remove an entry before its release.
+ * copies, because a burst beyond `history` can remove an entry before its release.
  *
  * Some messages have no copy, such as those fetched from another node. They cause a *rewind*: live readers go
  * back to reading from the store, where they find the messages or a reason for a gap. While a link is broken, that

@@ -1,6 +1,6 @@
 /* presence: values that end with their clients, such as "ann is online".
  *
- * Under a rule with ends_with_client, a value lives while somebody *holds* its subject. A *holder* is a client or a
+ * Under a rule with presence, a value lives while somebody *holds* its subject. A *holder* is a client or a
  * link. A client holds the subjects that it has published to. A link holds those that the other node has announced
  * with HOLD. When the last holder has been gone for the rule's grace time, each node drops the value for itself. If
  * a link announces the hold again, it also sends the value again.
@@ -37,7 +37,7 @@ void presence_release(struct store *store, struct holder *holder, struct subject
  * one. */
 void presence_leave(struct store *store, struct holder **holder, enum value_end why);
 
-/* Call it after a message to the pinned subject <s>, whose rule has ends_with_client. The publisher's <holder> then
+/* Call it after a message to the pinned subject <s>, whose rule has presence. The publisher's <holder> then
  * holds the subject, or releases it if the message was a deletion. <holder> is NULL if the publisher is no client of
  * this node; a value that nobody holds then begins its grace time. False if presence_hold() fails. */
 bool presence_note_message(struct store *store, struct subject *s, struct holder **holder);

@@ -217,7 +217,7 @@ static bool gets_history(const struct portion *portion)
 static bool history_has_all_values(const struct portion *portion)
 {
     for (const struct rule *rule = portion->replay->store->rules; rule != NULL; rule = rule->next) {
-        if (rule->sets[MESSAGES].used.count > (rule->keep > 0 ? rule->history_count : 0) &&
+        if (rule->sets[MESSAGES].used.count > (rule->history_max > 0 ? rule->history_count : 0) &&
             (rule->is_retained
                  ? portion->interest.takes_retained || portion->replay->store->reviewed != NULL
                  : subject_overlap(rule->pattern, portion->interest.pattern)))
@@ -235,7 +235,7 @@ static bool send_value(struct portion *portion, const struct subject *s)
     if (!is_visible(portion, s) || !subject_matches(portion->interest.pattern, subject_name(s)))
         return false;
     portion->matches++;
-    if (!is_answer && s->value->is_history && s->rule->keep > 0 && gets_history(portion))
+    if (!is_answer && s->value->is_history && s->rule->history_max > 0 && gets_history(portion))
         return false;
     if (!sub_interest_accepts(&portion->interest, subject_name(s), &portion->visits))
         return false;

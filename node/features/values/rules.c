@@ -83,8 +83,8 @@ static void set_limits(struct rule *rule, const struct last_value_rule *given,
 
     rule->max = max;
     rule->max_age_ns = (uint64_t)given->max_age_ns;
-    rule->grace_ns = given->ends_with_client ? (uint64_t)given->grace_ns : 0;
-    rule->keep = given->keep > 1 ? given->keep : 0;
+    rule->grace_ns = given->is_presence ? (uint64_t)given->grace_ns : 0;
+    rule->history_max = given->history_max > 1 ? given->history_max : 0;
     if (!rule->is_retained) {
         rule->max_age_ns = min_of(rule->max_age_ns, (uint64_t)option->max_age_ns);
         max.count = min_of(max.count, (uint64_t)option->max_count);
@@ -124,7 +124,7 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
          * rules. */
         if (!rule->is_retained) {
             store->rules_digest =
-                bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->keep +
+                bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->history_max +
                                                 (rule->grace_ns > 0)) |
                 1;
         }
@@ -189,7 +189,7 @@ void rules_review(struct store *store, struct subject *s)
     if (rule == NULL)
         return;
     store_trim(store, s);
-    /* The rule may have got ends_with_client. A value that nobody holds then begins its grace time. */
+    /* The rule may have become a presence rule. A value that nobody holds then begins its grace time. */
     if (rule->grace_ns > 0 && s->held == NULL)
         presence_note_message(store, s, NULL);
 }

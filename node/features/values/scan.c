@@ -160,7 +160,7 @@ static struct entry *next_of_subject(const struct scan *scan, const struct subje
 
 static bool needs_rule(const struct scan *scan, const struct rule *rule)
 {
-    if (scan->goal == SCAN_HISTORY && rule->keep == 0)
+    if (scan->goal == SCAN_HISTORY && rule->history_max == 0)
         return false;
     return rule->is_retained || subject_overlap(rule->pattern, scan->pattern);
 }

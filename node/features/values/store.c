@@ -164,7 +164,7 @@ void store_trim(struct store *store, struct subject *s)
 {
     struct entry *e;
 
-    while (s->history_count > s->rule->keep && (e = oldest_in_history(s)) != NULL)
+    while (s->history_count > s->rule->history_max && (e = oldest_in_history(s)) != NULL)
         entry_remove(store, e);
 }
 
@@ -348,7 +348,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
 /* Returns the name of a limit that <e> would exceed even after all possible evictions, or NULL if it may be added.
  *
  * An ordinary message can evict the others, so only its own size counts. Presence values and retained messages are
- * not evicted at these limits, so those that are stored count, too. For example, a full rule with ends_with_client
+ * not evicted at these limits, so those that are stored count, too. For example, a full rule with presence
  * refuses a new user, instead of showing another one as offline. */
 static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
@@ -594,7 +594,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
-    bool is_history = rule->keep > 0 && sequence_is_history(key.sequence_id);
+    bool is_history = rule->history_max > 0 && sequence_is_history(key.sequence_id);
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;
     int order;

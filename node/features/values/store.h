@@ -128,13 +128,13 @@ struct rule {
     uint64_t max_age_ns;
     uint64_t grace_ns;   /* 0: its values do not end with their clients */
     uint64_t evicted_ns; /* the highest version that was evicted */
-    /* How many of its messages are in a history. Even with <keep>, some may not be: those from before a reload, or
-     * from a node with other rules. */
+    /* How many of its messages are in a history. Even with <history_max>, some may not be: those from before a reload,
+     * or from a node with other rules. */
     uint64_t history_count;
-    uint32_t keep;      /* 0: no history */
-    bool is_retained;   /* the rule for retained messages of all other subjects */
-    bool is_revocation; /* the rule for REVOCATION_PREFIX: see revocations.c */
-    bool is_retired;    /* by a reload; it still has subjects */
+    uint32_t history_max; /* 0: no history */
+    bool is_retained;     /* the rule for retained messages of all other subjects */
+    bool is_revocation;   /* the rule for REVOCATION_PREFIX: see revocations.c */
+    bool is_retired;      /* by a reload; it still has subjects */
     struct bytes pattern;
     char text[];
 };
@@ -462,7 +462,7 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
  * and some twice, so neither may change the result. */
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
-/* Removes the oldest history messages that exceed the rule's <keep>, but never the value. <s> must be pinned. */
+/* Removes the oldest history messages that exceed the rule's <history_max>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
 /* Removes <e>. If it is a value, subscribers get a notice. */
@@ -487,7 +487,7 @@ struct rule *rules_find(const struct store *store, struct bytes subject);
 /* Returns the kinds (1 << enum sequence_kind) of the rules that <pattern> overlaps. Takes the lock itself. Accepts
  * NULL. */
 unsigned rules_overlapped(struct store *store, struct bytes pattern);
-#define RULES_WITH_PRESENCE (1U << 8) /* in that result: one of the rules has ends_with_client */
+#define RULES_WITH_PRESENCE (1U << 8) /* in that result: one of the rules has presence */
 
 /* Moves the pinned subject <s> to the rule that matches it after a reload, and removes what that rule does not
  * store. */
@@ -516,9 +516,9 @@ uint64_t revocations_find_ns(const struct account *account, struct bytes subject
 
 static inline enum sequence_kind rule_kind(const struct rule *rule)
 {
-    return rule->is_retained ? SEQUENCE_RETAINED
-           : rule->keep > 0  ? SEQUENCE_HISTORY
-                             : SEQUENCE_VALUES;
+    return rule->is_retained       ? SEQUENCE_RETAINED
+           : rule->history_max > 0 ? SEQUENCE_HISTORY
+                                   : SEQUENCE_VALUES;
 }
 
 #endif

@@ -316,7 +316,7 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
     const struct store *store = x->store;
     const struct sequence *sequence = sequences_find(&store->sequences, a->stamp.sequence_id);
 
-    if (a->message.payload.len == a->message.header_len && rule->keep == 0)
+    if (a->message.payload.len == a->message.header_len && rule->history_max == 0)
         return a->age_ns >= DELETION_NS;
     /* A starting node has not seen the grace time begin, and the value's client may reconnect to it. */
     if (rule->grace_ns > 0 && !presence_is_held(store->pinned) &&

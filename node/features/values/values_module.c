@@ -287,8 +287,7 @@ static const struct figure {
     FIGURE(evicted, "last_values_evicted_total", "counter",
            "Stored messages that were evicted at a limit."),
     FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
-    FIGURE(history, "history_messages", "gauge",
-           "Messages in the histories of subjects with keep."),
+    FIGURE(history, "history_messages", "gauge", "Messages in the histories of subjects."),
     FIGURE(fetched, "last_values_fetched_total", "counter",
            "Stored messages replicated from the store of another node."),
 };

@@ -243,10 +243,11 @@ static const struct option options_table[] = {
              "guide](../guides/accounts.md#catch-messages-without-subscribers)"},
     {"last_value", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(last_value),
      .default_label = "none", .is_reloadable = true,
-     .help = "Subjects of the account $G whose last value or message history is stored in memory "
-             "for new subscribers: a list of subjects, or of blocks with subject, max_age, keep, "
-             "ends_with_client, grace, max_messages, max_bytes and max_bytes_per_end_user. See "
-             "[the accounts guide](../guides/accounts.md#retention-limits)"},
+     .help =
+         "Subjects of the account $G whose last value or message history is stored in memory "
+         "for new subscribers: a list of subjects, or of blocks with subject, max_age, history, "
+         "presence, grace, max_messages, max_bytes and max_bytes_per_end_user. See "
+         "[the accounts guide](../guides/accounts.md#retention-limits)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
      .help = "Queue groups of the account $G that assign messages to members by key: a list of "

@@ -7,7 +7,7 @@ const { REQUEST_TIMEOUT_MS, inTime, makeToken, noteGap, post, several } = requir
 const { Feed } = require('../feed.js');
 const { ANY_NODE, SPREAD_MS } = require('../promises.js');
 
-const AUTHORS = 8; // `keep` counts for each subject
+const AUTHORS = 8; // `history` counts for each subject
 const FIRST_TOKEN_SECONDS = 20; // of some residents, who then renew it while a node hangs
 const browsers = new Map(); // by user
 

@@ -108,7 +108,7 @@ it('ends the lanes when a reload adds such a rule', async (t) => {
 });
 
 it('keeps the order between the history and the other messages of a client', async (t) => {
-    const node = await startMember(t, 'last_value: [ { subject: price.a, keep: 100 } ]');
+    const node = await startMember(t, 'last_value: [ { subject: price.a, history: 100 } ]');
     const readers = [];
     while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
     const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join('') ?? '';

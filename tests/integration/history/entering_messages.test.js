@@ -19,8 +19,8 @@ const natsServer = process.env.NATTER_NATS_SERVER;
 const itAlone = natsServer ? () => {} : it;
 const otherServer = natsServer ? 'a nats-server' : 'a node without the rule';
 
-const RULES = `last_value: [ { subject: "chat.*", keep: 100 }, "price.*"
-    { subject: "online.*", ends_with_client: true, grace: "100ms" } ]`;
+const RULES = `last_value: [ { subject: "chat.*", history: 100 }, "price.*"
+    { subject: "online.*", presence: true, grace: "100ms" } ]`;
 const RETAIN = { retain: true };
 
 // --- servers

@@ -12,7 +12,7 @@ const { tokenEntry, tokenOf } = require('../../support/js/tokens.js');
 const ROOT = path.join(__dirname, '../../..');
 const EXAMPLES = `${ROOT}/deploy/examples/history`;
 const CONFIG = `drain_timeout: 2s
-    last_value: [ { subject: "room.*", keep: 100000 }, { subject: "short.*", keep: 2 } ]
+    last_value: [ { subject: "room.*", history: 100000 }, { subject: "short.*", history: 2 } ]
     authorization { timeout: 45, users: [ { user: backend, password: x } ]
         tokens: [ ${tokenEntry('permissions { subscribe: [ "room.*", "short.*" ] }')} ] }`;
 

@@ -12,8 +12,8 @@ const { Operator } = require('../../support/js/operator.js');
 const { accountWithUsers, login, operatorServer } = require('../../support/js/resolvers.js');
 const { tokenEntry, tokenOf } = require('../../support/js/tokens.js');
 
-const RULES = `last_value: [ { subject: "chat.*", keep: 1000 }, { subject: "typing.*", keep: 5, max_age: "50ms" }
-    { subject: "online.*", ends_with_client: true, grace: "10ms" } ]`;
+const RULES = `last_value: [ { subject: "chat.*", history: 1000 }, { subject: "typing.*", history: 5, max_age: "50ms" }
+    { subject: "online.*", presence: true, grace: "10ms" } ]`;
 const CHAT = 'subject=chat.*';
 
 const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => String(first + i));
@@ -235,7 +235,7 @@ it('the many connections of one end user leave room for the presence of others',
 
 it('an end user cannot appear online through a request, which would never end', async (t) => {
     const [node] = await nodeWithPeople(t);
-    assert.match(await sayAsEve(node, 'PUB online.eve _INBOX._user.eve.a 1\r\nx\r\n'), /Permissions Violation.*ends_with_client/);
+    assert.match(await sayAsEve(node, 'PUB online.eve _INBOX._user.eve.a 1\r\nx\r\n'), /Permissions Violation.*presence/);
     assert.doesNotMatch(await sayAsEve(node, 'PUB chat.eve _INBOX._user.eve.a 1\r\nx\r\n'), /-ERR/);
 });
 

@@ -158,7 +158,7 @@ describe('presence over HTTP', () => {
     let server;
     before(async () => {
         server = await httpNode('no_tls: true, user_cookie: u, pass_cookie: p',
-            `${USERS}\nlast_value: { subject: "on.*", ends_with_client: true, grace: 100ms }`);
+            `${USERS}\nlast_value: { subject: "on.*", presence: true, grace: 100ms }`);
     });
     after(() => server.stop());
 
@@ -272,7 +272,7 @@ describe('the end of a stream', () => {
 
 describe('catching up over HTTP', () => {
     let server;
-    before(async () => { server = await httpNode('no_tls: true', 'last_value: [ { subject: "chat.>", keep: 3 } ]'); });
+    before(async () => { server = await httpNode('no_tls: true', 'last_value: [ { subject: "chat.>", history: 3 } ]'); });
     after(() => server.stop());
 
     async function visit(query, ...fields) {

@@ -18,10 +18,10 @@ const SOURCE = fs.readFileSync(require.resolve('../../../node/protocols/http/js_
 const CONFIG = `
     accounts {
         WEB { users: [ { user: web, password: x } ]
-              last_value: [ { subject: "orders.*", keep: 10000 }
-                            { subject: "room.*", keep: 10000 }, "price.*", { subject: "burst", keep: 10 }
-                            { subject: "online.*", ends_with_client: true, grace: "30s" }
-                            { subject: "brief.*", ends_with_client: true, grace: "100ms" } ] }
+              last_value: [ { subject: "orders.*", history: 10000 }
+                            { subject: "room.*", history: 10000 }, "price.*", { subject: "burst", history: 10 }
+                            { subject: "online.*", presence: true, grace: "30s" }
+                            { subject: "brief.*", presence: true, grace: "100ms" } ] }
     }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
         subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>" ]

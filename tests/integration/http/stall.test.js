@@ -17,7 +17,7 @@ const line = (subject) => `${JSON.stringify({ subject, data: '5 left' })}\n`;
 const sendAndClose = (socket, text) => new Promise((resolve) => listen(socket).end(text, resolve));
 
 async function storingNode(t, websocket = 'no_tls: true') {
-    const node = await startNode('last_value: [ "stock.*", { subject: "online.*", ends_with_client: true } ]', `http: true\n${websocket}`, { killAfter: t });
+    const node = await startNode('last_value: [ "stock.*", { subject: "online.*", presence: true } ]', `http: true\n${websocket}`, { killAfter: t });
     const watcher = listen(dial(node.port));
     watcher.write('CONNECT {"verbose":false}\r\nSUB > 1\r\nPING\r\n');
     await watcher.hears(/PONG/);

@@ -70,7 +70,7 @@ for (const [name, program] of BOTH) {
 }
 
 it('lets /readyz and readers of stored messages wait for a silent peer, but no other NATS client', async (t) => {
-    const rules = 'last_value: [ "price.*", { subject: chat, keep: 10 } ]';
+    const rules = 'last_value: [ "price.*", { subject: chat, history: 10 } ]';
     const old = await startMember(t, rules);
     await join(old, 'PUB price.gold 3\r\n999\r\nPUB chat 5\r\nfirst\r\nPUB chat 6\r\nsecond\r\n');
     const peer = await hungPeer(t, old.routePort);

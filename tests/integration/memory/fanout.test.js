@@ -84,7 +84,7 @@ it('delivers a burst to 1,200 queue groups', (t) => burstReachesAll(t, { ...FROM
 it('delivers a burst on a stored subject to 1,200 sids', (t) => burstReachesAll(t, { ...FROM_ROUTE, rules: 'last_value: [feed]' }));
 
 it('delivers a burst to 1,200 history readers', (t) =>
-    burstReachesAll(t, { ...FROM_ROUTE, rules: 'last_value: [ { subject: feed, keep: 1000 } ]', open: historyReader }));
+    burstReachesAll(t, { ...FROM_ROUTE, rules: 'last_value: [ { subject: feed, history: 1000 } ]', open: historyReader }));
 
 it('delivers short messages to 8,000 sids', (t) => burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
 

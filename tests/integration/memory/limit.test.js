@@ -372,7 +372,7 @@ it('slows only publishers whose subscribers all lag', async (t) => {
 });
 
 it('sends a new subscriber its history during sustained backpressure', async (t) => {
-    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", keep: 1000 } ]',
+    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", history: 1000 } ]',
         (publisher) => say(publisher, pub('room.7', 8000).repeat(1000)));
     const stalled = await Promise.all(times(100, () => join(node)));
     stalled.forEach((socket) => socket.pause().write('SUB $SYS.READ.ALL.room.7 1\r\n'));

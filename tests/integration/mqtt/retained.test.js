@@ -272,7 +272,7 @@ itMixed('a hub that restricts the leaf node and knows no retain flag keeps the c
 
 itAlone('a retained message does not get the refusal of an earlier value', async (t) => {
     const config = (node) => `mqtt { listen: "127.0.0.1:${node.mqttPort}" }
-        last_value: [ { subject: "on.*", ends_with_client: true, max_messages: 1 } ]`;
+        last_value: [ { subject: "on.*", presence: true, max_messages: 1 } ]`;
     const device = await join(Object.assign(await startServer({ config, killAfter: t }), { t }), 'a', { level: 5 });
     const packet = (topic, options) => mqtt.encode.publish(topic, '1', { level: 5, ...options });
     device.write(packet('on/a') + packet('on/b') + packet('r', { ...RETAIN, qos: 1, id: 1 }));

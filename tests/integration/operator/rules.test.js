@@ -8,7 +8,7 @@ const { until } = require('../../support/harness');
 const { Operator } = require('../../support/js/operator.js');
 const { accountWithUsers, login, operatorServer } = require('../../support/js/resolvers.js');
 
-const RULES = `last_value: ["prices.>", { subject: "online.*", ends_with_client: true, grace: "10ms" }]
+const RULES = `last_value: ["prices.>", { subject: "online.*", presence: true, grace: "10ms" }]
     work_queues: [{ subject: "jobs.>", group: workers, max_wait: 5m }]`;
 
 // Returns two nodes with a route, and two accounts that neither has loaded.

@@ -194,7 +194,7 @@ async function storedNews(node) {
 // The backlog delays either the messages or their acknowledgements, depending on the publisher's side.
 function historyTest(from, to) {
     it(`confirmed history messages from the ${from} node arrive once and in order despite a backlog`, async (t) => {
-        const pair = await startPair(t, ROUTE, 'last_value: [ { subject: news, keep: 1000 } ]');
+        const pair = await startPair(t, ROUTE, 'last_value: [ { subject: news, history: 1000 } ]');
         const [steady, resuming] = [await resumableReader(t, pair[to]), await resumableReader(t, pair[to])];
         const bulk = await prepareBulk(t, pair, 10);
         const [sent, statuses] = [[], []];

@@ -172,7 +172,7 @@ function configOf({ accounts, users }, epoch) {
         exports: [ { stream: "news.>" }, { stream: "chat.>" }
                    { service: "$SYS.*.*" }, { stream: "$SYS.REVOKE.*" }, { stream: "ban.*" }
                    { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
-        last_value: [ "state.>", { subject: "chat.>", keep: 5 } ]
+        last_value: [ "state.>", { subject: "chat.>", history: 5 } ]
         work_queues: [ { subject: "jobs.>", group: workers, max_wait: 100ms, max_work: 1s }
                        { subject: "tasks.>", group: workers, max_wait: 100ms, max_work: 1s }
                        { subject: "late.>", group: absent, max_wait: 100ms, dead_letter: "dead.late" } ]

@@ -212,7 +212,7 @@ describe('messages for Redis clients', () => {
     });
 
     it('include neither stored values nor notices', async (t) => {
-        const node = await redisNode(t, 'last_value: [ "v.>", { subject: "p.*", ends_with_client: true, grace: 100ms } ]');
+        const node = await redisNode(t, 'last_value: [ "v.>", { subject: "p.*", presence: true, grace: 100ms } ]');
         const [client, publisher, nats] = [await node.redis(), await node.redis(), await node.nats()];
         await nats.say(pub('v.a', 'stored'));
         await publisher.call('PUBLISH', 'p.ann', 'online');

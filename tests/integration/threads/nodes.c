@@ -34,7 +34,7 @@ static const char hub_config[] =
     "      { user: guest, password: guest,\n"
     "        permissions { subscribe { deny: \"t.mixed.*.secret.>\" } } } ]\n"
     "    exports: [ { stream: \"exported.>\" }, { service: \"ask.*\", response_threshold: 1h } ]\n"
-    "    last_value: [ \"t.value.>\", { subject: \"t.history.>\", keep: 100000 } ]\n"
+    "    last_value: [ \"t.value.>\", { subject: \"t.history.>\", history: 100000 } ]\n"
     "    work_queues: [ { subject: \"t.job.>\", group: workers, max_in_flight: 16, max_work: 1h,\n"
     "                     max_wait: 10m, max_pending: 60mb } ] }\n"
     "  MILL { users: [ { user: mill, password: mill } ] }\n"

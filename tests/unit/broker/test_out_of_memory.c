@@ -632,7 +632,7 @@ Test(out_of_memory, while_output_waits_for_a_socket)
 Test(out_of_memory, while_messages_wait_at_subscriptions)
 {
     configuration =
-        "last_value: [ \"p.*\", { subject: k, keep: 2 }, { subject: h, ends_with_client: true } ]\n"
+        "last_value: [ \"p.*\", { subject: k, history: 2 }, { subject: h, presence: true } ]\n"
         "slow_subscribers: [ { subject: \"l.*\", drop: oldest },"
         "{ subject: \"p.*\", keep: latest, every: 1s } ]";
     fail_each_allocation(wait_and_replay, 2);

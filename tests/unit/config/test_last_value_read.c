@@ -62,7 +62,7 @@ Test(last_value_read, invalid_entries_are_rejected)
         {"\"\"", "expected a subject"},
         {"[ a ]", "expected a string"},
         {"{ max_age: 1s }", "has no subject"},
-        {"{ subject: a, keep: 2, ends_with_client: true }", "either keep or ends_with_client"},
+        {"{ subject: a, history: 2, presence: true }", "either history or presence"},
         {"{ subject: a, age: 1s }", "unknown field"},
         {"{ subject: a, max_age: -2 }", "expected a duration"},
         {"{ subject: a, max_age: 1k }", "expected a duration"},

@@ -339,7 +339,7 @@ Test(endpoints, lost_messages_are_shown_for_the_node_and_each_account)
 
 Test(endpoints, history_messages_and_gaps_are_counted)
 {
-    configure("last_value: { subject: a, keep: 2 }");
+    configure("last_value: { subject: a, history: 2 }");
     say(join(0), "PUB a 1\r\n1\r\nPUB a 1\r\n2\r\nPUB a 1\r\n3\r\n");
     say(join(0), "SUB $SYS.CATCH_UP.forged 0\r\nSUB a 1\r\nPING\r\n");
     expect_line("natter_history_messages{account=\"$G\"} 2");

@@ -290,7 +290,7 @@ Test(connection, client_gets_its_messages_while_it_alternates_between_history_an
     size_t len = 0;
 
     start_node_with("max_payload: 1024, max_pending: 8192\n"
-                    "last_value: [ { subject: chat, keep: 10 } ]\n");
+                    "last_value: [ { subject: chat, history: 10 } ]\n");
     join(&publisher, "SUB foo 1\r\n");
     join(&other, "SUB chat 1\r\n");
     move_client(1, 1);

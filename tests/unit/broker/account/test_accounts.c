@@ -344,8 +344,9 @@ Test(accounts_over_routes, lost_route_removes_its_interest_in_all_accounts)
 
 Test(accounts_over_shards, removed_account_releases_its_values_and_jobs_and_others_keep_theirs)
 {
-    const char *rules = "{ last_value: { subject: a, keep: 5 }, work_queues: { subject: j, group: "
-                        "w, max_wait: 30s } }";
+    const char *rules =
+        "{ last_value: { subject: a, history: 5 }, work_queues: { subject: j, group: "
+        "w, max_wait: 30s } }";
     struct client *c;
 
     configure(text_of("accounts { first %s, shop %s, last %s }", rules, rules, rules));

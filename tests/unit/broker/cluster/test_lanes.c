@@ -376,7 +376,7 @@ Test(lanes, account_with_last_values_keeps_to_the_route)
 {
     struct fake_route *lane = open_outgoing();
 
-    configure("last_value: [ {subject: out, keep: 2} ]");
+    configure("last_value: [ {subject: out, history: 2} ]");
     pass(0.01);
     say(publisher, "PUB out 1\r\n1\r\n");
     cr_assert_not_null(strstr(fake_route_heard(b), "LVER 1 "));

@@ -240,7 +240,7 @@ Test(plan, history_subscribers_get_single_messages_from_a_batch)
     struct client *twice, *other = NULL;
     char payloads[10] = "";
 
-    configure("last_value: [ {subject: a, keep: 10} ]");
+    configure("last_value: [ {subject: a, history: 10} ]");
     say(twice = join(0), "SUB $SYS.READ.ALL.a 1\r\nSUB $SYS.READ.ALL.a 2\r\n");
     heard(twice);
     for (int i = 0; i < 20; i++) {

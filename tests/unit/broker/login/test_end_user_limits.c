@@ -452,7 +452,7 @@ Test(end_user_limits, repeated_presence_values_do_not_count_towards_the_default_
 {
     struct client *ann;
 
-    configure(text_of("last_value: [ {subject: chat, ends_with_client: true} ]\n"
+    configure(text_of("last_value: [ {subject: chat, presence: true} ]\n"
                       "authorization { tokens: [ %s ] }",
                       issuer_with(OWN)));
     ann = end_user("ann", "");

@@ -18,7 +18,7 @@ static const struct {
     [STORED] = {"stored value", "last_value: \"t.>\"", true},
     [JOB] = {"job", "work_queues: [ {subject: \"t.*\", group: w, max_wait: 30s} ]", true},
     [WILL] = {"will", "", false},
-    [PRESENCE] = {"notice", "last_value: [ {subject: \"t.>\", ends_with_client: true} ]", false},
+    [PRESENCE] = {"notice", "last_value: [ {subject: \"t.>\", presence: true} ]", false},
 };
 
 #define ONE_A_SECOND "limits { max_messages_per_second: 1, over_limit: drop }"

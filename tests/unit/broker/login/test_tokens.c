@@ -659,7 +659,7 @@ Test(tokens, end_user_above_the_default_share_replaces_only_its_own_messages)
 {
     struct client *ann;
 
-    trust_with_rule("keep: 100, max_messages: 16");
+    trust_with_rule("history: 100, max_messages: 16");
     ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
     for (int i = 0; i < 3; i++)
@@ -678,7 +678,7 @@ Test(tokens, message_larger_than_the_share_is_refused_and_removes_nothing)
 {
     struct client *ann;
 
-    trust_with_rule("keep: 100, max_bytes_per_end_user: 1000");
+    trust_with_rule("history: 100, max_bytes_per_end_user: 1000");
     ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
     say_large(end_user("bob", ""), "c.a", 'x', 1000);
@@ -690,7 +690,7 @@ Test(tokens, holds_beyond_the_share_are_refused)
 {
     struct client *bob;
 
-    trust_with_rule("ends_with_client: true, max_messages: 16");
+    trust_with_rule("presence: true, max_messages: 16");
     bob = end_user("bob", "");
     for (int i = 0; i < 20; i++)
         sayf(bob, "PUB c.%d 1\r\nb\r\n", i);
@@ -704,7 +704,7 @@ Test(tokens, holds_of_deleted_values_leave_room_for_other_end_users)
 {
     struct client *holder, *deleter;
 
-    trust_with_rule("ends_with_client: true");
+    trust_with_rule("presence: true");
     fixture.broker.accounts.store_settings.memory_bytes = 800000;
     holder = end_user("bob", "");
     deleter = end_user("bob", "");
@@ -749,7 +749,7 @@ static void expect_gradual_notices(const char *rule)
 
 Test(tokens, end_user_who_leaves_many_presence_values_causes_gradual_notices)
 {
-    expect_gradual_notices("ends_with_client: true, grace: 1s");
+    expect_gradual_notices("presence: true, grace: 1s");
 }
 
 Test(tokens, many_expiring_values_of_an_end_user_cause_gradual_notices)
@@ -775,7 +775,7 @@ Test(tokens, end_user_cannot_roll_up_a_history)
 {
     struct client *ann;
 
-    trust_with_rule("keep: 100");
+    trust_with_rule("history: 100");
     ann = end_user("ann", "");
     say(ann, "PUB c.a 1\r\na\r\n");
     say(end_user("bob", ""), "HPUB c.a 30 31\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\nb\r\n");

@@ -431,7 +431,7 @@ Test(account_links, an_exporter_with_endless_chains_takes_nothing_from_other_imp
 
 static void start_with_rules(void)
 {
-    start_with("last_value: { subject: a, keep: 5 }\n"
+    start_with("last_value: { subject: a, history: 5 }\n"
                "work_queues: { subject: j, group: w, max_wait: 9m }");
 }
 

@@ -10,7 +10,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#define CHAT "last_value: [ { subject: \"c.>\", keep: 3, max_age: 1m }, \"p.>\" ]\n"
+#define CHAT "last_value: [ { subject: \"c.>\", history: 3, max_age: 1m }, \"p.>\" ]\n"
 #define OF_B (1280u | SEQUENCE_HISTORY) /* a sequence of another node */
 
 static struct client *feed;
@@ -153,7 +153,7 @@ Test(catch_up, subscriber_learns_that_there_are_no_stored_messages)
     cr_assert_eq(client_waiting_bytes(c), 0);
 }
 
-Test(catch_up, reader_gets_what_it_has_missed_and_then_a_burst_beyond_keep)
+Test(catch_up, reader_gets_what_it_has_missed_and_then_a_burst_beyond_the_history)
 {
     struct client *c;
 
@@ -376,7 +376,8 @@ Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_t
     const char *text;
     struct client *c;
 
-    begin("last_value: [ { subject: \"c.>\", keep: 50 } ]\nslow_subscribers: [ { subject: \"c.>\", "
+    begin("last_value: [ { subject: \"c.>\", history: 50 } ]\nslow_subscribers: [ { subject: "
+          "\"c.>\", "
           "keep: latest } ]");
     for (int i = 0; i < 50; i++)
         say_large(feed, "c.a", 'x', 10000);
@@ -393,7 +394,7 @@ Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_t
 
 static void begin_with_long_history(size_t allowance_bytes)
 {
-    begin("last_value: [ { subject: \"c.>\", keep: 50 } ]");
+    begin("last_value: [ { subject: \"c.>\", history: 50 } ]");
     for (int i = 0; i < 50; i++)
         say_large(feed, "c.a", 'x', 10000);
     fixture.shards[1]->refills.bytes_max = allowance_bytes;
@@ -570,7 +571,7 @@ Test(catch_up, expiry_and_eviction_of_other_subjects_give_no_gap)
 {
     static const char *const patterns[] = {"c.a.mine", "c.*.mine"};
 
-    begin("last_value: { subject: \"c.>\", keep: 3, max_age: 10s, max_messages: 20 }");
+    begin("last_value: { subject: \"c.>\", history: 3, max_age: 10s, max_messages: 20 }");
     visit("c.>");
     for (int i = 0; i < 2; i++) {
         for (int n = 0; n < 50; n++)
@@ -639,7 +640,7 @@ Test(catch_up, refused_message_reaches_live_readers_and_gives_the_others_a_gap)
 {
     struct client *c;
 
-    begin("last_value: { subject: \"c.>\", keep: 3, max_bytes: 1000 }");
+    begin("last_value: { subject: \"c.>\", history: 3, max_bytes: 1000 }");
     c = resume("c.*");
     events(c);
     say_large(feed, "c.a", 'x', 1000);
@@ -649,7 +650,7 @@ Test(catch_up, refused_message_reaches_live_readers_and_gives_the_others_a_gap)
 
 Test(catch_up, refused_message_ends_the_value_but_leaves_the_history)
 {
-    begin("last_value: { subject: \"c.>\", keep: 3, max_bytes: 1000 }");
+    begin("last_value: { subject: \"c.>\", history: 3, max_bytes: 1000 }");
     publish("c.a", "ab");
     say_large(feed, "c.a", 'x', 1000);
     probe_check(feed->account);

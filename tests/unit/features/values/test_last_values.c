@@ -204,7 +204,7 @@ Test(last_values, large_values_make_room_and_too_large_ones_are_refused)
 
 Test(last_values, limits_of_a_rule_evict_only_its_own_messages)
 {
-    begin("last_value: [ a, { subject: \"c.*\", keep: 9, max_messages: 3 }, { subject: \"p.>\", "
+    begin("last_value: [ a, { subject: \"c.*\", history: 9, max_messages: 3 }, { subject: \"p.>\", "
           "max_bytes: 1000 } ]");
     put("a", "1");
     for (int i = 0; i < 5; i++)
@@ -226,7 +226,7 @@ Test(last_values, rule_that_uses_most_evicts_at_the_limit_of_the_account)
 
 Test(last_values, held_values_are_never_evicted_and_new_holds_are_refused)
 {
-    begin("last_value: [ { subject: \"*\", ends_with_client: true }, \"p.>\" ]\nauthorization { "
+    begin("last_value: [ { subject: \"*\", presence: true }, \"p.>\" ]\nauthorization { "
           "limits { max_last_values: 3 } }");
     cr_expect(put("a", "1") && put("b", "1"));
     put_many(9, 1);
@@ -244,7 +244,7 @@ Test(last_values, held_values_are_never_evicted_and_new_holds_are_refused)
 
 Test(last_values, subscribers_learn_that_a_hold_was_refused)
 {
-    begin("last_value: { subject: \"*\", ends_with_client: true, max_messages: 1 }");
+    begin("last_value: { subject: \"*\", presence: true, max_messages: 1 }");
     say(feed, "SUB b 1\r\n");
     cr_expect(put("a", "1"));
     cr_expect_not(put("b", "1"));

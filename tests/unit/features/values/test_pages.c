@@ -10,8 +10,8 @@ static void configure_with(const char *denied)
         text_of("accounts { A { users: [ {user: backend, password: x}, {user: page, password: x\n"
                 "permissions { publish { allow: [\"on.*\", plain], deny: %s }\n"
                 "subscribe { allow: [\"c.*\", \"on.*\"], deny: c.secret } } } ]\n"
-                "last_value: [ {subject: \"c.*\", keep: 5000}\n"
-                "{subject: \"on.*\", ends_with_client: true, grace: 1s, max_age: 32s, "
+                "last_value: [ {subject: \"c.*\", history: 5000}\n"
+                "{subject: \"on.*\", presence: true, grace: 1s, max_age: 32s, "
                 "max_messages: 1} ] } }",
                 denied));
 }
@@ -95,7 +95,7 @@ Test(pages, each_reader_gets_a_message_once_also_after_a_move)
 
 Test(pages_in_cluster, id_ahead_of_the_node_delays_only_its_subscription, .fini = fixture_close)
 {
-    const char *rule = "last_value: [ {subject: \"c.*\", keep: 9} ]";
+    const char *rule = "last_value: [ {subject: \"c.*\", history: 9} ]";
     const char *form = "LVER %d %llu %u 0 %llu 0\r\n%s";
     char id[EVENT_ID_MAX + 1];
 
@@ -159,7 +159,7 @@ Test(pages, refused_hold_gets_its_reason_and_ends_an_earlier_one)
     cr_expect_not_null(
         strstr(heard(page), "\"on.b\", which was delivered, but not stored: max_messages"));
     publish(page, "$SYS.HOLD.SET.plain", "on");
-    cr_expect_not_null(strstr(heard(page), "\"plain\", which is not stored with ends_with_client"));
+    cr_expect_not_null(strstr(heard(page), "\"plain\", which has no presence rule"));
     configure_with("on.a");
     publish(page, "$SYS.HOLD.RENEW.on.a", "on");
     cr_expect_str_eq(heard(page), "-ERR 'Permissions Violation for Publish to \"on.a\"'\r\n");

@@ -3,7 +3,7 @@
 
 #include <criterion/criterion.h>
 
-#define RULE(more) "last_value: [ {subject: \"p.>\", ends_with_client: true" more "}, \"v.>\" ]\n"
+#define RULE(more) "last_value: [ {subject: \"p.>\", presence: true" more "}, \"v.>\" ]\n"
 #define PUBLISH "PUB p.a 1\r\nx\r\n"
 
 static struct client *watcher;
@@ -368,7 +368,7 @@ Test(presence, mapped_value_ends_with_its_client)
 
     cluster_open(2);
     configure("accounts { A { users: [{user: ann, password: x}], mappings { hello: \"p.a\" }\n"
-              "last_value: {subject: \"p.>\", ends_with_client: true} } }");
+              "last_value: {subject: \"p.>\", presence: true} } }");
     watcher = join_as(1, "ann");
     say(watcher, "SUB p.* 1\r\n");
     c = join_as(0, "ann");
@@ -384,7 +384,7 @@ Test(presence, value_from_a_service_import_ends_with_its_client)
 
     cluster_open(2);
     configure("accounts { A { users: [{user: ann, password: x}], exports: [{service: \"p.>\"}]\n"
-              "last_value: {subject: \"p.>\", ends_with_client: true} }\n"
+              "last_value: {subject: \"p.>\", presence: true} }\n"
               "B { imports: [{service: {account: A, subject: \"p.>\"}}],\n"
               "users: [{user: bob, password: x}] } }");
     watcher = join_as(1, "ann");

@@ -422,7 +422,7 @@ Test(replay, subscribers_on_all_shards_end_with_the_stored_value)
     struct client *clients[3];
     struct random random;
 
-    configure("last_value: [ p, { subject: k, keep: 3 } ]");
+    configure("last_value: [ p, { subject: k, history: 3 } ]");
     random_init(&random, 55);
     for (unsigned i = 0; i < 3; i++)
         say(clients[i] = join(i), "SUB * 1\r\n");

@@ -16,8 +16,8 @@ static uint64_t visits; /* of the last visit() */
 static void begin(void)
 {
     fixture_open(1);
-    configure("last_value: [ { subject: \"user.>\", keep: 2 }, \"online.*\", \"site.>\"\n"
-              "  { subject: \"brief.>\", keep: 2, max_age: 1s } ]");
+    configure("last_value: [ { subject: \"user.>\", history: 2 }, \"online.*\", \"site.>\"\n"
+              "  { subject: \"brief.>\", history: 2, max_age: 1s } ]");
     feed = join_as(0, "ann");
     id = CATCH_UP_SUBJECT;
 }

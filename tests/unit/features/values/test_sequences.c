@@ -2,7 +2,7 @@
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/features/values/value_lines.h"
 
-#define CHAT(more) "last_value: [ { subject: \"c.>\", keep: 1000" more " } ]\n"
+#define CHAT(more) "last_value: [ { subject: \"c.>\", history: 1000" more " } ]\n"
 #define OF_B sequence_of("b", SEQUENCE_HISTORY)
 #define OF_GONE sequence_of("z", SEQUENCE_HISTORY)
 

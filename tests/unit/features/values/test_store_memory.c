@@ -4,7 +4,7 @@
 #include "tests/unit/support/out_of_memory.h"
 
 #define RULES                                                                                      \
-    "last_value: [ {subject: \"c.>\", keep: 1000}, {subject: \"p.>\", ends_with_client: true} ]\n"
+    "last_value: [ {subject: \"c.>\", history: 1000}, {subject: \"p.>\", presence: true} ]\n"
 #define OF_B sequence_of("b", SEQUENCE_HISTORY)
 #define MEMORY_BYTES 400000
 /* A quarter, the slack of a 32nd, and a few messages. */

@@ -651,7 +651,7 @@ Test(value_exchange, node_that_had_no_rules_learns_of_all_holds_again)
 {
     struct fake_route *b;
 
-    begin(1, "last_value: { subject: a, ends_with_client: true }");
+    begin(1, "last_value: { subject: a, presence: true }");
     say(join(0), "PUB a 1\r\n1\r\n");
     b = answer_greeting(new_node("b"), "");
     fake_route_say(b, "LVSYNC $G HAVE first 0 0\r\n");
@@ -660,7 +660,7 @@ Test(value_exchange, node_that_had_no_rules_learns_of_all_holds_again)
     cr_expect_eq(count_of(fake_route_heard(b), "HOLD a"), 1);
 }
 
-#define PRESENCE "last_value: [ {subject: \"p.>\", ends_with_client: true} ]\n"
+#define PRESENCE "last_value: [ {subject: \"p.>\", presence: true} ]\n"
 #define PUBLISH_BOTH "PUB p.open 1\r\n1\r\nPUB p.secret 1\r\n1\r\n"
 
 Test(value_exchange, other_node_learns_only_the_holds_that_this_one_exports)
@@ -712,7 +712,7 @@ Test(value_exchange, only_a_starting_node_takes_a_presence_value_whose_client_is
 {
     struct fake_route *b;
 
-    begin(1, "last_value: [ { subject: \"p.>\", ends_with_client: true, grace: 2s } ]\n");
+    begin(1, "last_value: [ { subject: \"p.>\", presence: true, grace: 2s } ]\n");
     b = met_node("b");
     test_cluster.admission.is_ready = false;
     fake_route_say(b, entry("p.ann", in(0), "busy"));

@@ -691,7 +691,7 @@ Test(work_queue, dead_letter_is_stored_without_the_headers_that_remove_messages)
     struct client *late;
     const char *text;
 
-    begin_with(RULE("dead_letter: dead") "last_value: [{subject: dead, keep: 9}]");
+    begin_with(RULE("dead_letter: dead") "last_value: [{subject: dead, history: 9}]");
     sayf(publisher, "HPUB jobs.a %zu %zu\r\n%s1\r\n", strlen(headers), strlen(headers) + 1,
          headers);
     wait_for(2);

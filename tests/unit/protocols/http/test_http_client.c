@@ -360,7 +360,7 @@ Test(http, events_have_all_parts_of_their_messages)
 Test(http, message_is_converted_once_for_all_browsers)
 {
     static const char *const rules[] = {
-        "", "last_value: [ {subject: a, keep: 5} ]",
+        "", "last_value: [ {subject: a, history: 5} ]",
         "slow_subscribers: [ {subject: a, keep: latest, every: 1s} ]"};
     struct client *pages[20];
 

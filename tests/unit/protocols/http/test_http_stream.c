@@ -16,8 +16,8 @@ static void begin(void)
     configure("no_auth_user: page\naccounts { A { users: [ {user: backend, password: x}\n"
               "{user: page, password: x, permissions { publish { deny: on.no }, subscribe { deny: "
               "no } } } ]\n"
-              "last_value: [ {subject: \"c.*\", keep: 5000}, \"v.*\", {subject: \"on.*\", "
-              "ends_with_client: true} ] } }");
+              "last_value: [ {subject: \"c.*\", history: 5000}, \"v.*\", {subject: \"on.*\", "
+              "presence: true} ] } }");
     backend = join_as(1, "backend");
 }
 
