@@ -36,18 +36,18 @@ static uint64_t take_tokens(struct token_bucket *bucket, uint64_t now_ns, uint64
 {
     uint64_t full_at;
     uint64_t cost;
-    uint64_t debt_max;
+    uint64_t capacity_ns;
     uint64_t next_full_at;
     uint64_t wait_ns;
 
     if (bucket->rate == 0 || count == 0)
         return 0;
     cost = cost_ns(bucket->rate, count);
-    debt_max = cost > bucket->burst_ns ? cost : bucket->burst_ns;
+    capacity_ns = cost > bucket->burst_ns ? cost : bucket->burst_ns;
     full_at = atomic_load_explicit(&bucket->full_at_ns, memory_order_relaxed);
     do {
         next_full_at = (full_at > now_ns ? full_at : now_ns) + cost;
-        wait_ns = next_full_at > now_ns + debt_max ? next_full_at - now_ns - debt_max : 0;
+        wait_ns = next_full_at > now_ns + capacity_ns ? next_full_at - now_ns - capacity_ns : 0;
         if (wait_ns > 0 && !may_wait)
             return wait_ns;
     } while (!atomic_compare_exchange_weak_explicit(&bucket->full_at_ns, &full_at, next_full_at,
@@ -65,16 +65,16 @@ uint64_t token_bucket_reserve(struct token_bucket *bucket, uint64_t now_ns, uint
     return take_tokens(bucket, now_ns, count, true);
 }
 
-uint64_t token_bucket_debt_ns(const struct token_bucket *bucket, uint64_t now_ns)
+uint64_t token_bucket_time_to_full_ns(const struct token_bucket *bucket, uint64_t now_ns)
 {
     uint64_t full_at = atomic_load_explicit(&bucket->full_at_ns, memory_order_relaxed);
 
     return full_at > now_ns ? full_at - now_ns : 0;
 }
 
-uint64_t token_bucket_overdraft_ns(const struct token_bucket *bucket, uint64_t now_ns)
+uint64_t token_bucket_deficit_ns(const struct token_bucket *bucket, uint64_t now_ns)
 {
-    return token_bucket_debt_ns(bucket, now_ns + bucket->burst_ns);
+    return token_bucket_time_to_full_ns(bucket, now_ns + bucket->burst_ns);
 }
 
 void token_bucket_give_back(struct token_bucket *bucket, uint64_t count)

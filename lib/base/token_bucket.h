@@ -5,7 +5,7 @@
  * bucket with one compare-and-swap:
  *
  *     now            full_at                      taking tokens moves full_at by the time they need to
- *      |---- debt ----|                           refill; refused if the debt would exceed a whole burst
+ *      |---- used ----|                           refill; refused if more than a whole burst would be used
  *      |------------- a whole burst -----------|
  *
  * More tokens than a burst are granted if the bucket is full; later callers wait until they are
@@ -44,10 +44,11 @@ uint64_t token_bucket_take(struct token_bucket *bucket, uint64_t now_ns, uint64_
 uint64_t token_bucket_reserve(struct token_bucket *bucket, uint64_t now_ns, uint64_t count);
 
 /* Returns how many nanoseconds it takes until the bucket is full again. */
-uint64_t token_bucket_debt_ns(const struct token_bucket *bucket, uint64_t now_ns);
+uint64_t token_bucket_time_to_full_ns(const struct token_bucket *bucket, uint64_t now_ns);
 
-/* Returns how many nanoseconds it takes to refill the tokens that were reserved beyond the burst; usually 0. */
-uint64_t token_bucket_overdraft_ns(const struct token_bucket *bucket, uint64_t now_ns);
+/* The *deficit* is the tokens that were reserved beyond the burst. Returns how many nanoseconds it takes to refill
+ * them; usually 0. */
+uint64_t token_bucket_deficit_ns(const struct token_bucket *bucket, uint64_t now_ns);
 
 /* Returns tokens that were taken or reserved but not used. */
 void token_bucket_give_back(struct token_bucket *bucket, uint64_t count);

@@ -8,7 +8,7 @@
 #include "node/config/tokens.h"
 
 #define CPU_SHARE 10                         /* an end user gets a tenth */
-#define BUSY_DEBT_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */
+#define BUSY_USED_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */
 
 static struct end_user_usage *usage_of(struct peer *p)
 {
@@ -30,7 +30,7 @@ static uint64_t tokens_for(const struct end_user_usage *usage, uint64_t refill_n
 
 static uint64_t wait_ns_of(const struct token_bucket *bucket, uint64_t now_ns)
 {
-    uint64_t wait_ns = token_bucket_overdraft_ns(bucket, now_ns);
+    uint64_t wait_ns = token_bucket_deficit_ns(bucket, now_ns);
 
     return wait_ns < END_USER_WAIT_MIN_NS ? 0 : wait_ns;
 }
@@ -78,7 +78,7 @@ void end_user_count_deliveries(struct peer *p, uint64_t count)
 
     if (per_second <= 0)
         return;
-    /* A bucket is never overdrawn by more than an hour at once, so this limit only prevents an overflow. */
+    /* One charge never takes more than an hour of tokens, so this limit only prevents an overflow. */
     count = min_of(count, min_of((uint64_t)per_second * TOKEN_BURST_SECONDS_MAX, UINT32_MAX));
     charge(p, &usage->deliveries, count * CLOCK_NS_PER_SEC / (uint64_t)per_second,
            END_USER_DELIVERIES);
@@ -98,9 +98,9 @@ bool end_user_is_busy(struct peer *p)
 {
     const struct end_user_usage *usage = usage_of(p);
 
-    return usage != NULL &&
-           max_of(token_bucket_debt_ns(&usage->cpu, p->shard->now_ns),
-                  token_bucket_debt_ns(&usage->deliveries, p->shard->now_ns)) > BUSY_DEBT_NS;
+    return usage != NULL && max_of(token_bucket_time_to_full_ns(&usage->cpu, p->shard->now_ns),
+                                   token_bucket_time_to_full_ns(&usage->deliveries,
+                                                                p->shard->now_ns)) > BUSY_USED_NS;
 }
 
 static uint64_t message_tokens(const struct end_user_usage *usage)

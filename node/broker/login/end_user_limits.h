@@ -6,8 +6,9 @@
  *     deliveries   max_deliveries_per_second, for the subscribers of its messages at this node
  *     messages     the default of max_messages_per_second; a configured limit is in login_rate_limit.h
  *
- * The first two are charged after the work. While one of them is overdrawn, the node neither processes the user's input
- * nor sends it stored messages. If more than END_USER_CONNECTIONS share a name, all rates grow in proportion.
+ * The first two are charged after the work, so they can run into a deficit. Until that is refilled, the node neither
+ * processes the user's input nor sends it stored messages. If more than END_USER_CONNECTIONS share a name, all rates
+ * grow in proportion.
  *
  * A burst can take 100 ms, which the other clients of the account must not wait for. So a user that has used a tenth of
  * one of these two is *busy*, and its connections take their turns in a separate flow (flows.h).

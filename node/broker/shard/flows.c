@@ -109,7 +109,7 @@ struct peer *flows_next(struct flows *flows)
         flow->is_listed = is_fresh || queue->oldest != NULL;
         if (!flow->is_listed)
             continue;
-        /* If no other flow waits, forgive the time that this one has overdrawn. */
+        /* If no other flow waits, cancel this one's deficit. */
         if (flows->fresh.first == NULL && flows->waiting.first == NULL)
             flow->left_ns = quantum_ns(flow);
         else if (flow->left_ns <= 0)

@@ -10,12 +10,12 @@
 #define CLIENT_NS_PER_BYTE 154 /* 6.5 MB/s, like nats-server's 10 ms for each read of 64 KiB */
 #define LINK_NS_PER_BYTE 10    /* 100 MB/s */
 #define MESSAGE_NS_MAX (5 * CLOCK_NS_PER_MS)
-#define DEBT_NS_MAX (40 * CLOCK_NS_PER_MS)
+#define DELAY_NS_MAX (40 * CLOCK_NS_PER_MS)
 
 /* Under memory pressure, the cost of a client's messages whose consumers all *lag*, which means that they have over
  * PACE_LAG_BYTES pending. A link does not pay it, because the messages of all other clients would wait too. */
 #define LAG_NS_PER_BYTE 1540 /* 650 kB/s */
-#define LAG_DEBT_NS_MAX (100 * CLOCK_NS_PER_MS)
+#define LAG_DELAY_NS_MAX (100 * CLOCK_NS_PER_MS)
 
 /* By default one end user cannot have this many subscriptions. */
 #define HIGH_FANOUT 1000
@@ -64,9 +64,9 @@ static uint64_t cost_ns(enum peer_type publisher, uint64_t bytes, uint32_t count
                   count * MESSAGE_NS_MAX);
 }
 
-bool pace_is_in_debt(const struct peer *p, uint64_t now_ns)
+bool pace_must_wait(const struct peer *p, uint64_t now_ns)
 {
-    return p->debt_until_ns > now_ns + PACE_FREE_DEBT_NS;
+    return p->delayed_until_ns > now_ns + PACE_TOLERANCE_NS;
 }
 
 bool pace_is_slowed(const struct peer *p)
@@ -74,14 +74,14 @@ bool pace_is_slowed(const struct peer *p)
     return p->shard->now_ns < p->slowed_until_ns;
 }
 
-static void add_debt(struct peer *p, uint64_t ns, uint64_t debt_ns_max)
+static void add_delay(struct peer *p, uint64_t ns, uint64_t delay_ns_max)
 {
     uint64_t now_ns = p->shard->now_ns;
-    uint64_t until_ns = max_of(p->debt_until_ns, now_ns);
+    uint64_t until_ns = max_of(p->delayed_until_ns, now_ns);
 
-    p->debt_until_ns = max_of(until_ns, min_of(until_ns + ns, now_ns + debt_ns_max));
-    if (pace_is_in_debt(p, now_ns) && !p->is_closing) {
-        p->slowed_until_ns = p->debt_until_ns + DEBT_NS_MAX;
+    p->delayed_until_ns = max_of(until_ns, min_of(until_ns + ns, now_ns + delay_ns_max));
+    if (pace_must_wait(p, now_ns) && !p->is_closing) {
+        p->slowed_until_ns = p->delayed_until_ns + DELAY_NS_MAX;
         peer_pause(p);
     }
 }
@@ -89,18 +89,18 @@ static void add_debt(struct peer *p, uint64_t ns, uint64_t debt_ns_max)
 /* Charges for one shard's report, as far as other reports about that batch have not done so. */
 static void charge_batch(struct peer *p, struct pace_batch *batch, const struct report *report)
 {
-    uint64_t debt_ns_max = DEBT_NS_MAX;
+    uint64_t delay_ns_max = DELAY_NS_MAX;
     uint64_t due_ns =
         min_of(batch->charged_ns + report->behind_ns, cost_ns(p->type, batch->bytes, batch->count));
 
     batch->unreported -= (uint32_t)min_of(batch->unreported, report->lagging_count);
     if (report->lagging_count > 0 && batch->unreported == 0) {
-        debt_ns_max = LAG_DEBT_NS_MAX;
+        delay_ns_max = LAG_DELAY_NS_MAX;
         due_ns = (uint64_t)batch->bytes * LAG_NS_PER_BYTE;
     }
-    due_ns = min_of(due_ns, debt_ns_max);
+    due_ns = min_of(due_ns, delay_ns_max);
     if (due_ns > batch->charged_ns) {
-        add_debt(p, due_ns - batch->charged_ns, debt_ns_max);
+        add_delay(p, due_ns - batch->charged_ns, delay_ns_max);
         batch->charged_ns = (uint32_t)due_ns;
     }
 }
@@ -113,7 +113,7 @@ static void handle_report(struct shard *shard, const struct report *report)
     if (p != NULL && batch->number == report->batch)
         charge_batch(p, batch, report);
     else if (p != NULL) /* the batch is forgotten, because the other shard is that late */
-        add_debt(p, report->behind_ns, DEBT_NS_MAX);
+        add_delay(p, report->behind_ns, DELAY_NS_MAX);
 }
 
 void pace_receive(struct shard *shard, struct bytes contents)

@@ -1,8 +1,8 @@
 /* pace: backpressure. docs/internals/overload.md has the rules.
  *
- * A *consumer* is a client, a link or an intake that gets a publisher's messages. Messages for consumers that are
- * behind cost their publisher time, and the runtime does not read from a publisher that owes more than
- * PACE_FREE_DEBT_NS. Only the passing of time pays that debt.
+ * A *consumer* is a client, a link or an intake that gets a publisher's messages. Each message for a consumer that is
+ * behind adds a *delay* to its publisher, and the runtime does not read from a publisher while its remaining delay
+ * exceeds PACE_TOLERANCE_NS. The delay runs out with time alone, even if the consumer catches up earlier.
  *
  *     pace_note_backlog()   for each consumer of a batch that has much pending output
  *     pace_note_sent()      for the messages of that batch that go to other shards
@@ -33,8 +33,8 @@ struct source;
 /* Under memory pressure, a consumer with more pending bytes *lags*. */
 #define PACE_LAG_BYTES ((size_t)1 << 20)
 
-/* The runtime checks paused publishers this often, so it can allow this much debt without lowering their rate. */
-#define PACE_FREE_DEBT_NS (10 * CLOCK_NS_PER_MS)
+/* The runtime checks paused publishers this often, so it can tolerate this much delay without lowering their rate. */
+#define PACE_TOLERANCE_NS (10 * CLOCK_NS_PER_MS)
 
 #define PACE_BATCHES 256 /* that a shard remembers */
 
@@ -102,11 +102,11 @@ void pace_end_batch(struct shard *shard, const struct source *from, struct pace_
 /* Handles the contents of a record of the kind SHARD_MESSAGES_PACE. */
 void pace_receive(struct shard *shard, struct bytes contents);
 
-/* Whether the pause of <p> has to go on, because it still owes too much. */
-bool pace_is_in_debt(const struct peer *p, uint64_t now_ns);
+/* Whether the pause of <p> has to go on, because its remaining delay exceeds PACE_TOLERANCE_NS. */
+bool pace_must_wait(const struct peer *p, uint64_t now_ns);
 
-/* Whether <p> was recently paused for its debt. The debt has a maximum, so messages are almost free until a charge
- * arrives. So the runtime reads such a publisher in small portions, and a client also awaits the other shards. */
+/* Whether <p> was recently paused for its delay. The delay has a maximum, so messages are almost free until a charge
+ * arrives. So the runtime reads such a publisher in small chunks, and a client also awaits the other shards. */
 bool pace_is_slowed(const struct peer *p);
 
 #endif

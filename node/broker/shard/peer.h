@@ -213,7 +213,7 @@ struct peer {
     struct traffic_sampler sampler;
     uint64_t receiver_cid;       /* cid of a recent receiver of its messages; 0: none */
     uint64_t unconfirmed_shards; /* that got its messages since peer_await_deliveries() */
-    uint64_t debt_until_ns;      /* when it will have paid for its messages: see pace.h */
+    uint64_t delayed_until_ns;   /* when its backpressure delay ends: see pace.h */
     uint64_t slowed_until_ns;    /* see pace_is_slowed() */
 
     uint64_t cid;
@@ -448,7 +448,7 @@ static inline bool peer_is_waiting(const struct peer *p)
     return p->waits != 0;
 }
 
-/* Asks the runtime not to read from the peer for now. It reads again when the rings to other shards, the peer's debt
+/* Asks the runtime not to read from the peer for now. It reads again when the rings to other shards, the peer's delay
  * (pace.h) and its limits as an end user allow it. */
 void peer_pause(struct peer *p);
 

@@ -4,9 +4,9 @@
 #include "lib/base/clock.h"
 
 #define WAKE_UP_NS 20000 /* what a successful poll saves */
-#define FORGIVEN_NS 500  /* for each wait without a poll: useless polls cost this much on average */
-#define DEBT_ALLOWED_NS 200000
-#define DEBT_MAX_NS 700000 /* if other processes take the CPU, one wait in 1,000 is a poll */
+#define DECAY_NS 500     /* for each wait without a poll: useless polls cost this much on average */
+#define WASTED_NS_ALLOWED 200000
+#define WASTED_NS_MAX 700000 /* if other processes take the CPU, one wait in 1,000 is a poll */
 
 bool polling_is_affordable(struct polling *polling, const struct system_dirs *dirs, uint64_t now_ns)
 {
@@ -17,31 +17,31 @@ bool polling_is_affordable(struct polling *polling, const struct system_dirs *di
     return polling->cpu_limit_milli == CGROUP_NO_LIMIT || polling->cpu_limit_milli >= 1000;
 }
 
-static void repay(uint64_t *debt_ns, uint64_t ns)
+static void reduce_waste(uint64_t *wasted_ns, uint64_t ns)
 {
-    *debt_ns -= ns < *debt_ns ? ns : *debt_ns;
+    *wasted_ns -= ns < *wasted_ns ? ns : *wasted_ns;
 }
 
 static void end_poll(struct polling *polling, uint64_t took_ns, bool has_found_work)
 {
-    uint64_t *debt_ns = &polling->debt_ns[polling->waits_left];
+    uint64_t *wasted_ns = &polling->wasted_ns[polling->waits_left];
 
     if (has_found_work && took_ns < 2 * POLLING_NS)
-        repay(debt_ns, WAKE_UP_NS);
+        reduce_waste(wasted_ns, WAKE_UP_NS);
     else
-        *debt_ns = *debt_ns + took_ns < DEBT_MAX_NS ? *debt_ns + took_ns : DEBT_MAX_NS;
+        *wasted_ns = *wasted_ns + took_ns < WASTED_NS_MAX ? *wasted_ns + took_ns : WASTED_NS_MAX;
     polling->spent_ns += took_ns < POLLING_NS ? took_ns : POLLING_NS;
     polling->begun_ns = 0;
 }
 
 static void begin_wait(struct polling *polling, uint64_t now_ns)
 {
-    uint64_t *debt_ns = &polling->debt_ns[--polling->waits_left];
+    uint64_t *wasted_ns = &polling->wasted_ns[--polling->waits_left];
 
-    if (*debt_ns < DEBT_ALLOWED_NS)
+    if (*wasted_ns < WASTED_NS_ALLOWED)
         polling->begun_ns = now_ns;
     else
-        repay(debt_ns, FORGIVEN_NS);
+        reduce_waste(wasted_ns, DECAY_NS);
 }
 
 bool polling_goes_on(struct polling *polling, const struct polling_turn *turn)

@@ -3,9 +3,10 @@
  * Waking a thread can take longer than a service needs to respond. So a request lets the shard poll during its next two
  * waits: for the response, and for the next request. Without requests it never polls.
  *
- * Polling must pay. Each of the two waits has a debt: a poll that finds nothing in time adds what it took, and one that
- * finds work repays what a wake-up would have cost. With too much debt the shard sleeps, and only tries now and then.
- * That happens with slow services, and if other processes need the CPU.
+ * Polling must save more time than it wastes, so each of the two waits counts its wasted time. A poll that finds
+ * nothing in time adds its duration, and one that finds work subtracts what a wake-up would have cost. Above a
+ * threshold the shard sleeps instead, and the count decays, so that it polls again now and then. That happens with slow
+ * services, and if other processes need the CPU.
  *
  * Threads  The shard's thread, except for <spent_ns>. */
 #ifndef NATTER_NODE_RUNTIME_LOOP_POLLING_H
@@ -24,7 +25,7 @@ struct polling {
     _Atomic uint64_t spent_ns; /* time of polls, which is not load; its reader resets it */
     uint64_t begun_ns;         /* of the current poll, or 0 */
     unsigned waits_left;
-    uint64_t debt_ns[POLLING_WAITS];
+    uint64_t wasted_ns[POLLING_WAITS];
     uint64_t cpu_limit_milli;  /* of the control group */
     uint64_t cpu_limit_due_ns; /* when to read that again */
 };

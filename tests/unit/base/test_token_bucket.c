@@ -45,16 +45,16 @@ Test(token_bucket, refused_take_costs_nothing)
     cr_expect_eq(take(0, 1), 0);
 }
 
-Test(token_bucket, overdraft_is_the_time_to_refill_what_was_reserved_beyond_the_burst)
+Test(token_bucket, deficit_is_the_time_to_refill_what_was_reserved_beyond_the_burst)
 {
     token_bucket_init(&bucket, 1000, 5);
-    cr_expect_eq(token_bucket_overdraft_ns(&bucket, START), 0);
+    cr_expect_eq(token_bucket_deficit_ns(&bucket, START), 0);
     token_bucket_reserve(&bucket, START, 5);
-    cr_expect_eq(token_bucket_overdraft_ns(&bucket, START), 0);
+    cr_expect_eq(token_bucket_deficit_ns(&bucket, START), 0);
     token_bucket_reserve(&bucket, START, 3);
-    cr_expect_eq(token_bucket_overdraft_ns(&bucket, START), 3 * MS);
-    cr_expect_eq(token_bucket_overdraft_ns(&bucket, START + MS), 2 * MS);
-    cr_expect_eq(token_bucket_overdraft_ns(&bucket, START + 4 * MS), 0);
+    cr_expect_eq(token_bucket_deficit_ns(&bucket, START), 3 * MS);
+    cr_expect_eq(token_bucket_deficit_ns(&bucket, START + MS), 2 * MS);
+    cr_expect_eq(token_bucket_deficit_ns(&bucket, START + 4 * MS), 0);
 }
 
 Test(token_bucket, returned_wait_is_exact)

@@ -435,18 +435,18 @@ void leave(struct client *c)
         fixture_carry();
 }
 
-unsigned take_debt_ms(struct peer *p)
+unsigned take_delay_ms(struct peer *p)
 {
-    uint64_t ns = p->debt_until_ns > fixture.now_ns ? p->debt_until_ns - fixture.now_ns : 0;
+    uint64_t ns = p->delayed_until_ns > fixture.now_ns ? p->delayed_until_ns - fixture.now_ns : 0;
 
-    p->debt_until_ns = p->slowed_until_ns = 0;
+    p->delayed_until_ns = p->slowed_until_ns = 0;
     p->is_paused = false;
     return (unsigned)((ns + CLOCK_NS_PER_MS / 2) / CLOCK_NS_PER_MS);
 }
 
 void release(struct client *c)
 {
-    take_debt_ms(&c->peer);
+    take_delay_ms(&c->peer);
 }
 
 /* --- input ------------------------------------------------------------------------------------ */

@@ -133,8 +133,8 @@ void pass(double seconds);
 /* Ends the pause of a client, as the runtime does after a moment. */
 void release(struct client *c);
 
-/* Returns the rounded milliseconds that <p> owes for its messages (pace.h), and cancels its debt and its pause. */
-unsigned take_debt_ms(struct peer *p);
+/* Returns the rounded milliseconds by which <p> is delayed (pace.h), and cancels its delay and its pause. */
+unsigned take_delay_ms(struct peer *p);
 
 /* --- for all peers, as fake_route.h needs it for routes --------------------------------------- */
 

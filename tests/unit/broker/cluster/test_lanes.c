@@ -522,5 +522,5 @@ Test(lanes, lane_is_charged_for_a_subscriber_that_is_behind)
     fixture.options.max_pending = 2 << 20;
     for (int i = 0; i < 7; i++)
         fake_route_sayf(lane, "RMSG $G in 290000\r\n%s\r\n", large('x', 290000));
-    cr_expect_eq(take_debt_ms(&lane->route->peer), 3);
+    cr_expect_eq(take_delay_ms(&lane->route->peer), 3);
 }

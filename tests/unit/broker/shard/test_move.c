@@ -145,7 +145,7 @@ Test(move, queue_group_keeps_all_members)
     cr_expect_eq(total, 120);
 }
 
-Test(move, publisher_keeps_its_debt_on_the_new_shard)
+Test(move, publisher_keeps_its_delay_on_the_new_shard)
 {
     struct client *slow = join(1);
     struct client *from = join(0);
@@ -156,7 +156,7 @@ Test(move, publisher_keeps_its_debt_on_the_new_shard)
         say_large(from, "foo", 'x', 100000);
     move(from, 1);
     say_large(from, "foo", 'x', 100000);
-    cr_expect_eq(take_debt_ms(&from->peer), 10);
+    cr_expect_eq(take_delay_ms(&from->peer), 10);
 }
 
 /* If any allocation fails, the client must stay completely on its shard. */

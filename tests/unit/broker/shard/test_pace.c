@@ -54,7 +54,7 @@ static void set_memory(struct shard_memory memory)
         fixture.shards[i]->memory = memory;
 }
 
-/* Returns the milliseconds that a client owes for <count> messages of 13 kB, which cost 2 ms each at 6.5 MB/s. */
+/* Returns a client's delay in milliseconds for <count> messages of 13 kB, which cost 2 ms each at 6.5 MB/s. */
 static unsigned cost_ms(unsigned shard, const char *subject, int count)
 {
     struct client *from = join(shard);
@@ -62,7 +62,7 @@ static unsigned cost_ms(unsigned shard, const char *subject, int count)
 
     for (int i = 0; i < count; i++)
         say_large(from, subject, 'x', 13000);
-    ms = take_debt_ms(&from->peer);
+    ms = take_delay_ms(&from->peer);
     leave(from);
     return ms;
 }
@@ -116,11 +116,11 @@ Test(pace, route_is_only_behind_for_the_account_that_has_filled_it)
     client_join(from, broker_account(&fixture.broker, bytes_of_str("OTHER")));
     for (int i = 0; i < 7; i++)
         say_large(from, "far", 'x', MB);
-    cr_expect_gt(take_debt_ms(&from->peer), 0);
+    cr_expect_gt(take_delay_ms(&from->peer), 0);
     expect_cost_on_each_shard("far", 0);
 }
 
-/* --- what a publisher owes -------------------------------------------------------------------- */
+/* --- a publisher's delay ---------------------------------------------------------------------- */
 
 Test(pace, consumer_that_keeps_up_does_not_end_the_backpressure)
 {
@@ -166,7 +166,7 @@ Test(pace, only_messages_for_the_slow_member_of_a_queue_group_are_charged)
         say_bytes(from, buffer_bytes(&text));
         buffer_fini(&text);
     }
-    ms = take_debt_ms(&from->peer);
+    ms = take_delay_ms(&from->peer);
     cr_expect(ms > 10 && ms < 21, "%u ms; all messages would cost 31", ms);
 }
 
@@ -178,7 +178,7 @@ Test(pace, message_costs_5_ms_and_a_pause_lasts_40_ms_at_most)
     fill("foo", 6);
     say_large(from, "foo", 'x', MB);
     cr_expect_not(from->peer.is_paused);
-    cr_expect_eq(take_debt_ms(&from->peer), 5);
+    cr_expect_eq(take_delay_ms(&from->peer), 5);
     cr_expect_eq(cost_ms(0, "foo", 50), 40);
 }
 
@@ -206,9 +206,9 @@ Test(pace, only_time_ends_a_pause)
         say_large(from, "foo", 'x', 13000);
     cr_expect(from->peer.is_paused);
     leave(slow);
-    cr_expect(pace_is_in_debt(&from->peer, fixture.now_ns));
+    cr_expect(pace_must_wait(&from->peer, fixture.now_ns));
     pass(0.011);
-    cr_expect_not(pace_is_in_debt(&from->peer, fixture.now_ns));
+    cr_expect_not(pace_must_wait(&from->peer, fixture.now_ns));
 }
 
 Test(pace, paused_client_does_not_run_ahead_of_another_shard_but_a_link_does)
@@ -237,11 +237,11 @@ Test(pace, link_may_send_100_mb_per_second_to_a_subscriber_that_is_behind)
     consumer(1, "foo");
     fill("foo", 6);
     fake_route_sayf(b, "RMSG $G foo 300000\r\n%s\r\n", large('x', 300000));
-    cr_expect_eq(take_debt_ms(&b->route->peer), 3);
+    cr_expect_eq(take_delay_ms(&b->route->peer), 3);
     fake_leaf_say(leaf, "LMSG foo 300000\r\n");
     fake_leaf_say(leaf, large('x', 300000));
     fake_leaf_say(leaf, "\r\n");
-    cr_expect_eq(take_debt_ms(&leaf->peer), 3);
+    cr_expect_eq(take_delay_ms(&leaf->peer), 3);
 }
 
 Test(pace, link_does_not_wait_for_another_link)
@@ -249,7 +249,7 @@ Test(pace, link_does_not_wait_for_another_link)
     leaf_consumer("foo");
     fill("foo", 6);
     fake_route_sayf(b, "RMSG $G foo 900000\r\n%s\r\n", large('x', 900000));
-    cr_expect_eq(take_debt_ms(&b->route->peer), 0);
+    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
 }
 
 /* --- who slows down nobody -------------------------------------------------------------------- */
@@ -315,7 +315,7 @@ Test(pace, under_memory_pressure_a_link_does_not_wait_for_consumers_that_lag)
     fill("foo", 2);
     set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
     fake_route_sayf(b, "RMSG $G foo 13000\r\n%s\r\n", large('x', 13000));
-    cr_expect_eq(take_debt_ms(&b->route->peer), 0);
+    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
 }
 
 Test(pace, under_memory_pressure_a_fast_subscriber_on_any_shard_keeps_its_feed)
