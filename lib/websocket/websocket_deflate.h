@@ -43,7 +43,7 @@ uint64_t websocket_deflated_bytes(void);
 
 /* --- inflating --------------------------------------------------------------------------------- */
 
-/* Input is read in small portions, because crafted input takes long to inflate even if it produces nothing. */
+/* Input is read in small chunks, because crafted input takes long to inflate even if it produces nothing. */
 #define WEBSOCKET_INFLATER_INPUT_BYTES 4096
 #define WEBSOCKET_INFLATER_BYTES ((size_t)44 << 10) /* with zlib's state and window */
 

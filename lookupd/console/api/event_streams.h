@@ -1,6 +1,6 @@
 /* event_streams: the readers of /events.
  *
- *     GET /events --> behind: sends stored events in portions --> live: sends each event as it happens
+ *     GET /events --> behind: sends stored events in chunks --> live: sends each event as it happens
  *
  * Ownership  A reader is freed when its connection closes.
  * Threads    The registry's thread.

@@ -60,7 +60,7 @@ bool client_hold_value(struct client *client, enum hold_request request, struct 
  * messages, even if no subject has a history. */
 void client_catch_up(struct client *client);
 
-/* Sends the next portion of stored messages now, if the outbox has room, and returns whether more are left. With
+/* Sends the next chunk of stored messages now, if the outbox has room, and returns whether more are left. With
  * <is_urgent>, it does so even while other clients queue for theirs. No batch may be pending. May close the client. */
 bool client_send_stored(struct client *client, bool is_urgent);
 

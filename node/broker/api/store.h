@@ -264,7 +264,7 @@ void revocation_apply(struct shard *shard);
 
 struct store_link_view {
     const char *name;
-    size_t portion_bytes; /* to send at LINK_HAS_ROOM */
+    size_t chunk_bytes; /* to send at LINK_HAS_ROOM */
     bool has_headers;
     bool is_restricted; /* one of the two nodes has cluster.permissions */
 };

@@ -85,7 +85,7 @@ struct store_link_view store_link_view(struct link *link)
     const struct route *route = route_of(p);
 
     return (struct store_link_view){.name = p->kind->name_of(p),
-                                    .portion_bytes = link_portion_bytes(link),
+                                    .chunk_bytes = link_chunk_bytes(link),
                                     .has_headers = p->headers,
                                     .is_restricted = route != NULL &&
                                                      route_permissions_concern(p->shard, route)};

@@ -11,9 +11,9 @@
 
 #include <stdio.h>
 
-/* An overdraft that its client does not read delays the next one, by 0.1 s for a portion of the usual size. */
-#define OVERDRAFT_NS_PER_BYTE 1500
-#define OVERDRAFT_NS_MAX (2 * CLOCK_NS_PER_SEC)
+/* An overcommit that its client does not read delays the next one, by 0.1 s for a chunk of the usual size. */
+#define OVERCOMMIT_NS_PER_BYTE 1500
+#define OVERCOMMIT_NS_MAX (2 * CLOCK_NS_PER_SEC)
 
 #define SLOW_READER_NS (250 * CLOCK_NS_PER_MS) /* for which its socket was full */
 
@@ -21,7 +21,7 @@
 
 uint64_t stored_queue_due_ns(const struct shard *shard)
 {
-    return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.overdraft_due_ns;
+    return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.overcommit_due_ns;
 }
 
 /* Sets how much of the allowance the client uses. */
@@ -29,16 +29,16 @@ static void set_charge(struct waiting *w, size_t bytes)
 {
     struct refill_allowance *refills = &w->shard->refills;
 
-    if (bytes > w->portion.charged_bytes && refills->bytes >= refills->bytes_max) {
-        refills->overdraft = &w->portion;
-        refills->overdraft_due_ns =
-            w->shard->now_ns + min_of(bytes * OVERDRAFT_NS_PER_BYTE, OVERDRAFT_NS_MAX);
-    } else if (bytes == 0 && refills->overdraft == &w->portion) {
-        refills->overdraft = NULL;
-        refills->overdraft_due_ns = 0;
+    if (bytes > w->chunk.charged_bytes && refills->bytes >= refills->bytes_max) {
+        refills->overcommit = &w->chunk;
+        refills->overcommit_due_ns =
+            w->shard->now_ns + min_of(bytes * OVERCOMMIT_NS_PER_BYTE, OVERCOMMIT_NS_MAX);
+    } else if (bytes == 0 && refills->overcommit == &w->chunk) {
+        refills->overcommit = NULL;
+        refills->overcommit_due_ns = 0;
     }
-    refills->bytes += bytes - w->portion.charged_bytes;
-    w->portion.charged_bytes = bytes;
+    refills->bytes += bytes - w->chunk.charged_bytes;
+    w->chunk.charged_bytes = bytes;
 }
 
 static bool reads_slowly(const struct client *c)
@@ -49,7 +49,7 @@ static bool reads_slowly(const struct client *c)
 /* Whether the client must wait for the allowance. A slow reader also yields to the clients in the queue. */
 static bool lacks_allowance(const struct client *c)
 {
-    const struct stored_portion *next = c->peer.shard->refills.oldest;
+    const struct stored_chunk *next = c->peer.shard->refills.oldest;
 
     return c->peer.shard->now_ns < stored_queue_due_ns(c->peer.shard) ||
            (reads_slowly(c) && next != NULL && next->client != c);
@@ -57,30 +57,30 @@ static bool lacks_allowance(const struct client *c)
 
 static void join_refill_queue(struct client *c)
 {
-    struct stored_portion *portion = &c->waiting->portion;
+    struct stored_chunk *chunk = &c->waiting->chunk;
 
-    /* The write that completes its last portion will ask again. */
-    if (portion->is_queued || portion->charged_bytes > 0)
+    /* The write that completes its last chunk will ask again. */
+    if (chunk->is_queued || chunk->charged_bytes > 0)
         return;
-    portion->is_queued = true;
-    portion->client = c;
+    chunk->is_queued = true;
+    chunk->client = c;
     if (!reads_slowly(c))
-        QUEUE_ADD_FRONT(&c->peer.shard->refills, portion);
+        QUEUE_ADD_FRONT(&c->peer.shard->refills, chunk);
     else
-        QUEUE_ADD(&c->peer.shard->refills, portion);
+        QUEUE_ADD(&c->peer.shard->refills, chunk);
 }
 
 static void leave_refill_queue(struct waiting *w)
 {
-    if (w->portion.is_queued)
-        QUEUE_REMOVE(&w->shard->refills, &w->portion);
-    w->portion.is_queued = false;
+    if (w->chunk.is_queued)
+        QUEUE_REMOVE(&w->shard->refills, &w->chunk);
+    w->chunk.is_queued = false;
 }
 
 /* Removes the client from the timers and the allowance of w->shard. */
 static void cancel_refills(struct waiting *w)
 {
-    timers_cancel(&w->shard->timers, &w->portion.deadline.timer);
+    timers_cancel(&w->shard->timers, &w->chunk.deadline.timer);
     leave_refill_queue(w);
     set_charge(w, 0);
 }
@@ -178,22 +178,22 @@ bool sub_interest_accepts(const struct sub_interest *interest, struct bytes subj
     return accepts;
 }
 
-/* --- portions --------------------------------------------------------------------------------- */
+/* --- chunks ----------------------------------------------------------------------------------- */
 
-static void on_portion_due(struct deadline *deadline, uint64_t now_ns)
+static void on_chunk_due(struct deadline *deadline, uint64_t now_ns)
 {
     (void)now_ns;
-    peer_refill(&((struct stored_portion *)deadline)->client->peer, REFILL_SOME);
+    peer_refill(&((struct stored_chunk *)deadline)->client->peer, REFILL_SOME);
 }
 
 static void refill_in(struct client *c, uint64_t wait_ns)
 {
-    struct stored_portion *portion = &c->waiting->portion;
+    struct stored_chunk *chunk = &c->waiting->chunk;
     struct shard *shard = c->peer.shard;
 
-    portion->deadline.act = on_portion_due;
-    portion->client = c;
-    if (!timers_set(&shard->timers, &portion->deadline.timer, shard->now_ns + wait_ns + 1))
+    chunk->deadline.act = on_chunk_due;
+    chunk->client = c;
+    if (!timers_set(&shard->timers, &chunk->deadline.timer, shard->now_ns + wait_ns + 1))
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
@@ -205,7 +205,7 @@ void client_ask_for_refill(struct client *c)
 void stored_follow_client(struct client *c)
 {
     struct waiting *w = c->waiting;
-    bool awaits_refill = timer_is_set(&w->portion.deadline.timer) || w->portion.is_queued;
+    bool awaits_refill = timer_is_set(&w->chunk.deadline.timer) || w->chunk.is_queued;
 
     if (w->shard == c->peer.shard)
         return;
@@ -216,46 +216,46 @@ void stored_follow_client(struct client *c)
 
 bool client_has_room(const struct client *c)
 {
-    const struct stored_portion *portion = &c->waiting->portion;
+    const struct stored_chunk *chunk = &c->waiting->chunk;
 
-    return c->peer.outbox.pending < portion->pending_max && portion->ending == NULL &&
-           !portion->has_failed && !c->peer.is_closing;
+    return c->peer.outbox.pending < chunk->pending_max && chunk->ending == NULL &&
+           !chunk->has_failed && !c->peer.is_closing;
 }
 
 void subscription_send_stored(struct subscription *sub, struct outgoing message,
                               const struct headers_field *added)
 {
     struct client *c = client_of(sub->peer);
-    struct stored_portion *portion = &c->waiting->portion;
+    struct stored_chunk *chunk = &c->waiting->chunk;
     bool ended_soon = subscription_ends_soon(sub);
 
-    if (subscription_is_exhausted(sub) || portion->has_failed)
+    if (subscription_is_exhausted(sub) || chunk->has_failed)
         return;
     message.is_stored = true;
-    portion->has_failed = !subscriber_send(
+    chunk->has_failed = !subscriber_send(
         sub, &message, c->peer.headers || c->peer.kind->format != NULL ? added : NULL);
     if (subscription_is_exhausted(sub) || ended_soon != subscription_ends_soon(sub))
-        portion->ending = sub;
+        chunk->ending = sub;
 }
 
-/* Returns the size of the outbox at which this portion ends. Live messages of other subscriptions may keep the outbox
- * full. A portion is then added on top whenever the last one has been written, so stored messages do not starve. */
-static size_t find_portion_end(const struct client *c)
+/* Returns the size of the outbox at which this chunk ends. Live messages of other subscriptions may keep the outbox
+ * full. A chunk is then added on top whenever the last one has been written, so stored messages do not starve. */
+static size_t find_chunk_end(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;
     size_t end = STORED_READY_BYTES;
 
-    if (c->peer.outbox.pending >= end && waiting_portion_is_due(c, c->waiting->portion.mark))
+    if (c->peer.outbox.pending >= end && waiting_chunk_is_due(c, c->waiting->chunk.mark))
         end += c->peer.outbox.pending;
     return end < half ? end : half;
 }
 
 #define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
 
-/* Lets the store send a portion. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
+/* Lets the store send a chunk. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
  * An end user is charged for the time, and so cannot keep the shard busy by asking again and again. */
-static uint64_t send_portion(struct client *c)
+static uint64_t send_chunk(struct client *c)
 {
     size_t pending = c->peer.outbox.pending;
     bool is_measured = end_user_begin_work(&c->peer);
@@ -265,31 +265,30 @@ static uint64_t send_portion(struct client *c)
     wait_ns = store_callbacks->refill(c);
     if (is_measured)
         end_user_end_work(&c->peer);
-    if (c->peer.outbox.pending > pending && c->waiting->portion.pending_max > 0) {
-        c->waiting->portion.mark = waiting_mark_outbox(c);
-        set_charge(c->waiting,
-                   c->waiting->portion.charged_bytes + c->peer.outbox.pending - pending);
+    if (c->peer.outbox.pending > pending && c->waiting->chunk.pending_max > 0) {
+        c->waiting->chunk.mark = waiting_mark_outbox(c);
+        set_charge(c->waiting, c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending);
     }
     return wait_ns;
 }
 
 bool stored_is_unwritten(const struct client *c)
 {
-    return c->waiting != NULL && c->waiting->portion.charged_bytes > 0;
+    return c->waiting != NULL && c->waiting->chunk.charged_bytes > 0;
 }
 
 bool stored_refill(struct client *c, bool is_urgent)
 {
-    struct stored_portion *portion = &c->waiting->portion;
+    struct stored_chunk *chunk = &c->waiting->chunk;
     struct shard *shard = c->peer.shard;
     uint64_t throttled_ns;
     uint64_t wait_ns;
     bool must_queue;
 
-    if (portion->charged_bytes > 0) { /* return the written bytes to the allowance */
-        set_charge(c->waiting, waiting_portion_is_due(c, portion->mark)
+    if (chunk->charged_bytes > 0) { /* return the written bytes to the allowance */
+        set_charge(c->waiting, waiting_chunk_is_due(c, chunk->mark)
                                    ? 0
-                                   : min_of(portion->charged_bytes, c->peer.outbox.pending));
+                                   : min_of(chunk->charged_bytes, c->peer.outbox.pending));
     }
     must_queue = !is_urgent && lacks_allowance(c);
     if (!must_queue)
@@ -297,14 +296,14 @@ bool stored_refill(struct client *c, bool is_urgent)
     if (!stored_knows(c) || c->peer.is_closing)
         return false;
     throttled_ns = end_user_wait_ns(&c->peer, shard->now_ns);
-    portion->pending_max = throttled_ns > 0 || must_queue ? 0 : find_portion_end(c);
+    chunk->pending_max = throttled_ns > 0 || must_queue ? 0 : find_chunk_end(c);
     do {
-        portion->ending = NULL;
-        wait_ns = shard->broker->is_joining ? JOINING_RETRY_NS : send_portion(c);
-        if (portion->ending != NULL)
-            subscriber_note_delivered(portion->ending, false);
-    } while (portion->ending != NULL && stored_knows(c) && !shard->step.is_over);
-    if (portion->has_failed)
+        chunk->ending = NULL;
+        wait_ns = shard->broker->is_joining ? JOINING_RETRY_NS : send_chunk(c);
+        if (chunk->ending != NULL)
+            subscriber_note_delivered(chunk->ending, false);
+    } while (chunk->ending != NULL && stored_knows(c) && !shard->step.is_over);
+    if (chunk->has_failed)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
     else if (wait_ns == 0 && must_queue)
         join_refill_queue(c);

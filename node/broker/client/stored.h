@@ -1,14 +1,14 @@
-/* stored: lets the store (api/store.h) send to a client in portions, as fast as the client reads.
+/* stored: lets the store (api/store.h) send to a client in chunks, as fast as the client reads.
  *
  * A new subscription may match more stored messages than its outbox can take. So after each write, stored_refill() sets
  * a limit for the outbox, and calls the store. The store calls subscription_send_stored() as long as client_has_room().
- * These messages are one *portion*. Live messages for the subscription wait meanwhile (waiting.h). If the outbox stays
- * empty, no write will follow, so a timer asks for the next portion.
+ * These messages are one *chunk*. Live messages for the subscription wait meanwhile (waiting.h). If the outbox stays
+ * empty, no write will follow, so a timer asks for the next chunk.
  *
- * Each client gets its own copy of a portion, and after a partition thousands of clients catch up at once. The
- * unwritten portions of a shard therefore share an *allowance*, which the runtime derives from the free memory. Clients
+ * Each client gets its own copy of a chunk, and after a partition thousands of clients catch up at once. The
+ * unwritten chunks of a shard therefore share an *allowance*, which the runtime derives from the free memory. Clients
  * queue while it is used up. Fast readers go to the front, so a new subscriber does not wait for all slow readers. One
- * portion at a time may exceed the allowance. Thanks to this *overdraft*, stalled clients cannot stop the others.
+ * chunk at a time may exceed the allowance. Thanks to this *overcommit*, stalled clients cannot stop the others.
  *
  * A *reader* is a client that catches up with history messages. It also gets *notices* from the node, for example "gap"
  * if messages are missing, and "live" after the last stored one. A *retained* value is one that was published with the
@@ -23,7 +23,7 @@
 #include "node/broker/api/store.h"
 #include "node/broker/client/client.h"
 
-/* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in portions of this
+/* Stored messages move to the outbox until it has this many bytes. If it never has fewer, they come in chunks of this
  * size. */
 #define STORED_READY_BYTES ((size_t)64 << 10)
 
@@ -46,7 +46,7 @@ void stored_forget(struct client *c, const struct subscription *sub);
 /* Sends a NATS client one of the node's own messages for a reader. <id> may be empty. */
 void stored_send_notice(struct client *c, struct bytes sid, struct bytes id, struct bytes text);
 
-/* Returns when the allowance permits the next portion, on the clock of shard->now_ns. */
+/* Returns when the allowance permits the next chunk, on the clock of shard->now_ns. */
 uint64_t stored_queue_due_ns(const struct shard *shard);
 
 /* Refills the clients that wait for the allowance, as far as it reaches. No batch may be pending. */
@@ -54,8 +54,8 @@ void stored_serve_queue(struct shard *shard);
 
 /* The rest needs c->waiting. */
 
-/* Sends the next portion. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
- * client. With <is_urgent>, the portion does not wait for the allowance. Returns whether the store has more. */
+/* Sends the next chunk. Removes subscriptions that reach their maximum, so no batch may be pending. May close the
+ * client. With <is_urgent>, the chunk does not wait for the allowance. Returns whether the store has more. */
 bool stored_refill(struct client *c, bool is_urgent);
 
 /* Whether the outbox has stored messages. */

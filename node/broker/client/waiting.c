@@ -17,7 +17,7 @@
 /* A message that was sent keeps at most this much room for the next one of its subject. */
 #define SPARE_BYTES_MAX 1024
 
-/* More messages do not fit into the last portion for a closing client. Entries without a message count, too. */
+/* More messages do not fit into the last chunk for a closing client. Entries without a message count, too. */
 #define LAST_ENTRIES_MAX (WAITING_PASS_BYTES / (sizeof "MSG a 1 0\r\n\r\n" - 1))
 
 /* A message as the client will receive it. With `every`, the entry stays after its message was sent: it then times the
@@ -653,7 +653,7 @@ static void flush_entry(struct client *c, struct waiting_queue *q)
     remove_entry(q, e);
 }
 
-/* Gives a closing client a last portion of its waiting messages, without regard to `every`. */
+/* Gives a closing client a last chunk of its waiting messages, without regard to `every`. */
 static void send_last(struct client *c)
 {
     size_t room = within_max_pending(c, WAITING_PASS_BYTES);
@@ -676,7 +676,7 @@ uint64_t waiting_mark_outbox(const struct client *c)
     return c->peer.out_bytes + c->peer.out_msgs * (sizeof "MSG a 1 0\r\n\r\n" - 1);
 }
 
-bool waiting_portion_is_due(const struct client *c, uint64_t mark)
+bool waiting_chunk_is_due(const struct client *c, uint64_t mark)
 {
     return c->peer.outbox.pending <= waiting_mark_outbox(c) - mark &&
            c->peer.outbox.pending < client_pending_max(c) / 2;
@@ -693,7 +693,7 @@ void waiting_refill(struct client *c, enum refill how)
         send_last(c);
         return;
     }
-    if (w->oldest == NULL || !waiting_portion_is_due(c, w->refilled_bytes))
+    if (w->oldest == NULL || !waiting_chunk_is_due(c, w->refilled_bytes))
         return;
     while (w->oldest != NULL && !c->peer.is_closing &&
            c->peer.outbox.pending - before < within_max_pending(c, WAITING_READY_BYTES) / 2) {

@@ -50,26 +50,26 @@ struct waiting_queue;
  * So a fast subscriber loses nothing in a short burst. */
 #define WAITING_PASS_BYTES ((size_t)256 << 10)
 
-/* The kernel holds about this much that it cannot send. Once messages wait, they move to the outbox in portions of half
+/* The kernel holds about this much that it cannot send. Once messages wait, they move to the outbox in chunks of half
  * this size. */
 #define WAITING_READY_BYTES ((size_t)16 << 10)
 
 /* Belongs to stored.c. */
-struct stored_portion {
-    struct deadline deadline; /* first; set if no write will ask for the next portion */
+struct stored_chunk {
+    struct deadline deadline; /* first; set if no write will ask for the next chunk */
     struct client *client;
-    size_t pending_max;           /* of the outbox */
-    uint64_t mark;                /* its end: see waiting_mark_outbox() */
-    struct subscription *ending;  /* has reached its maximum, or has come near it */
-    struct stored_portion *older; /* in the shard's struct refill_allowance, if <is_queued> */
-    struct stored_portion *newer;
+    size_t pending_max;          /* of the outbox */
+    uint64_t mark;               /* its end: see waiting_mark_outbox() */
+    struct subscription *ending; /* has reached its maximum, or has come near it */
+    struct stored_chunk *older;  /* in the shard's struct refill_allowance, if <is_queued> */
+    struct stored_chunk *newer;
     size_t charged_bytes; /* its part of that allowance */
     bool is_queued;
     bool has_failed;
 };
 
 struct waiting {
-    struct stored_portion portion;
+    struct stored_chunk chunk;
     struct table subs; /* struct sub_state, by subscription */
     /* the queues with messages to send, in the order of their turns */
     struct waiting_queue *oldest;
@@ -82,7 +82,7 @@ struct waiting {
     bool has_new_user;                 /* its permissions may deny messages that already wait */
     bool is_broken;                    /* the outbox ends with an incomplete message */
     uint64_t dropped;                  /* messages so far */
-    uint64_t refilled_bytes;           /* where the last portion ends: see waiting_mark_outbox() */
+    uint64_t refilled_bytes;           /* where the last chunk ends: see waiting_mark_outbox() */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
     /* The job for which a client with publish_acks waits. These are here to keep struct client small. */
@@ -132,12 +132,12 @@ void waiting_add(struct client *c, const struct waiting_messages *what);
  * REFILL_LAST ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
 void waiting_refill(struct client *c, enum refill how);
 
-/* Returns the current position in the client's stream of output, for waiting_portion_is_due(). */
+/* Returns the current position in the client's stream of output, for waiting_chunk_is_due(). */
 uint64_t waiting_mark_outbox(const struct client *c);
 
-/* Whether the next portion is due, because the last one, which ends at <mark>, has been written. The outbox may never
+/* Whether the next chunk is due, because the last one, which ends at <mark>, has been written. The outbox may never
  * become empty, if other messages come as fast as the client reads. */
-bool waiting_portion_is_due(const struct client *c, uint64_t mark);
+bool waiting_chunk_is_due(const struct client *c, uint64_t mark);
 
 /* Lets all messages for <sub> wait until waiting_resume() has been called as often. <number> is for
  * waiting_came_before(); 0 if no older message can arrive any more. False when out of memory. */

@@ -182,7 +182,7 @@ void link_tell_store(struct link *link, enum link_event event)
     store_callbacks->on_link(link, event);
 }
 
-size_t link_portion_bytes(const struct link *link)
+size_t link_chunk_bytes(const struct link *link)
 {
     return min_of(peer_max_pending(&link->peer) / 4 + 1, LINK_READY_BYTES / 2);
 }
@@ -194,8 +194,7 @@ void link_offer_room(struct link *link, bool others_wait)
 
     if (!store->wants_room || pending >= LINK_READY_BYTES)
         return;
-    store->has_had_room =
-        pending < link_portion_bytes(link) || (others_wait && !store->has_had_room);
+    store->has_had_room = pending < link_chunk_bytes(link) || (others_wait && !store->has_had_room);
     store->wants_room = !store->has_had_room;
     if (store->has_had_room)
         link_tell_store(link, LINK_HAS_ROOM);

@@ -175,7 +175,7 @@ void link_tell_store(struct link *link, enum link_event event);
 void link_offer_room(struct link *link, bool others_wait);
 
 /* Returns how much the store may send at once. It leaves room for messages. */
-size_t link_portion_bytes(const struct link *link);
+size_t link_chunk_bytes(const struct link *link);
 
 /* Returns how many messages the last LVER still covers, including the one that has just arrived. */
 static inline uint64_t link_stamps_left(const struct link *link)

@@ -34,7 +34,7 @@ struct broker;
 struct closed_clients;
 struct delivery;
 struct route;
-struct stored_portion;
+struct stored_chunk;
 struct traffic;
 struct waiting_entry;
 
@@ -71,12 +71,12 @@ struct verify_callbacks {
 
 /* Limits the stored messages that wait in the outboxes of a shard: see client/stored.h. */
 struct refill_allowance {
-    size_t bytes;                  /* of the portions that have not been written yet */
-    size_t bytes_max;              /* set by the runtime in each turn; SIZE_MAX: no limit */
-    struct stored_portion *oldest; /* the clients that wait for the allowance */
-    struct stored_portion *newest;
-    const struct stored_portion *overdraft; /* the last portion beyond <bytes_max>, or NULL */
-    uint64_t overdraft_due_ns;              /* when the next such portion may be sent */
+    size_t bytes;                /* of the chunks that have not been written yet */
+    size_t bytes_max;            /* set by the runtime in each turn; SIZE_MAX: no limit */
+    struct stored_chunk *oldest; /* the clients that wait for the allowance */
+    struct stored_chunk *newest;
+    const struct stored_chunk *overcommit; /* the last chunk beyond <bytes_max>, or NULL */
+    uint64_t overcommit_due_ns;            /* when the next such chunk may be sent */
 };
 
 /* The node's memory, as the runtime last measured it. Zeroed: there is no limit. */

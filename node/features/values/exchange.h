@@ -39,7 +39,7 @@ struct partner {
     bool has_missed_line;
 };
 
-/* The state of the answer to a WANT, which is sent in portions. */
+/* The state of the answer to a WANT, which is sent in chunks. */
 struct transfer {
     struct version_vector has; /* what the other node has, or does not want */
     struct entry_key after;    /* the last entry that was looked at */
@@ -154,7 +154,7 @@ enum status transfer_on_want(struct exchange *x, struct bytes words);
 /* Returns whether <x> has anything to send. Needs the lock. */
 bool transfer_is_due(const struct exchange *x);
 
-/* Sends one portion of the exchanges that have something. */
+/* Sends one chunk of the exchanges that have something. */
 void transfer_send(struct partner *partner);
 
 void transfer_end(struct transfer *transfer);

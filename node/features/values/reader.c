@@ -383,7 +383,7 @@ static bool seek_reader(struct reader *reader)
 /* --- behind ----------------------------------------------------------------------------------- */
 
 /* One refill. */
-struct portion {
+struct chunk {
     struct reader *reader;
     uint64_t visits;
     uint64_t now_ns;
@@ -394,39 +394,39 @@ struct portion {
 
 static bool add_interest_to_scan(const struct sub_interest *interest, void *arg)
 {
-    struct portion *p = arg;
+    struct chunk *chunk = arg;
 
-    scan_add_pattern(&p->scan, interest->pattern);
+    scan_add_pattern(&chunk->scan, interest->pattern);
     return false;
 }
 
-/* A visitor for client_find_interest(): finds the subscription of this reader that receives p->subject. */
+/* A visitor for client_find_interest(): finds the subscription of this reader that receives chunk->subject. */
 static bool interest_wants(const struct sub_interest *interest, void *arg)
 {
-    struct portion *p = arg;
+    struct chunk *chunk = arg;
 
-    p->visits++;
-    if (!subject_matches(interest->pattern, subject_name(p->subject)) ||
-        reader_find(p->reader->owner, interest->sub) != p->reader ||
-        !sub_interest_accepts(interest, subject_name(p->subject), &p->visits))
+    chunk->visits++;
+    if (!subject_matches(interest->pattern, subject_name(chunk->subject)) ||
+        reader_find(chunk->reader->owner, interest->sub) != chunk->reader ||
+        !sub_interest_accepts(interest, subject_name(chunk->subject), &chunk->visits))
         return false;
-    p->sub = interest->sub;
+    chunk->sub = interest->sub;
     return true;
 }
 
 /* Whether the reader lacks this message, and would receive it. */
-static bool lacks(struct portion *p, const struct subject *s, uint32_t sequence_id,
+static bool lacks(struct chunk *chunk, const struct subject *s, uint32_t sequence_id,
                   uint64_t time_ns)
 {
-    if (time_ns <= version_vector_time(&p->reader->position, sequence_id))
+    if (time_ns <= version_vector_time(&chunk->reader->position, sequence_id))
         return false;
-    if (s != p->subject) {
-        p->subject = s;
-        p->sub = NULL;
-        find_interest(p->reader, interest_wants, p);
+    if (s != chunk->subject) {
+        chunk->subject = s;
+        chunk->sub = NULL;
+        find_interest(chunk->reader, interest_wants, chunk);
     }
-    p->scan.hits += p->sub != NULL;
-    return p->sub != NULL;
+    chunk->scan.hits += chunk->sub != NULL;
+    return chunk->sub != NULL;
 }
 
 /* Whether the reader has had each message that was removed, whatever its subject. */
@@ -443,13 +443,13 @@ static bool is_past_all_tombstones(const struct reader *reader)
     return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= reader->position.default_ns;
 }
 
-/* Checks whether a message that the reader lacks was removed since the last check. The portion's visits may run out
+/* Checks whether a message that the reader lacks was removed since the last check. The chunk's visits may run out
  * first: NO_GAP is final only if the reader's <checked> has reached the store's <change>. */
-static enum gap_cause find_gap(struct portion *p)
+static enum gap_cause find_gap(struct chunk *chunk)
 {
-    struct reader *reader = p->reader;
+    struct reader *reader = chunk->reader;
     const struct store *store = reader->store;
-    struct search *search = p->scan.search;
+    struct search *search = chunk->scan.search;
     const struct tombstone *tombstone;
 
     for (uint32_t i = 0; i < store->sequences.count; i++) {
@@ -462,82 +462,84 @@ static enum gap_cause find_gap(struct portion *p)
     if (is_past_all_tombstones(reader))
         reader->checked = store->change;
     /* If a search has listed the reader's subjects, check only their tombstones. */
-    while (!p->scan.is_full_scan && reader->checked < search->change &&
+    while (!chunk->scan.is_full_scan && reader->checked < search->change &&
            search->checked_count < search->count) {
         const struct subject *s;
 
-        if (search->is_long && ++p->visits > VISITS_MAX)
+        if (search->is_long && ++chunk->visits > VISITS_MAX)
             return NO_GAP;
-        s = scan_subject(&p->scan, search->checked_count++);
+        s = scan_subject(&chunk->scan, search->checked_count++);
         for (tombstone = s == NULL ? NULL : s->tombstones; tombstone != NULL;
              tombstone = tombstone->next) {
             if (tombstone->change > reader->checked &&
-                lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
+                lacks(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
                 return GAP_REMOVED;
         }
     }
-    if (!p->scan.is_full_scan)
+    if (!chunk->scan.is_full_scan)
         reader->checked = max_of(reader->checked, search->change);
     /* Check all tombstones that no search covers. */
     for (; (tombstone = tombstone_after(store, reader->checked)) != NULL;
          reader->checked = tombstone->change) {
-        if (++p->visits > VISITS_MAX)
+        if (++chunk->visits > VISITS_MAX)
             return NO_GAP;
-        if (lacks(p, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
+        if (lacks(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
             return GAP_REMOVED;
     }
     reader->checked = store->change;
     return NO_GAP;
 }
 
-/* Returns how far this portion may read, or NULL for all that was released. */
-static const struct version_vector *end_of(const struct portion *p)
+/* Returns how far this chunk may read, or NULL for all that was released. */
+static const struct version_vector *end_of(const struct chunk *chunk)
 {
-    if (scan_is_partial(&p->scan))
-        return &p->scan.search->end;
-    return p->reader->is_snapshot ? &p->reader->range->end : NULL;
+    if (scan_is_partial(&chunk->scan))
+        return &chunk->scan.search->end;
+    return chunk->reader->is_snapshot ? &chunk->reader->range->end : NULL;
 }
 
 /* Prepares the scan. A long search covers the messages that were released when it began. */
-static void open_scan(struct portion *p)
+static void open_scan(struct chunk *chunk)
 {
-    struct reader *reader = p->reader;
+    struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
     struct search *search;
 
-    scan_init(&p->scan, reader->store, SCAN_HISTORY, reader->is_full_scan ? NULL : &reader->search);
-    find_interest(reader, add_interest_to_scan, p);
-    scan_choose(&p->scan);
-    search = p->scan.search;
+    scan_init(&chunk->scan, reader->store, SCAN_HISTORY,
+              reader->is_full_scan ? NULL : &reader->search);
+    find_interest(reader, add_interest_to_scan, chunk);
+    scan_choose(&chunk->scan);
+    search = chunk->scan.search;
     if (search == NULL || !search->is_long || search->end.items != NULL)
         return;
     if (!version_vector_align(&search->end, sequences)) {
-        search_drop(reader->store, &p->scan.search);
+        search_drop(reader->store, &chunk->scan.search);
         return;
     }
     for (uint32_t i = 0; i < sequences->count; i++)
-        search->end.items[i].time_ns = sequence_end_ns(&sequences->items[i], end_of(p));
+        search->end.items[i].time_ns = sequence_end_ns(&sequences->items[i], end_of(chunk));
 }
 
-static bool wants_entry(struct portion *p, const struct entry *e)
+static bool wants_entry(struct chunk *chunk, const struct entry *e)
 {
-    const struct sequence *sequence = sequences_find(&p->reader->store->sequences, e->sequence_id);
+    const struct sequence *sequence =
+        sequences_find(&chunk->reader->store->sequences, e->sequence_id);
 
     return e->is_history &&
-           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(p))) &&
-           lacks(p, e->subject, e->sequence_id, e->time_ns);
+           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(chunk))) &&
+           lacks(chunk, e->subject, e->sequence_id, e->time_ns);
 }
 
 /* Moves the position up to <key>, but not beyond end_of(). Entries with equal times are sorted by sequence, so a
  * sequence with a higher id has only been read up to the nanosecond before. */
-static void advance(struct portion *p, struct entry_key key)
+static void advance(struct chunk *chunk, struct entry_key key)
 {
-    struct reader *reader = p->reader;
+    struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
 
     for (uint32_t i = 0; i < sequences->count; i++) {
         uint64_t time_ns = min_of(key.time_ns - (sequences->items[i].id > key.sequence_id),
-                                  sequence_end_ns(&sequences->items[i], end_of(p)));
+                                  sequence_end_ns(&sequences->items[i], end_of(chunk)));
 
         reader->position.items[i].time_ns = max_of(reader->position.items[i].time_ns, time_ns);
     }
@@ -546,80 +548,80 @@ static void advance(struct portion *p, struct entry_key key)
 }
 
 /* For a reader that wants only the last N messages: counts back from the newest, and moves the position past the
- * earlier ones. Returns false if that needs another portion. */
-static bool find_beginning(struct portion *p)
+ * earlier ones. Returns false if that needs another chunk. */
+static bool find_beginning(struct chunk *chunk)
 {
-    struct reader *reader = p->reader;
+    struct reader *reader = chunk->reader;
     struct range *range = reader->range;
     const struct entry *e;
 
     if (range == NULL || range->missing == UINT64_MAX)
         return true;
-    scan_begin(&p->scan, range->first, SCAN_BACKWARD);
-    for (; (e = scan_next(&p->scan)) != NULL; range->first = entry_key_of(e)) {
+    scan_begin(&chunk->scan, range->first, SCAN_BACKWARD);
+    for (; (e = scan_next(&chunk->scan)) != NULL; range->first = entry_key_of(e)) {
         bool is_old = (int64_t)(e->created_ns - range->asked_ns) <= 0;
 
         if (is_old && range->missing == 0)
             break;
-        if (++p->visits > VISITS_MAX)
+        if (++chunk->visits > VISITS_MAX)
             return false;
-        range->missing -= is_old && wants_entry(p, e);
+        range->missing -= is_old && wants_entry(chunk, e);
     }
-    if (p->scan.is_paused)
+    if (chunk->scan.is_paused)
         return false;
     /* With a lower sequence, the key comes just before the first message. */
     if (e != NULL)
-        advance(p, (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
+        advance(chunk, (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
     reader->checked = reader->store->change;
     range->missing = UINT64_MAX;
     return true;
 }
 
-static void send_entry(struct portion *p, const struct entry *e)
+static void send_entry(struct chunk *chunk, const struct entry *e)
 {
     char text[sizeof CATCH_UP_PREFIX - 1 + EVENT_ID_MAX];
     struct buffer reply = buffer_over(text, sizeof text);
 
     buffer_put_str(&reply, CATCH_UP_PREFIX);
-    advance(p, entry_key_of(e));
-    event_id_write(p->reader->store, &p->reader->position, &reply);
+    advance(chunk, entry_key_of(e));
+    event_id_write(chunk->reader->store, &chunk->reader->position, &reply);
     store_client_send_entry(
-        p->sub,
+        chunk->sub,
         (struct outgoing){.subject = subject_name(e->subject), .reply = buffer_bytes(&reply)}, e,
-        p->now_ns,
+        chunk->now_ns,
         (struct headers_field){entry_body(e).len == 0 ? LAST_VALUE_DELETED_HEADER : NULL,
                                bytes_of_str(LAST_VALUE_DELETED)});
 }
 
-/* Sends history messages until the portion ends. Returns true if the reader has all that was released. */
-static bool send_entries(struct portion *p)
+/* Sends history messages until the chunk ends. Returns true if the reader has all that was released. */
+static bool send_entries(struct chunk *chunk)
 {
-    struct reader *reader = p->reader;
+    struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
-    uint64_t start_ns = version_vector_start(&reader->position, sequences, true, end_of(p));
+    uint64_t start_ns = version_vector_start(&reader->position, sequences, true, end_of(chunk));
     const struct entry *e;
 
-    scan_begin(&p->scan, entry_key_behind(start_ns), SCAN_FORWARD);
-    while ((e = scan_next(&p->scan)) != NULL) {
-        if (wants_entry(p, e))
-            send_entry(p, e);
-        if ((++p->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
+    scan_begin(&chunk->scan, entry_key_behind(start_ns), SCAN_FORWARD);
+    while ((e = scan_next(&chunk->scan)) != NULL) {
+        if (wants_entry(chunk, e))
+            send_entry(chunk, e);
+        if ((++chunk->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
             !client_has_room(reader->owner->client)) {
-            advance(p, entry_key_of(e));
+            advance(chunk, entry_key_of(e));
             return false;
         }
     }
-    advance(p, p->scan.is_paused ? p->scan.key : entry_key_behind(NEVER));
-    if (scan_is_partial(&p->scan)) {
+    advance(chunk, chunk->scan.is_paused ? chunk->scan.key : entry_key_behind(NEVER));
+    if (scan_is_partial(&chunk->scan)) {
         /* A full scan reads what has arrived meanwhile. Further searches might never catch up. */
-        reader->is_full_scan = !p->scan.is_paused;
+        reader->is_full_scan = !chunk->scan.is_paused;
         return false;
     }
     reader->released = reader->store->released;
     return true;
 }
 
-/* Sends one portion. Returns true if the reader has all that the store has released. A gap must
+/* Sends one chunk. Returns true if the reader has all that the store has released. A gap must
  * precede the messages after it, but cannot be sent under the lock. So a second round follows if the first finds a
  * gap. */
 static bool read_store(struct reader *reader)
@@ -627,33 +629,33 @@ static bool read_store(struct reader *reader)
     struct store *store = reader->store;
     enum gap_cause gap = NO_GAP;
     bool is_done = false;
-    struct portion p; /* too large to clear */
+    struct chunk chunk; /* too large to clear */
 
-    p.reader = reader;
-    p.visits = 0;
-    p.now_ns = shard_view(shard_of(reader)).now_ns;
+    chunk.reader = reader;
+    chunk.visits = 0;
+    chunk.now_ns = shard_view(shard_of(reader)).now_ns;
     for (int round = 0; round == 0 || (round == 1 && gap != NO_GAP); round++) {
         bool is_aligned;
         bool has_begun;
 
         account_lock_read(&store->lock);
-        p.subject = NULL;
-        open_scan(&p);
+        chunk.subject = NULL;
+        open_scan(&chunk);
         is_aligned = version_vector_align(&reader->position, &store->sequences);
         if (round > 0) /* the gap stands for all removals so far */
             reader->checked = store->change;
-        has_begun = is_aligned && find_beginning(&p);
-        gap = has_begun ? find_gap(&p) : NO_GAP;
+        has_begun = is_aligned && find_beginning(&chunk);
+        gap = has_begun ? find_gap(&chunk) : NO_GAP;
         is_done =
-            has_begun && gap == NO_GAP && reader->checked == store->change && send_entries(&p);
-        reader->search = scan_end(&p.scan);
+            has_begun && gap == NO_GAP && reader->checked == store->change && send_entries(&chunk);
+        reader->search = scan_end(&chunk.scan);
         account_lock_read_end(&store->lock);
         if (!is_aligned)
             client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
         if (gap != NO_GAP)
             send_gap(reader, gap);
     }
-    shard_count_work(shard_of(reader), min_of(p.visits + p.scan.visits, VISITS_MAX));
+    shard_count_work(shard_of(reader), min_of(chunk.visits + chunk.scan.visits, VISITS_MAX));
     if (is_done || reader->is_full_scan)
         search_drop(store, &reader->search);
     reader->is_full_scan &= !is_done;

@@ -8,7 +8,7 @@
  *                        ^          ^---------+     a rewind (dispatch.h)
  *                        '--------------------'     the client reads too slowly
  *
- * A reader that is behind reads from the store in portions, up to what the home shard has released. Then it is live,
+ * A reader that is behind reads from the store in chunks, up to what the home shard has released. Then it is live,
  * and takes the messages that the home shard releases for all readers.
  *
  * Ownership  The store_client owns its readers. A reader whose subjects have no history is freed when it becomes live.

@@ -1,7 +1,7 @@
 /* replay: sends the last values of a store to a client. store_client.h declares the functions.
  *
  * A store can have millions of values, so a replay is only queued at first. Each replay_refill() then sends one
- * portion, and the replay remembers where to go on. There are three cases:
+ * chunk, and the replay remembers where to go on. There are three cases:
  *
  * - A new subscription gets the matching values, the oldest first: send_by_time(). Its live messages are paused
  *   meanwhile. A value that changes before it was sent is left out, because the new value is among the paused
@@ -31,7 +31,7 @@
 
 /* The additional state of a replay that goes in the order of subjects. */
 struct request {
-    struct subject_key from; /* where the next portion begins */
+    struct subject_key from; /* where the next chunk begins */
     struct bytes pattern;
     struct bytes reply; /* empty for a snapshot reader */
     char text[];        /* the bytes of <pattern> and <reply> */
@@ -45,13 +45,13 @@ struct replay {
     struct store *store;
     struct request *request; /* NULL: it is for a new subscription, whose live messages follow */
     uint64_t number_max;     /* the update number at its start; later updates arrive live */
-    uint64_t until_ns;       /* the newest time in the store at its first portion; 0 before that */
+    uint64_t until_ns;       /* the newest time in the store at its first chunk; 0 before that */
     struct entry_key after;  /* the last entry that it has looked at */
     struct search *search;   /* see scan.h */
 };
 
 /* The state of one call of replay_refill(). */
-struct portion {
+struct chunk {
     struct store_client *owner;
     struct replay *replay;        /* the one that is being served */
     struct sub_interest interest; /* of that replay */
@@ -184,92 +184,92 @@ bool replay_begin(struct subscription *sub, bool is_repeated)
     return subscription_pause(sub, is_repeated ? 0 : model.number_max) && add_replay(&model);
 }
 
-/* Counts one unit of work. Returns false if the portion must end: it has worked enough, or the outbox is full. */
-static bool count_visit(struct portion *portion)
+/* Counts one unit of work. Returns false if the chunk must end: it has worked enough, or the outbox is full. */
+static bool count_visit(struct chunk *chunk)
 {
-    return portion->visits++ < VISITS_MAX && client_has_room(portion->owner->client);
+    return chunk->visits++ < VISITS_MAX && client_has_room(chunk->owner->client);
 }
 
 /* Whether <s>, which may be NULL, has a value for this kind of client. Maintenance removes values only some time
  * after they have expired or a reload has taken their rule, so this function checks both itself. Retained messages
  * go only to protocols that know them. */
-static bool is_visible(const struct portion *portion, const struct subject *s)
+static bool is_visible(const struct chunk *chunk, const struct subject *s)
 {
     const struct rule *rule = subject_has_value(s) ? s->rule : NULL;
 
-    if (rule != NULL && portion->replay->store->reviewed != NULL)
-        rule = rules_find(portion->replay->store, subject_name(s));
+    if (rule != NULL && chunk->replay->store->reviewed != NULL)
+        rule = rules_find(chunk->replay->store, subject_name(s));
     return rule != NULL && !rule->is_revocation &&
-           entry_age_ns(s->value, portion->now_ns) <
+           entry_age_ns(s->value, chunk->now_ns) <
                min_of(rule->max_age_ns, entry_expiry_ns(s->value)) &&
-           (!rule->is_retained || (portion->interest.takes_retained && rule == s->rule));
+           (!rule->is_retained || (chunk->interest.takes_retained && rule == s->rule));
 }
 
 /* Whether a reader is going to send the history to this subscription. The history includes the values that are history
  * messages, so the replay must leave these out. */
-static bool gets_history(const struct portion *portion)
+static bool gets_history(const struct chunk *chunk)
 {
-    return reader_reads(portion->owner->client, portion->interest.sub) &&
-           !reader_find(portion->owner, portion->interest.sub)->was_live;
+    return reader_reads(chunk->owner->client, chunk->interest.sub) &&
+           !reader_find(chunk->owner, chunk->interest.sub)->was_live;
 }
 
 /* Whether the rules that concern the subscription have only history messages. A reader then needs no replay at all. */
-static bool history_has_all_values(const struct portion *portion)
+static bool history_has_all_values(const struct chunk *chunk)
 {
-    for (const struct rule *rule = portion->replay->store->rules; rule != NULL; rule = rule->next) {
+    for (const struct rule *rule = chunk->replay->store->rules; rule != NULL; rule = rule->next) {
         if (rule->sets[MESSAGES].used.count > (rule->history_max > 0 ? rule->history_count : 0) &&
             (rule->is_retained
-                 ? portion->interest.takes_retained || portion->replay->store->reviewed != NULL
-                 : subject_overlap(rule->pattern, portion->interest.pattern)))
+                 ? chunk->interest.takes_retained || chunk->replay->store->reviewed != NULL
+                 : subject_overlap(rule->pattern, chunk->interest.pattern)))
             return false;
     }
     return true;
 }
 
 /* Sends the value of <s>, which may be NULL, if it matches and the client may receive it. Returns whether it did. */
-static bool send_value(struct portion *portion, const struct subject *s)
+static bool send_value(struct chunk *chunk, const struct subject *s)
 {
-    const struct request *request = portion->replay->request;
+    const struct request *request = chunk->replay->request;
     bool is_answer = request != NULL && request->reply.len > 0;
 
-    if (!is_visible(portion, s) || !subject_matches(portion->interest.pattern, subject_name(s)))
+    if (!is_visible(chunk, s) || !subject_matches(chunk->interest.pattern, subject_name(s)))
         return false;
-    portion->matches++;
-    if (!is_answer && s->value->is_history && s->rule->history_max > 0 && gets_history(portion))
+    chunk->matches++;
+    if (!is_answer && s->value->is_history && s->rule->history_max > 0 && gets_history(chunk))
         return false;
-    if (!sub_interest_accepts(&portion->interest, subject_name(s), &portion->visits))
+    if (!sub_interest_accepts(&chunk->interest, subject_name(s), &chunk->visits))
         return false;
     store_client_send_entry(
-        portion->interest.sub,
+        chunk->interest.sub,
         (struct outgoing){.subject = is_answer ? request->reply : subject_name(s)}, s->value,
-        portion->now_ns,
+        chunk->now_ns,
         (struct headers_field){is_answer ? LAST_VALUE_SUBJECT_HEADER : NULL, subject_name(s)});
     return true;
 }
 
 /* Sends the next values to a new subscription. Needs the lock. Returns true if the replay is complete. */
-static bool send_by_time(struct portion *portion)
+static bool send_by_time(struct chunk *chunk)
 {
-    struct replay *r = portion->replay;
+    struct replay *r = chunk->replay;
     const struct entry *e;
     struct scan scan;
 
-    if (gets_history(portion) && history_has_all_values(portion))
+    if (gets_history(chunk) && history_has_all_values(chunk))
         return true;
     if (r->until_ns == 0)
         r->until_ns = r->store->sequences.newest_ns;
     scan_init(&scan, r->store, SCAN_VALUES, &r->search);
-    scan_add_pattern(&scan, portion->interest.pattern);
+    scan_add_pattern(&scan, chunk->interest.pattern);
     scan_choose(&scan);
-    portion->matches = 0;
+    chunk->matches = 0;
     scan_begin(&scan, r->after, SCAN_FORWARD);
-    while ((e = scan_next(&scan)) != NULL && e->time_ns <= r->until_ns && count_visit(portion)) {
+    while ((e = scan_next(&scan)) != NULL && e->time_ns <= r->until_ns && count_visit(chunk)) {
         r->after = entry_key_of(e);
         if (e == e->subject->value && e->subject->number < r->number_max)
-            send_value(portion, e->subject);
+            send_value(chunk, e->subject);
     }
-    portion->visits += scan.visits;
-    scan.hits = portion->matches;
+    chunk->visits += scan.visits;
+    scan.hits = chunk->matches;
     r->search = scan_end(&scan);
     return e == NULL ? !scan.is_paused : e->time_ns > r->until_ns;
 }
@@ -320,27 +320,27 @@ bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes
 
 /* Sends the next values for a request. Needs the lock. Returns true if the replay is complete.
  *
- * An update between two portions moves a value in the order of time, but not in the order of subjects. So only this
+ * An update between two chunks moves a value in the order of time, but not in the order of subjects. So only this
  * order visits each subject exactly once. */
-static bool send_by_subject(struct portion *portion)
+static bool send_by_subject(struct chunk *chunk)
 {
-    struct replay *r = portion->replay;
-    struct bytes pattern = portion->interest.pattern = r->request->pattern;
+    struct replay *r = chunk->replay;
+    struct bytes pattern = chunk->interest.pattern = r->request->pattern;
     struct bytes prefix = subject_literal_prefix(pattern);
     /* A reload may have changed the permissions. */
-    bool is_allowed = r->request->reply.len == 0 || may_subscribe(portion->owner->client, pattern);
+    bool is_allowed = r->request->reply.len == 0 || may_subscribe(chunk->owner->client, pattern);
     const struct subject *s;
 
-    if (r->request->reply.len == 0 && gets_history(portion) && history_has_all_values(portion))
+    if (r->request->reply.len == 0 && gets_history(chunk) && history_has_all_values(chunk))
         return true;
     /* A subject without wildcards is answered by its value alone, without a status. */
     if (is_allowed && prefix.len == pattern.len &&
-        send_value(portion, subject_find(r->store, pattern)))
+        send_value(chunk, subject_find(r->store, pattern)))
         return true;
     while (is_allowed && prefix.len < pattern.len &&
            (s = subject_seek(r->store, pattern, &r->request->from)) != NULL) {
-        send_value(portion, s);
-        if (!count_visit(portion))
+        send_value(chunk, s);
+        if (!count_visit(chunk))
             return false;
     }
     if (r->request->reply.len == 0)
@@ -352,33 +352,32 @@ static bool send_by_subject(struct portion *portion)
     return true;
 }
 
-/* --- portions --------------------------------------------------------------------------------- */
+/* --- chunks ----------------------------------------------------------------------------------- */
 
 void replay_refill(struct store_client *sc)
 {
     struct shard *shard = client_view(sc->client).shard;
-    struct portion portion = {.owner = sc, .now_ns = shard_view(shard).now_ns};
+    struct chunk chunk = {.owner = sc, .now_ns = shard_view(shard).now_ns};
 
     for (struct replay *r;
-         (r = portion.replay = sc->replay_queue.oldest) != NULL && count_visit(&portion);
-         portion.visits += VISITS_PER_REPLAY) {
+         (r = chunk.replay = sc->replay_queue.oldest) != NULL && count_visit(&chunk);
+         chunk.visits += VISITS_PER_REPLAY) {
         /* The replay ends if the subscription has had its maximum. */
-        bool is_done = !client_find_interest(sc->client, r->sub, copy_interest, &portion.interest);
+        bool is_done = !client_find_interest(sc->client, r->sub, copy_interest, &chunk.interest);
 
         account_lock_read(&r->store->lock);
-        is_done =
-            is_done || (r->request == NULL ? send_by_time(&portion) : send_by_subject(&portion));
+        is_done = is_done || (r->request == NULL ? send_by_time(&chunk) : send_by_subject(&chunk));
         account_lock_read_end(&r->store->lock);
         if (is_done && r->request == NULL)
             subscription_resume(r->sub);
         if (is_done) {
             remove_replay(sc, r);
-        } else if (!portion.interest.takes_retained) {
+        } else if (!chunk.interest.takes_retained) {
             /* Replays take turns, except in MQTT. Devices take a message for a later filter as the end of the
              * retained messages. */
             QUEUE_REMOVE(&sc->replay_queue, r);
             QUEUE_ADD(&sc->replay_queue, r);
         }
     }
-    shard_count_work(shard, min_of(portion.visits, VISITS_MAX));
+    shard_count_work(shard, min_of(chunk.visits, VISITS_MAX));
 }

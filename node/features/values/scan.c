@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
-/* A search with at most so many visits is repeated in each portion, and so takes no memory between them. */
+/* A search with at most so many visits is repeated in each chunk, and so takes no memory between them. */
 #define SHORT_VISITS_MAX 256
 #define VISITS_PER_PATTERN 4 /* in addition */
-#define LONG_VISITS_MAX 2048 /* of one portion */
+#define LONG_VISITS_MAX 2048 /* of one chunk */
 #define HITS_PART 4          /* of the entries; if the caller wants more, a full scan is cheaper */
 #define SEARCHES_PART 4      /* of a store's bytes */
 
@@ -110,7 +110,7 @@ struct search *scan_end(struct scan *scan)
     return NULL;
 }
 
-/* The subject may have been freed between two portions. So its pointer is only compared, until the table confirms
+/* The subject may have been freed between two chunks. So its pointer is only compared, until the table confirms
  * it. */
 const struct subject *scan_subject(const struct scan *scan, uint32_t index)
 {
@@ -187,7 +187,7 @@ void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction d
         scan->heap[i].key = after;
 }
 
-/* The heap has no pointers to entries, since the store changes between portions. The key of a source is only a
+/* The heap has no pointers to entries, since the store changes between chunks. The key of a source is only a
  * bound. The first source looks up its real next entry, which is returned if the source is still first with that
  * key. */
 struct entry *scan_next(struct scan *scan)

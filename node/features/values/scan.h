@@ -8,17 +8,17 @@
  * - A *full scan* merges all entries of the rules that may match. That is cheaper if the caller wants most of them,
  *   or only the latest few.
  *
- * A scan lives for one portion, since the store is unlocked between portions:
+ * A scan lives for one chunk, since the store is unlocked between chunks:
  *
  *     scan_init(), scan_add_pattern()..., scan_choose(), scan_begin(), scan_next()..., scan_end()
  *
- * A search that does not finish within its first portion is *long*. The caller keeps it for the next portion,
- * together with the key of the last entry. Until the search is complete, each portion uses a full scan, which may
+ * A search that does not finish within its first chunk is *long*. The caller keeps it for the next chunk,
+ * together with the key of the last entry. Until the search is complete, each chunk uses a full scan, which may
  * well finish first.
  *
  * Threads    The store stays locked for a whole scan, at least for reading.
  * Memory     A struct scan_source for each subject. All long searches together may take a quarter as much as their
- *            store. Beyond that, or when out of memory, a search begins again in the next portion. */
+ *            store. Beyond that, or when out of memory, a search begins again in the next chunk. */
 #ifndef NATTER_NODE_FEATURES_VALUES_SCAN_H
 #define NATTER_NODE_FEATURES_VALUES_SCAN_H
 
@@ -82,10 +82,10 @@ struct scan {
 void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, struct search **search);
 
 /* Adds a pattern, and goes on with the search for its subjects. Add the same patterns in the same order in each
- * portion. */
+ * chunk. */
 void scan_add_pattern(struct scan *scan, struct bytes pattern);
 
-/* Sets <is_full_scan>. Drops the search if the patterns differ from those of the last portion. */
+/* Sets <is_full_scan>. Drops the search if the patterns differ from those of the last chunk. */
 void scan_choose(struct scan *scan);
 
 /* Whether it reads the subjects of a long search, and so may lack what is newer than that. */
@@ -102,10 +102,10 @@ const struct subject *scan_subject(const struct scan *scan, uint32_t index);
  * it returned. */
 void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction direction);
 
-/* Returns NULL at the end, or with <is_paused> if a long search has worked enough for one portion. */
+/* Returns NULL at the end, or with <is_paused> if a long search has worked enough for one chunk. */
 struct entry *scan_next(struct scan *scan);
 
-/* Returns the search for the next portion, or NULL. The caller owns it. */
+/* Returns the search for the next chunk, or NULL. The caller owns it. */
 struct search *scan_end(struct scan *scan);
 
 /* Frees *search, which may be NULL, and clears it. It needs no lock. */

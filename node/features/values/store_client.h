@@ -73,7 +73,7 @@ void store_client_send_entry(struct subscription *sub, struct outgoing to, const
 
 /* The next five functions require that the client has a store_client. */
 
-/* Sends the next portion of stored messages, while the client's outbox has room. Returns the nanoseconds after which
+/* Sends the next chunk of stored messages, while the client's outbox has room. Returns the nanoseconds after which
  * the broker should call again: 0 if more is ready, NEVER if nothing is left. Frees the store_client if no role
  * needs it any more. */
 uint64_t store_client_refill(struct client *client);
@@ -125,7 +125,7 @@ bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes
 /* Whether values are still queued for <sub>, or for any subscription if <sub> is NULL. */
 bool replay_is_running(const struct store_client *sc, const struct subscription *sub);
 
-/* Sends one portion. The client's replays take turns, so a large one does not block the others. */
+/* Sends one chunk. The client's replays take turns, so a large one does not block the others. */
 void replay_refill(struct store_client *sc);
 
 /* Cancels the replays of a subscription that ends, or all if <sub> is NULL. Does not resume live messages. */

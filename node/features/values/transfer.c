@@ -1,7 +1,7 @@
 /* transfer: sends entries, tombstones and holds to another node, and stores those that it sends. exchange.h
  * declares the functions, and exchange.c decides when to ask for a transfer.
  *
- * A transfer answers WANT. It goes out in portions whenever the link has room: first the holds, then the entries in
+ * A transfer answers WANT. It goes out in chunks whenever the link has room: first the holds, then the entries in
  * the order of time, the tombstones and DONE. Each entry or tombstone is one line with a payload:
  *
  *     LVAL account subject kind version age sequence time end-user header-size size
@@ -14,12 +14,12 @@
 
 #include <stdlib.h>
 
-#define VISITS_MAX 1000 /* of one portion */
+#define VISITS_MAX 1000 /* of one chunk */
 /* If a transfer meets more tombstones, they change faster than they are sent. */
 #define TOMBSTONES_MAX 250000
 
 /* The output of one transfer_send(). It is collected under the locks of the stores, and sent afterwards. */
-struct portion {
+struct chunk {
     struct store_link_view link;
     struct buffer out;
     uint64_t visits;
@@ -115,38 +115,39 @@ bool transfer_is_due(const struct exchange *x)
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-static bool has_room(struct portion *p)
+static bool has_room(struct chunk *chunk)
 {
-    return p->out.len < p->link.portion_bytes && p->visits++ < VISITS_MAX;
+    return chunk->out.len < chunk->link.chunk_bytes && chunk->visits++ < VISITS_MAX;
 }
 
 /* The numbers of an LVAL line. This file reads the first WORDS of them, and the link's parser reads the sizes. */
 enum { VERSION, AGE, SEQUENCE, TIME, END_USER, WORDS, HEADER_SIZE = WORDS, SIZE, NUMBERS };
 
-static void write_line(const struct exchange *x, struct portion *p, const struct subject *s,
+static void write_line(const struct exchange *x, struct chunk *chunk, const struct subject *s,
                        const char *kind, const uint64_t numbers[NUMBERS], struct bytes payload)
 {
     if (!route_permissions_export(x->partner->home, x->store->account, subject_name(s)))
         return;
-    BUFFER_FORMAT(&p->out, "LVAL % % %", bytes_of_str(x->store->name), subject_name(s),
+    BUFFER_FORMAT(&chunk->out, "LVAL % % %", bytes_of_str(x->store->name), subject_name(s),
                   bytes_of_str(kind));
     for (int i = 0; i < NUMBERS; i++) {
-        buffer_put_str(&p->out, " ");
-        buffer_put_u64(&p->out, numbers[i]);
+        buffer_put_str(&chunk->out, " ");
+        buffer_put_u64(&chunk->out, numbers[i]);
     }
-    BUFFER_FORMAT(&p->out, "\r\n%\r\n", payload);
+    BUFFER_FORMAT(&chunk->out, "\r\n%\r\n", payload);
 }
 
-static void write_tombstone(const struct exchange *x, struct portion *p, const struct tombstone *t)
+static void write_tombstone(const struct exchange *x, struct chunk *chunk,
+                            const struct tombstone *t)
 {
-    write_line(x, p, t->subject, "gone",
+    write_line(x, chunk, t->subject, "gone",
                (const uint64_t[NUMBERS]){[SEQUENCE] = t->sequence_id, [TIME] = t->time_ns},
                bytes_of("", 0));
 }
 
-static void write_entry(const struct exchange *x, struct portion *p, const struct entry *e)
+static void write_entry(const struct exchange *x, struct chunk *chunk, const struct entry *e)
 {
-    struct bytes payload = p->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
+    struct bytes payload = chunk->link.has_headers ? bytes_of(e->payload, e->size) : entry_body(e);
     uint64_t numbers[NUMBERS] = {
         [VERSION] = e->version_ns,
         [AGE] = min_of(entry_age_ns(e, shard_view(x->partner->home).now_ns), STAMP_NS_MAX),
@@ -156,33 +157,33 @@ static void write_entry(const struct exchange *x, struct portion *p, const struc
         [HEADER_SIZE] = payload.len - entry_body(e).len,
         [SIZE] = payload.len};
 
-    write_line(x, p, e->subject, e->subject->rule->is_retained ? "retained" : "message", numbers,
-               payload);
+    write_line(x, chunk, e->subject, e->subject->rule->is_retained ? "retained" : "message",
+               numbers, payload);
 }
 
 /* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
- * another portion. */
-static bool write_holds(struct exchange *x, struct portion *p)
+ * another chunk. */
+static bool write_holds(struct exchange *x, struct chunk *chunk)
 {
     struct hold_change change;
 
-    while (has_room(p) && !presence_has_outrun(x->store, &x->holds)) {
+    while (has_room(chunk) && !presence_has_outrun(x->store, &x->holds)) {
         if (!presence_read(x->store, &x->holds, &change))
             return true;
         if (!route_permissions_export(x->partner->home, x->store->account,
                                       subject_name(change.subject)))
             continue;
-        exchange_begin_line(x, "HOLD", &p->out);
-        BUFFER_FORMAT(&p->out, " % %\r\n", subject_name(change.subject),
+        exchange_begin_line(x, "HOLD", &chunk->out);
+        BUFFER_FORMAT(&chunk->out, " % %\r\n", subject_name(change.subject),
                       bytes_of_str(change.is_held ? "yes" : value_end_names[change.why]));
         if (change.is_held && change.subject->value != NULL)
-            write_entry(x, p, change.subject->value);
+            write_entry(x, chunk, change.subject->value);
     }
-    p->visits = VISITS_MAX;
+    chunk->visits = VISITS_MAX;
     return false;
 }
 
-static bool write_entries(struct exchange *x, struct portion *p)
+static bool write_entries(struct exchange *x, struct chunk *chunk)
 {
     struct transfer *t = &x->transfer;
     const struct entry *e;
@@ -192,40 +193,40 @@ static bool write_entries(struct exchange *x, struct portion *p)
     scan_begin(&scan, t->after, SCAN_FORWARD);
     for (; (e = scan_next(&scan)) != NULL && e->time_ns <= t->until_ns;
          t->after = entry_key_of(e)) {
-        if (!has_room(p))
+        if (!has_room(chunk))
             return false;
         if (e->time_ns > version_vector_time(&t->has, e->sequence_id))
-            write_entry(x, p, e);
+            write_entry(x, chunk, e);
     }
     return true;
 }
 
 /* Tombstones come last, so they include the entries that were removed before their turn. */
-static bool write_tombstones(struct exchange *x, struct portion *p)
+static bool write_tombstones(struct exchange *x, struct chunk *chunk)
 {
     struct transfer *t = &x->transfer;
 
     for (const struct tombstone *tombstone;
          (tombstone = tombstone_after(x->store, t->tombstone_change)) != NULL;
          t->tombstone_change = tombstone->change) {
-        if (!has_room(p))
+        if (!has_room(chunk))
             return false;
         if (++t->tombstone_count > TOMBSTONES_MAX)
             break;
         if (tombstone->time_ns > version_vector_time(&t->has, tombstone->sequence_id))
-            write_tombstone(x, p, tombstone);
+            write_tombstone(x, chunk, tombstone);
     }
     return true;
 }
 
 /* Writes DONE. Tombstones that were not sent are reported as forgotten, so the partner's readers still get their
  * gaps. */
-static void write_done(const struct exchange *x, struct portion *p)
+static void write_done(const struct exchange *x, struct chunk *chunk)
 {
     struct bytes words = bytes_of_str(x->transfer.done);
 
-    exchange_begin_line(x, "DONE ", &p->out);
-    buffer_put(&p->out, bytes_take_until(&words, ' '));
+    exchange_begin_line(x, "DONE ", &chunk->out);
+    buffer_put(&chunk->out, bytes_take_until(&words, ' '));
     for (struct progress progress; progress_parse(&words, &progress);) {
         const struct sequence *sequence =
             sequences_find(&x->store->sequences, (uint32_t)progress.id);
@@ -233,25 +234,25 @@ static void write_done(const struct exchange *x, struct portion *p)
 
         progress.forgotten_ns =
             min_of(progress.settled_ns, has_all ? sequence->forgotten_ns : NEVER);
-        progress_write(progress, &p->out);
+        progress_write(progress, &chunk->out);
     }
-    buffer_put_str(&p->out, "\r\n");
+    buffer_put_str(&chunk->out, "\r\n");
     if (x->sent_check == CHECK_OF_JOINING)
-        buffer_printf(&p->out, "LVSYNC %s CHECK %d\r\n", x->store->name, CHECK_OF_JOINING);
+        buffer_printf(&chunk->out, "LVSYNC %s CHECK %d\r\n", x->store->name, CHECK_OF_JOINING);
 }
 
 /* Returns true if the exchange has nothing left to send. Holds come first, because the partner ignores a presence
  * value that nobody holds. */
-static bool write_exchange(struct exchange *x, struct portion *p)
+static bool write_exchange(struct exchange *x, struct chunk *chunk)
 {
     if (!x->has_greeting || x->rules_digest == 0)
         return true;
-    if (!write_holds(x, p))
+    if (!write_holds(x, chunk))
         return false;
     if (x->transfer.done != NULL) {
-        if (!write_entries(x, p) || !write_tombstones(x, p))
+        if (!write_entries(x, chunk) || !write_tombstones(x, chunk))
             return false;
-        write_done(x, p);
+        write_done(x, chunk);
     }
     transfer_end(&x->transfer);
     return true;
@@ -259,20 +260,20 @@ static bool write_exchange(struct exchange *x, struct portion *p)
 
 void transfer_send(struct partner *partner)
 {
-    struct portion p = {.link = store_link_view(partner->link), .out.max = SIZE_MAX / 2};
+    struct chunk chunk = {.link = store_link_view(partner->link), .out.max = SIZE_MAX / 2};
     struct exchange *x;
 
-    while ((x = partner->oldest) != NULL && has_room(&p)) {
+    while ((x = partner->oldest) != NULL && has_room(&chunk)) {
         QUEUE_REMOVE(partner, x);
         account_lock_read(&x->store->lock);
-        x->is_sending = !write_exchange(x, &p);
+        x->is_sending = !write_exchange(x, &chunk);
         account_lock_read_end(&x->store->lock);
         if (x->is_sending)
             QUEUE_ADD(partner, x);
     }
-    shard_count_work(partner->home, p.visits);
-    link_send_text(partner->link, &p.out);
-    buffer_fini(&p.out);
+    shard_count_work(partner->home, chunk.visits);
+    link_send_text(partner->link, &chunk.out);
+    buffer_fini(&chunk.out);
     if (x != NULL && partner->link != NULL && !link_wait_for_room(partner->link))
         store_wake(x->store, partner->home);
 }

@@ -48,7 +48,7 @@
 #define UNCOUNTED_PART_MAX 16 /* see trim_if_underestimated() */
 
 /* Clients that catch up with stored messages may fill the memory up to 75 %, and may always use 1/128 of it. Their
- * portions can take twice that size, which must not take the node to its limit. */
+ * chunks can take twice that size, which must not take the node to its limit. */
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
@@ -625,7 +625,7 @@ void pressure_end_fini(struct pressure_end *end)
 
 /* --- each turn --------------------------------------------------------------------------------- */
 
-/* See client/stored.h. One turn gets a quarter of the free memory, since a portion can occupy more than its size. */
+/* See client/stored.h. One turn gets a quarter of the free memory, since a chunk can occupy more than its size. */
 static void set_refill_allowance(const struct pressure_end *end, struct shard *shard)
 {
     uint64_t limit = end->budget.bytes / 100 * REFILL_PERCENT;

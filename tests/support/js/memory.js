@@ -51,9 +51,9 @@ async function fill(connect, max = 15_000) {
 
 // Publishes <count> messages of <size> bytes to the subjects of <users> end users.
 async function notify(socket, count, size, users) {
-    const portion = Math.ceil(200_000 / size);
-    for (let sent = 0; sent < count; sent += portion)
-        await say(socket, times(portion, (i) => pub(`user.u${(sent + i) % users}.news`, size)).join(''));
+    const chunk = Math.ceil(200_000 / size);
+    for (let sent = 0; sent < count; sent += chunk)
+        await say(socket, times(chunk, (i) => pub(`user.u${(sent + i) % users}.news`, size)).join(''));
 }
 
 // Returns what /varz says about memory and the store.

@@ -186,7 +186,7 @@ Test(waiting, subscriber_with_a_rule_that_never_answers_is_stale)
     cr_expect_eq(reader->peer.status, STATUS_STALE);
 }
 
-Test(waiting, message_larger_than_all_portions_arrives)
+Test(waiting, message_larger_than_all_chunks_arrives)
 {
     begin(OLDEST);
     say_large(feed, "p.a", 'x', 500000);

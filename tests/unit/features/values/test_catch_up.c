@@ -371,7 +371,7 @@ Test(catch_up, fetched_messages_rewind_only_the_readers_of_their_subjects)
     cr_expect_leq(others_len, strlen("id "), "one idle reader may be due for a newer id");
 }
 
-Test(catch_up, long_history_comes_in_portions_and_a_slow_reader_with_a_rule_is_told_of_its_gap)
+Test(catch_up, long_history_comes_in_chunks_and_a_slow_reader_with_a_rule_is_told_of_its_gap)
 {
     const char *text;
     struct client *c;
@@ -418,7 +418,7 @@ Test(catch_up, readers_share_an_allowance_and_all_catch_up)
         for (int i = 0; i < 9; i++)
             pending += readers[i]->peer.outbox.pending;
         cr_assert_lt(pending, 250000,
-                     "the allowance, the portion that exceeds it, and the overdraft");
+                     "the allowance, the chunk that exceeds it, and the overcommit");
         received += strlen(events(readers[round % 9]));
     }
     cr_assert_eq(received, 9 * LONG_HISTORY_LEN);

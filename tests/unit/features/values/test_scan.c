@@ -50,7 +50,7 @@ static const char *reading(const char *pattern)
     return text_of("SUB %s 0\r\nSUB %s 1\r\nSUB online.* 2\r\nPING\r\n", id, pattern);
 }
 
-/* After a portion without messages, the next one comes by a timer. */
+/* After a chunk without messages, the next one comes by a timer. */
 static struct bytes heard_to_the_end(struct client *c)
 {
     const char *text = heard(c);

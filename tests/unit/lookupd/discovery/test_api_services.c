@@ -318,7 +318,7 @@ static void runs_greedy_services(struct server *server, unsigned count, int id_l
     }
 }
 
-Test(api_services, many_new_instances_are_asked_in_portions)
+Test(api_services, many_new_instances_are_asked_in_chunks)
 {
     runs_greedy_services(server_registers("a"), INSTANCES_BATCH_MAX + 50, 1);
     pass(0.1);
