@@ -112,7 +112,7 @@ static bool ensure_stamp(struct store *store, const struct rule *rule, struct ar
 static void refuse_unstamped(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
     bool drops_value =
-        rule->grace_ns == 0 && !rule->is_revocation && subject_has_value(store->pinned);
+        !rule_has_presence(rule) && !rule->is_revocation && subject_has_value(store->pinned);
 
     arrival->refusal = "sent_to_several_nodes";
     store->figures.refused += arrival->count;
@@ -185,7 +185,7 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
     struct publisher *pub =
         arrival->client == NULL ? NULL : store_client_get_publisher(arrival->client, store);
 
-    if (rule->grace_ns > 0 && store->pinned != NULL && arrival->refusal == NULL &&
+    if (rule_has_presence(rule) && store->pinned != NULL && arrival->refusal == NULL &&
         !presence_note_message(store, store->pinned, pub == NULL ? NULL : &pub->holder))
         arrival->refusal = "max_last_value_bytes";
     if (pub != NULL && arrival->refusal != NULL)
@@ -221,7 +221,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         } else {
             arrival->has_lost = s != NULL && s->value != NULL;
         }
-        if (rule->grace_ns > 0 || arrival->is_awaited)
+        if (rule_has_presence(rule) || arrival->is_awaited)
             note_publisher(store, rule, arrival);
         store->must_wake |= store->confirmations.awaits_messages;
         arrival->revokes = rule->is_revocation;
@@ -241,7 +241,7 @@ static bool can_stay(const struct store *store, const struct subject *s, enum ho
 {
     uint64_t age_ns;
 
-    if (!subject_has_value(s) || s->rule->grace_ns == 0)
+    if (!subject_has_value(s) || !rule_has_presence(s->rule))
         return false;
     age_ns = entry_age_ns(s->value, store->now_ns);
     if (bytes_equal(entry_body(s->value), body))

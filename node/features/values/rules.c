@@ -37,7 +37,7 @@ unsigned rules_overlapped(struct store *store, struct bytes pattern)
          rule = rule->next) {
         if (rule->is_retained ? rule->sets[MESSAGES].entries != NULL
                               : !rule->is_revocation && subject_overlap(rule->pattern, pattern))
-            kinds |= 1U << rule_kind(rule) | (rule->grace_ns > 0 ? RULES_WITH_PRESENCE : 0);
+            kinds |= 1U << rule_kind(rule) | (rule_has_presence(rule) ? RULES_WITH_PRESENCE : 0);
     }
     account_lock_read_end(&store->lock);
     return kinds;
@@ -125,7 +125,7 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
         if (!rule->is_retained) {
             store->rules_digest =
                 bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->history_max +
-                                                (rule->grace_ns > 0)) |
+                                                rule_has_presence(rule)) |
                 1;
         }
         *end = rule;
@@ -190,7 +190,7 @@ void rules_review(struct store *store, struct subject *s)
         return;
     store_trim(store, s);
     /* The rule may have become a presence rule. A value that nobody holds then begins its grace time. */
-    if (rule->grace_ns > 0 && s->held == NULL)
+    if (rule_has_presence(rule) && s->held == NULL)
         presence_note_message(store, s, NULL);
 }
 

@@ -69,7 +69,7 @@ static void count_protected_bytes(struct store *store)
     uint64_t bytes = 0;
 
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
-        bytes += rule->is_retained || rule->is_revocation || rule->grace_ns > 0
+        bytes += rule->is_retained || rule->is_revocation || rule_has_presence(rule)
                      ? rule->sets[MESSAGES].used.bytes
                      : 0;
     if (bytes != store->protected_bytes)
@@ -243,7 +243,7 @@ struct candidates {
 static void add_candidate(struct candidates *c, const struct rule *rule)
 {
     bool is_spared =
-        rule->grace_ns > 0 || rule->is_revocation || (rule->is_retained && c->spares_retained);
+        rule_has_presence(rule) || rule->is_revocation || (rule->is_retained && c->spares_retained);
 
     for (int i = 0; i < ENTRY_SETS; i++) {
         struct amount used = rule->sets[i].used;
@@ -334,7 +334,8 @@ static bool must_evict_now(const struct store *store)
 /* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
 static bool make_room(struct store *store, const struct rule *rule, uint64_t end_user)
 {
-    const struct entry_set *share = rule->grace_ns > 0 ? NULL : share_find(&rule->shares, end_user);
+    const struct entry_set *share =
+        rule_has_presence(rule) ? NULL : share_find(&rule->shares, end_user);
 
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
@@ -370,7 +371,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
         (rule->is_retained && e->size == 0))
         return NULL;
     if (size.bytes > memory ||
-        (rule->grace_ns > 0 && must_evict_now(store) && victim_in_store(store) == NULL))
+        (rule_has_presence(rule) && must_evict_now(store) && victim_in_store(store) == NULL))
         return "max_memory";
     if (rule->is_retained) {
         if (replaces || is_fetched)
@@ -379,7 +380,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
             return "max_memory";
         return exceeded_in_rule(rule, in_rule);
     }
-    if (rule->grace_ns == 0 || entry_body(e).len == 0) {
+    if (!rule_has_presence(rule) || entry_body(e).len == 0) {
         in_rule = size;
     } else {
         in_account = growth;
@@ -390,7 +391,8 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     /* In a full account, the message must fit beside the presence values of all rules. */
     if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
         for (const struct rule *r = store->rules; r != NULL; r = r->next)
-            in_account = r->grace_ns == 0 ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
+            in_account =
+                !rule_has_presence(r) ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
     }
     limit = e->end_user == 0 ? NULL : exceeded_in_share(rule, in_share);
     limit = limit != NULL ? limit : exceeded_in_rule(rule, in_rule);
@@ -556,7 +558,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     struct subject *s = store->pinned;
     struct bytes name = a->message.subject;
     bool ends_value =
-        rule->grace_ns == 0 && !rule->is_revocation && a->has_won && a->refusal != share_limit;
+        !rule_has_presence(rule) && !rule->is_revocation && a->has_won && a->refusal != share_limit;
 
     a->is_missing = a->refusal == out_of_memory &&
                     (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
@@ -571,7 +573,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
         !a->is_missing)
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
     /* Otherwise subscribers would show a value that the store does not have. */
-    if (subject_has_value(s) ? ends_value && !rule->is_retained : rule->grace_ns > 0)
+    if (subject_has_value(s) ? ends_value && !rule->is_retained : rule_has_presence(rule))
         dispatch_queue_notice(store, name, VALUE_EVICTED, NULL);
     if (ends_value && s != NULL)
         subject_drop_value(store, s);

@@ -126,7 +126,7 @@ struct rule {
     struct amount max;
     struct amount share_max;
     uint64_t max_age_ns;
-    uint64_t grace_ns;   /* 0: its values do not end with their clients */
+    uint64_t grace_ns;   /* how long a presence value outlives its last hold; 0: no presence */
     uint64_t evicted_ns; /* the highest version that was evicted */
     /* How many of its messages are in a history. Even with <history_max>, some may not be: those from before a reload,
      * or from a node with other rules. */
@@ -138,6 +138,12 @@ struct rule {
     struct bytes pattern;
     char text[];
 };
+
+/* Whether the values of this rule are presence values, which end with their clients (presence.h). */
+static inline bool rule_has_presence(const struct rule *rule)
+{
+    return rule->grace_ns > 0;
+}
 
 enum value_end { VALUE_EXPIRED, VALUE_EVICTED, VALUE_CLIENT_GONE, VALUE_NODE_LOST };
 

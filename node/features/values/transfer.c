@@ -302,7 +302,7 @@ void transfer_on_hold(struct exchange *x, struct bytes words)
                          bytes_equal_str(words, value_end_names[VALUE_NODE_LOST])
                              ? VALUE_NODE_LOST
                              : VALUE_CLIENT_GONE);
-    } else if (rule != NULL && rule->grace_ns > 0 && subject.len <= LAST_VALUE_SUBJECT_MAX) {
+    } else if (rule != NULL && rule_has_presence(rule) && subject.len <= LAST_VALUE_SUBJECT_MAX) {
         if (store->pinned == NULL ||
             (!presence_hold(store, &x->holder, HOLDER_LINK, store->pinned) &&
              presence_has_room(store, store->pinned)))
@@ -320,7 +320,7 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
     if (a->message.payload.len == a->message.header_len && rule->history_max == 0)
         return a->age_ns >= DELETION_NS;
     /* A starting node has not seen the grace time begin, and the value's client may reconnect to it. */
-    if (rule->grace_ns > 0 && !presence_is_held(store->pinned) &&
+    if (rule_has_presence(rule) && !presence_is_held(store->pinned) &&
         !shard_view(x->partner->home).is_joining)
         return true;
     if (a->stamp.version_ns <= rule->evicted_ns &&
@@ -347,10 +347,10 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         return false;
     }
     store_add(store, rule, a);
-    if (a->is_new && rule->grace_ns > 0)
+    if (a->is_new && rule_has_presence(rule))
         presence_note_message(store, s, NULL);
     x->has_missed_entry |= a->is_missing;
-    x->partner->has_missed_line |= a->is_missing && rule->grace_ns > 0;
+    x->partner->has_missed_line |= a->is_missing && rule_has_presence(rule);
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_add_gap_if_late(store, &a->stamp, x->wants_history);
     x->taken += a->is_new;
