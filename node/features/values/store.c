@@ -1,32 +1,60 @@
 /* Decides which messages a store accepts, and which ones it removes. store.h declares the functions.
  *
- * Four limits apply, from the narrowest to the widest: an end user's share of a rule, the rule, the account, and the
- * node's memory. store_add() normally adds the message, and then evicts old entries until the limits hold again. It
- * refuses a message only if eviction cannot help: see find_refusal(). Maintenance calls store_clean() for expiry,
- * and for evictions that are left over.
+ * A store is a cache with four nested limits: an end user's share of a rule, the rule, the account, and the memory
+ * budget that all stores of the node have in common. store_add() handles a message in three steps:
  *
- * A constant whose name ends in _PART is a divisor: 8 means an eighth. */
+ *  1. It compares the message with the subject's value, and ignores duplicates and outdated values.
+ *  2. It refuses the message if no eviction could make it fit (find_refusal()).
+ *  3. It adds the message, and then evicts the oldest entries until the limits hold again (make_room()).
+ *
+ * Maintenance calls store_clean() for expiry, and for the evictions that step 3 has left over.
+ *
+ * Most entries are *ordinary*, and can be evicted at any limit. Three kinds are *protected*, because their publishers
+ * may never send them again: presence values and revocations are never evicted, and retained messages only as a last
+ * resort for the memory budget. When presence values or retained messages fill a limit, new ones are refused instead.
+ *
+ * For example, a rule with max_messages 2 has values for price.a and price.b. A message to price.c is added, and evicts
+ * the older of the two. If the rule had presence, price.c would be refused, since an eviction would show a connected
+ * user as offline. A new value for price.a would fit in both cases, because it replaces the old one. */
 #include "node/features/values/store.h"
 
 #include "node/features/values/dispatch.h"
 
 #include <stdlib.h>
 
+/* The memory budget. A constant whose name ends in _PART is a divisor: 8 means an eighth.
+ *
+ * All stores together get a quarter of the node's memory (STORE_MEMORY_PART), for example 256 MiB of 1 GiB. Above
+ * that, the home shard evicts from the store with the most evictable bytes. With this budget, the thresholds are:
+ *
+ *     192 MiB  in the retained messages of one account   its clients cannot add retained subjects at this node
+ *     224 MiB  in the protected entries of all stores    retained messages lose their protection
+ *     256 MiB  in all stores                             the home shard evicts in the background
+ *     288 MiB  in all stores                             a publisher's shard evicts, too, before it goes on */
+
+/* The part of the budget that an account's new retained subjects must leave free. It exceeds the next reserve, so that
+ * presence values can be added and retained messages can grow before any of these is evicted. */
+#define NON_RETAINED_RESERVE_PART 4
+/* The part of the budget that retained messages cannot take away from ordinary ones. */
+#define ORDINARY_RESERVE_PART 8
+/* The part of the node's memory by which the stores may exceed the budget before publishers have to evict. */
+#define EVICTION_SLACK_PART 32
+
+/* The next three divide the space within one store or rule. */
+
+/* The part of a full rule or store in which deletions are safe from eviction. Without it, deleted values would return
+ * after a partition. With more, anybody could evict all values by deleting subjects that have never had one. */
+#define DELETION_RESERVE_PART 8
+/* The same for tombstones, as a part of the bytes of the store's entries. Forgetting one causes needless gaps. */
+#define TOMBSTONE_RESERVE_PART 16
+/* The part of the retained bytes that max_retained_bytes ignores for an update or a fetched message. So a device can
+ * still update its state in a full store, and a new node can take all that the others have. */
+#define RETAINED_UPDATE_HEADROOM_PART 8
+
 #define TOMBSTONE_BYTES_MAX (UINT64_C(16) << 20) /* about 80,000 tombstones */
 #define TOMBSTONE_NS (CLOCK_NS_PER_SEC * 24 * 3600)
-/* Deletions may take this part of a full rule or store. Without it, deleted values would return after a partition. With
- * more, anybody could evict all values by deleting subjects that have never had one. */
-#define DELETIONS_PART 8
-#define TOMBSTONES_PART 16 /* of a full store that its tombstones may take */
-#define SLACK_PART 32      /* of the node's memory: see must_evict_now() */
-/* New values of known subjects may exceed max_retained_bytes by this part. So may fetched ones, or a new node
- * could not take all that the others have. */
-#define REPLACING_PART 8
-/* Of the memory for all stores: what an account's new retained topics must leave free, and what ordinary messages can
- * always use. The difference is room for presence, and for known topics to grow. */
-#define UNRETAINED_PART 4
-#define ORDINARY_PART 8
-#define EVICTIONS_MIN 64 /* that one message may cause; large ones may cause more */
+/* One message may cause this many evictions, and more if it is large. That bounds the time under the lock. */
+#define EVICTIONS_MIN 64
 
 /* --- the lock --------------------------------------------------------------------------------- */
 
@@ -64,6 +92,7 @@ void store_write(struct store *store, struct shard *shard)
     sequences_follow_clock(store, view.server_id, elapsed_ns);
 }
 
+/* Updates the bytes of protected entries, in the store and in the total of the node. */
 static void count_protected_bytes(struct store *store)
 {
     uint64_t bytes = 0;
@@ -129,9 +158,10 @@ uint64_t values_excess_bytes(const struct values *node)
 
 uint64_t store_exempt_bytes(const struct store *store)
 {
-    uint64_t max = values_memory(store->node, STORE_MEMORY_PART);
+    uint64_t budget = values_memory(store->node, STORE_MEMORY_PART);
+    uint64_t protected_max = budget - budget / ORDINARY_RESERVE_PART;
 
-    return store->node->protected_bytes <= max - max / ORDINARY_PART ? store->protected_bytes : 0;
+    return store->node->protected_bytes <= protected_max ? store->protected_bytes : 0;
 }
 
 /* --- removals --------------------------------------------------------------------------------- */
@@ -231,15 +261,16 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
     return true;
 }
 
-/* Sums up the rules that share an exceeded limit, to choose the entry that is evicted. */
+/* The rules that share an exceeded limit. To choose the entry to evict, call add_candidate() for each of them, and then
+ * choose_victim(). The largest rule loses its oldest entry, so a busy rule does not push out a small one. */
 struct candidates {
-    bool is_count; /* the limit is a number of messages, to which deletions do not count */
+    bool is_count_limit; /* the limit is a number of messages, to which deletions do not count */
     bool spares_retained;
-    uint64_t bytes[ENTRY_SETS];
+    uint64_t bytes[ENTRY_SETS];           /* the totals of all these rules */
     struct entry_set largest[ENTRY_SETS]; /* of the sets from which an entry may be evicted */
 };
 
-/* Revocations, and values that end with their clients, are never evicted. */
+/* Revocations and presence values are never evicted, but the deletions of their rules can be. */
 static void add_candidate(struct candidates *c, const struct rule *rule)
 {
     bool is_spared =
@@ -248,27 +279,29 @@ static void add_candidate(struct candidates *c, const struct rule *rule)
     for (int i = 0; i < ENTRY_SETS; i++) {
         struct amount used = rule->sets[i].used;
         struct amount most = c->largest[i].used;
-        bool may_go = i == MESSAGES ? !is_spared : !c->is_count;
+        bool is_evictable = i == MESSAGES ? !is_spared : !c->is_count_limit;
 
         c->bytes[i] += used.bytes;
-        if (may_go && (c->is_count ? used.count > most.count : used.bytes > most.bytes))
+        if (is_evictable && (c->is_count_limit ? used.count > most.count : used.bytes > most.bytes))
             c->largest[i] = rule->sets[i];
     }
 }
 
-/* Returns the oldest entry of the rule that uses most, or NULL. That is a deletion if these exceed their part, or if
- * the rule would otherwise lose its only message. */
+/* Returns the oldest entry of the largest set, or NULL if nothing can be evicted. It takes a deletion if deletions
+ * exceed their reserve, or if the largest set of messages has at most one, which may be the message just added. */
 static struct entry *choose_victim(const struct candidates *c)
 {
-    bool has_many =
-        c->bytes[DELETIONS] > (c->bytes[MESSAGES] + c->bytes[DELETIONS]) / DELETIONS_PART;
+    bool exceeds_reserve =
+        c->bytes[DELETIONS] > (c->bytes[MESSAGES] + c->bytes[DELETIONS]) / DELETION_RESERVE_PART;
 
-    if (c->largest[DELETIONS].entries != NULL && (has_many || c->largest[MESSAGES].used.count <= 1))
+    if (c->largest[DELETIONS].entries != NULL &&
+        (exceeds_reserve || c->largest[MESSAGES].used.count <= 1))
         return oldest_of(&c->largest[DELETIONS], IN_RULE);
     return oldest_of(&c->largest[MESSAGES], IN_RULE);
 }
 
-static struct entry *victim_in_store(const struct store *store)
+/* Returns the entry that this store would evict for the memory budget, or NULL. */
+static struct entry *choose_victim_for_memory(const struct store *store)
 {
     struct candidates all = {.spares_retained = store_exempt_bytes(store) > 0};
 
@@ -277,92 +310,96 @@ static struct entry *victim_in_store(const struct store *store)
     return choose_victim(&all);
 }
 
-/* These two evict one entry if a limit is exceeded. A full rule for retained messages refuses new ones instead, so it
- * evicts only deletions. */
-static bool make_room_in_rule(struct store *store, const struct rule *rule)
-{
-    struct amount used = rule->sets[MESSAGES].used;
-    struct candidates own = {.is_count = used.count > rule->max.count};
-    const char *limit;
-    struct entry *e;
-
-    used.bytes += rule->sets[DELETIONS].used.bytes;
-    limit = exceeded_in_rule(rule, used);
-    if (limit == NULL)
-        return false;
-    add_candidate(&own, rule);
-    e = choose_victim(&own);
-    return e != NULL && (!rule->is_retained || e->size == 0) && evict(store, e, limit);
-}
-
-static bool make_room_in_account(struct store *store)
-{
-    struct candidates all = {.is_count = store->used.count > store->max.count};
-    const char *limit = exceeded_in_account(store, store->used);
-
-    if (limit == NULL)
-        return false;
-    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
-        if (!rule->is_retained)
-            add_candidate(&all, rule);
-    }
-    return evict(store, choose_victim(&all), limit);
-}
-
 bool store_evict_for_memory(struct store *store)
 {
-    struct entry *e = victim_in_store(store);
+    struct entry *e = choose_victim_for_memory(store);
 
+    /* Tombstones go only if they have used up their reserve, or if no entry can go. */
     if (store->tombstones == NULL ||
-        (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONES_PART))
+        (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONE_RESERVE_PART))
         return evict(store, e, "max_memory");
     tombstone_forget(store, tombstone_choose_victim(store));
     return true;
 }
 
-/* The home shard evicts from the largest store, for the sake of the node's memory. If publishers outrun it, each store
- * that grows has to evict its own messages. Small stores are spared. */
-static bool must_evict_now(const struct store *store)
+/* Whether a publisher has to evict from this store for the memory budget, because the home shard does not keep up. It
+ * has to if the store is large, has not shrunk since it was locked, and all stores exceed the budget by the slack. */
+static bool must_evict_for_memory(const struct store *store)
 {
-    uint64_t slack = values_memory(store->node, SLACK_PART);
+    uint64_t slack = values_memory(store->node, EVICTION_SLACK_PART);
     uint64_t bytes = store->figures.bytes + store->tombstone_bytes;
 
     return bytes > slack + store_exempt_bytes(store) && bytes >= store->charged_bytes &&
            values_excess_bytes(store->node) > slack;
 }
 
-/* Removes one thing for the narrowest limit that is exceeded. False if there is no need, or nothing that may go. */
+/* Removes one entry or tombstone for the narrowest limit that is exceeded, apart from the memory budget. <end_user> may
+ * be 0. Returns false if no limit is exceeded, or if nothing can be evicted for it. */
 static bool make_room(struct store *store, const struct rule *rule, uint64_t end_user)
 {
     const struct entry_set *share =
         rule_has_presence(rule) ? NULL : share_find(&rule->shares, end_user);
+    struct amount used_by_rule = rule->sets[MESSAGES].used;
+    const char *limit;
 
+    /* An end user who exceeds the share loses only their own messages. */
     if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
         return evict(store, oldest_of(share, IN_SHARE), share_limit);
+
+    /* Each evicted history message can leave a tombstone, so tombstones need a limit of their own. */
     if (store->tombstone_bytes > TOMBSTONE_BYTES_MAX) {
         tombstone_forget(store, tombstone_choose_victim(store));
         return true;
     }
-    return make_room_in_rule(store, rule) || make_room_in_account(store);
+
+    /* The rule's deletions count towards its bytes, but not towards its number of messages. */
+    used_by_rule.bytes += rule->sets[DELETIONS].used.bytes;
+    limit = exceeded_in_rule(rule, used_by_rule);
+    if (limit != NULL) {
+        struct candidates own = {.is_count_limit = used_by_rule.count > rule->max.count};
+        struct entry *e;
+
+        add_candidate(&own, rule);
+        e = choose_victim(&own);
+        /* A full rule for retained messages refuses new ones instead, so it evicts only deletions. */
+        if (e != NULL && (!rule->is_retained || e->size == 0))
+            return evict(store, e, limit);
+    }
+
+    /* For the account's limits, any rule may lose an entry. Retained messages do not count towards these limits. */
+    limit = exceeded_in_account(store, store->used);
+    if (limit != NULL) {
+        struct candidates all = {.is_count_limit = store->used.count > store->max.count};
+
+        for (const struct rule *r = store->rules; r != NULL; r = r->next) {
+            if (!r->is_retained)
+                add_candidate(&all, r);
+        }
+        return evict(store, choose_victim(&all), limit);
+    }
+    return false;
 }
 
 /* Returns the name of a limit that <e> would exceed even after all possible evictions, or NULL if it may be added.
  *
- * An ordinary message can evict the others, so only its own size counts. Presence values and retained messages are
- * not evicted at these limits, so those that are stored count, too. For example, a full rule with presence
- * refuses a new user, instead of showing another one as offline. */
+ * For each limit, it works out what would remain after these evictions: <e> itself, and the protected entries that
+ * count towards the same limit. */
 static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
     const struct rule *rule = e->subject->rule;
+    /* The value that <e> replaces, or NULL. A history message is added beside the earlier ones. */
     const struct entry *old = e->is_history ? NULL : e->subject->value;
-    const struct entry_set *share = share_find(&rule->shares, e->end_user);
-    struct amount size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
-    bool replaces = old != NULL && entry_set_of(old) == entry_set_of(e);
-    struct amount growth = replaces ? (struct amount){0, size.bytes - entry_bytes(old)} : size;
-    struct amount in_rule = sum_of(entry_set_of(e)->used, growth);
-    struct amount in_account = size;
-    struct amount in_share = size;
-    uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
+    bool is_update = old != NULL && entry_set_of(old) == entry_set_of(e);
+    bool has_body = entry_body(e).len > 0;
+    /* What <e> and its subject take, and by how much the set of <e> grows when <old> leaves it. */
+    struct amount own_size = {1, entry_bytes(e) + SUBJECT_BYTES + e->subject->len};
+    struct amount growth =
+        is_update ? (struct amount){0, own_size.bytes - entry_bytes(old)} : own_size;
+    /* An ordinary message can evict the other ordinary ones, so at first only its own size counts. */
+    struct amount unevictable_in_share = own_size;
+    struct amount unevictable_in_rule = own_size;
+    struct amount unevictable_in_account = own_size;
+    uint64_t budget = values_memory(store->node, STORE_MEMORY_PART);
     const char *limit;
 
     /* A value that does not grow always fits, and a retained message can always be deleted. revocations_admit() has
@@ -370,34 +407,52 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     if (rule->is_revocation || (old != NULL && e->size <= old->size) ||
         (rule->is_retained && e->size == 0))
         return NULL;
-    if (size.bytes > memory ||
-        (rule_has_presence(rule) && must_evict_now(store) && victim_in_store(store) == NULL))
+
+    /* The memory budget refuses a message that exceeds it alone. Presence values would grow without bound, so it also
+     * refuses them when the store should evict, but has nothing left that can go. */
+    if (own_size.bytes > budget)
         return "max_memory";
+    if (rule_has_presence(rule) && must_evict_for_memory(store) &&
+        choose_victim_for_memory(store) == NULL)
+        return "max_memory";
+
+    /* A retained message must fit beside all others of the account. Shares and the account's limits do not apply. */
     if (rule->is_retained) {
-        if (replaces || is_fetched)
-            in_rule.bytes -= in_rule.bytes / REPLACING_PART;
-        else if (in_rule.bytes > memory - memory / UNRETAINED_PART)
+        unevictable_in_rule = sum_of(entry_set_of(e)->used, growth);
+        if (is_update || is_fetched)
+            unevictable_in_rule.bytes -= unevictable_in_rule.bytes / RETAINED_UPDATE_HEADROOM_PART;
+        else if (unevictable_in_rule.bytes > budget - budget / NON_RETAINED_RESERVE_PART)
             return "max_memory";
-        return exceeded_in_rule(rule, in_rule);
+        return exceeded_in_rule(rule, unevictable_in_rule);
     }
-    if (!rule_has_presence(rule) || entry_body(e).len == 0) {
-        in_rule = size;
-    } else {
-        in_account = growth;
+
+    /* A presence value must fit beside the others of its rule and of its share. The old value makes room in the share
+     * only if it belongs to the same end user. */
+    if (rule_has_presence(rule) && has_body) {
+        const struct entry_set *share = share_find(&rule->shares, e->end_user);
+
+        unevictable_in_rule = sum_of(entry_set_of(e)->used, growth);
+        unevictable_in_account = growth; /* the next step adds the stored presence values */
         if (share != NULL)
-            in_share =
-                sum_of(share->used, replaces && old->end_user == e->end_user ? growth : size);
+            unevictable_in_share =
+                sum_of(share->used, is_update && old->end_user == e->end_user ? growth : own_size);
     }
-    /* In a full account, the message must fit beside the presence values of all rules. */
-    if (entry_body(e).len > 0 && exceeded_in_account(store, sum_of(store->used, size)) != NULL) {
-        for (const struct rule *r = store->rules; r != NULL; r = r->next)
-            in_account =
-                !rule_has_presence(r) ? in_account : sum_of(in_account, r->sets[MESSAGES].used);
+
+    /* In a full account, any message with a body must fit beside the presence values of all rules. */
+    if (has_body && exceeded_in_account(store, sum_of(store->used, own_size)) != NULL) {
+        for (const struct rule *r = store->rules; r != NULL; r = r->next) {
+            if (rule_has_presence(r))
+                unevictable_in_account = sum_of(unevictable_in_account, r->sets[MESSAGES].used);
+        }
     }
-    limit = e->end_user == 0 ? NULL : exceeded_in_share(rule, in_share);
-    limit = limit != NULL ? limit : exceeded_in_rule(rule, in_rule);
-    return limit != NULL ? limit : exceeded_in_account(store, in_account);
+
+    /* Name the narrowest limit that is exceeded. */
+    limit = e->end_user == 0 ? NULL : exceeded_in_share(rule, unevictable_in_share);
+    limit = limit != NULL ? limit : exceeded_in_rule(rule, unevictable_in_rule);
+    return limit != NULL ? limit : exceeded_in_account(store, unevictable_in_account);
 }
+
+/* --- expiry ----------------------------------------------------------------------------------- */
 
 /* Whether something of this age has expired. If not, schedules maintenance for the time when it does. */
 static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
@@ -419,7 +474,7 @@ static void expire_early(struct store *store, struct entry *e)
                                    .version_ns = e->version_ns,
                                    .created_ns = e->created_ns,
                                    .sequence_id = e->sequence_id};
-        store->pinned = e->subject;
+        store->pinned = e->subject; /* or store_end() could free it */
     }
     store_end(store, e, VALUE_EXPIRED);
     if (deletion != NULL)
@@ -432,11 +487,15 @@ bool store_clean(struct store *store)
     struct tombstone *tombstone = tombstone_after(store, 0);
     struct entry *next = entry_next_to_expire(store);
 
+    /* A message with an expiry header can end before the older ones of its rule. */
     if (next != NULL &&
         has_expired(store, entry_age_ns(next, store->now_ns), entry_expiry_ns(next))) {
         expire_early(store, next);
         return true;
     }
+
+    /* In each set, only the first entry is checked for its age. A rule can also be over a limit, after a reload or
+     * because store_add() evicts only so much at once. */
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
         for (int i = 0; i < ENTRY_SETS; i++) {
             struct entry *e = oldest_of(&rule->sets[i], IN_RULE);
@@ -450,6 +509,8 @@ bool store_clean(struct store *store)
         if (make_room(store, rule, 0))
             return true;
     }
+
+    /* The oldest tombstone ends after TOMBSTONE_NS, or at once if the store has no rules any more. */
     if (tombstone == NULL || !has_expired(store, store->now_ns - tombstone->updated_ns,
                                           store->rules_digest == 0 ? 0 : TOMBSTONE_NS))
         return false;
@@ -464,6 +525,7 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
     struct subject *s = store->pinned = subject_find(store, name);
     struct rule *rule;
 
+    /* After a reload, the subject may still have its former rule. */
     if (s != NULL && store->reviewed != NULL)
         rules_review(store, s);
     rule = s != NULL ? s->rule : rules_find(store, name);
@@ -519,7 +581,7 @@ static struct entry *new_entry(const struct store *store, const struct addition 
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
                                           LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes body = bytes_after(a->message.payload, a->message.header_len);
-    bool is_bare = body.len == 0 && !is_history;
+    bool is_bare = body.len == 0 && !is_history; /* a deletion: it needs no headers and no share */
     struct bytes headers = bytes_of(a->message.payload.data, is_bare ? 0 : a->message.header_len);
     char *cleaned = headers.len == 0 ? NULL : malloc(headers_clean_room(headers));
     struct entry *e;
@@ -560,6 +622,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     bool ends_value =
         !rule_has_presence(rule) && !rule->is_revocation && a->has_won && a->refusal != share_limit;
 
+    /* A message of another node that only lacks memory here can be fetched again. */
     a->is_missing = a->refusal == out_of_memory &&
                     (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
     store->figures.refused++;
@@ -569,10 +632,14 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     if (a->refusal != share_limit && (s != NULL || a->stamp.end_user == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
+
+    /* Readers will never get this history message, so they need a gap. */
     if (sequence_is_history(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
         !a->is_missing)
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
-    /* Otherwise subscribers would show a value that the store does not have. */
+
+    /* Tell subscribers if the old value is dropped, or if a new presence value is refused. They would otherwise show
+     * a value that the store does not have. */
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule_has_presence(rule))
         dispatch_queue_notice(store, name, VALUE_EVICTED, NULL);
     if (ends_value && s != NULL)
@@ -601,28 +668,35 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     struct entry *e;
     int order;
 
+    /* Only the version of a revocation counts. A fixed body also keeps it from being a deletion. */
     if (rule->is_revocation) {
         a->message.payload = bytes_of_str("revoked");
         a->message.header_len = 0;
     }
     order = compare_with_value(s, a->stamp.version_ns,
                                bytes_after(a->message.payload, a->message.header_len));
-    if (s == NULL) {
+    if (s == NULL) { /* store_open_subject() could not add the subject */
         a->refusal =
             a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : out_of_memory;
         refuse_addition(store, rule, a);
         return;
     }
-    if (sequence_is_history(key.sequence_id) &&
-        !is_history) /* a reader may come from a node with other rules */
+
+    /* The publishing node has a history for this subject, but the rule here has none. A reader that comes from there
+     * would miss the message, so it needs a gap. */
+    if (sequence_is_history(key.sequence_id) && !is_history)
         tombstone_add(store, s, key.sequence_id, key.time_ns);
-    /* The message may be here already. Otherwise the version decides whether it wins, then the body, then the key. */
+
+    /* Step 1: does the message become the value? The version decides, then the body, then the key, so all nodes agree.
+     * There is nothing to add if it is here already, or if it loses and belongs to no history. */
     e = find_same(s, key);
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
     if (e != NULL || (!a->has_won && !is_history))
         return;
+
+    /* Step 2: refuse it if memory runs out, or if it cannot fit. */
     e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_history)
                                                                : NULL;
     a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->is_fetched);
@@ -631,6 +705,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         refuse_addition(store, rule, a);
         return;
     }
+
+    /* Step 3: add it, shorten the subject's history, and evict for the wider limits. */
     a->is_new = true;
     if (a->has_won)
         s->publisher_cid = a->publisher_cid;
@@ -639,7 +715,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         roll_up(store, e);
     store_trim(store, s);
     while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||
-                               (must_evict_now(store) && store_evict_for_memory(store))))
+                               (must_evict_for_memory(store) && store_evict_for_memory(store))))
         continue;
     store_maintain_in(store, TICK_NS);
 }
