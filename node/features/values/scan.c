@@ -1,15 +1,38 @@
+/* Merges the entries of several sorted sources in the order of time. scan.h describes how to call it.
+ *
+ * The *search* comes first: it walks the tree of names, and lists the subjects that match the patterns. If the list is
+ * complete, these subjects are the sources. Otherwise the entry sets of the rules are, which is a *full scan*.
+ *
+ * The merge uses a binary heap of sources. The store changes between chunks, so the heap holds no pointers to entries.
+ * Each source has only a key, and its next entry does not come before that key. scan_next() looks up the real next
+ * entry of the first source, corrects the key, and returns the entry if the source is still first.
+ *
+ * For example, room.a has messages at the times 10 and 40, and room.b has one at 20. Both keys begin at 0:
+ *
+ *     first source   its next entry   keys afterwards   result
+ *     room.a         10               b 0, a 10         room.b may have an earlier one
+ *     room.b         20               a 10, b 20        room.a may have an earlier one
+ *     room.a         10               a 10, b 20        returns 10
+ *     room.a         40               b 20, a 40        room.b may have an earlier one
+ *     room.b         20               b 20, a 40        returns 20
+ *
+ * Work is counted in *visits*: one for each subject that the search looks at, and in a long search one for each
+ * correction that returns nothing. A *short* search is complete within its first chunk, and is simply repeated in the
+ * next one. A *long* search is kept between chunks, together with its heap. */
 #include "node/features/values/scan.h"
 
 #include "lib/base/array.h"
 
 #include <stdlib.h>
 
-/* A search with at most so many visits is repeated in each chunk, and so takes no memory between them. */
+/* A search with at most so many visits is short. It is repeated in each chunk, and so takes no memory between them. */
 #define SHORT_VISITS_MAX 256
-#define VISITS_PER_PATTERN 4 /* in addition */
-#define LONG_VISITS_MAX 2048 /* of one chunk */
-#define HITS_PART 4          /* of the entries; if the caller wants more, a full scan is cheaper */
-#define SEARCHES_PART 4      /* of a store's bytes */
+#define VISITS_PER_PATTERN 4 /* are added to that limit for each further pattern */
+#define LONG_VISITS_MAX 2048 /* of a long search in one chunk */
+/* If the caller wants more than one in so many entries of a full scan, a search would not save enough. */
+#define FULL_SCAN_HITS_PART 4
+/* The long searches of a store may together take its bytes divided by this. */
+#define SEARCH_MEMORY_PART 4
 
 /* --- the search for subjects ------------------------------------------------------------------ */
 
@@ -33,7 +56,7 @@ void search_drop(struct store *store, struct search **search)
 
 void scan_init(struct scan *scan, struct store *store, enum scan_goal goal, struct search **search)
 {
-    memset(scan, 0, offsetof(struct scan, sets));
+    memset(scan, 0, offsetof(struct scan, sets)); /* <sets> is large, and scan_begin() fills it */
     scan->store = store;
     scan->goal = goal;
     scan->is_full_scan = true;
@@ -62,9 +85,13 @@ void scan_add_pattern(struct scan *scan, struct bytes pattern)
     bool is_literal = !subject_has_wildcard(pattern);
     uint64_t visits_max = SHORT_VISITS_MAX + (uint64_t)index * VISITS_PER_PATTERN;
 
+    /* A full scan skips the rules that cannot match, but only if there is a single pattern. */
     scan->pattern = index == 0 ? pattern : bytes_of_str(">");
     scan->digest = bytes_digest(pattern, scan->digest + pattern.len);
-    while (search != NULL && !search->is_suspended && search->done_count == index &&
+
+    /* The patterns are searched in order, so go on only if the search has stopped at this one. A literal pattern takes
+     * one lookup, and one with wildcards is finished when subject_seek() finds nothing more. */
+    while (search != NULL && !search->is_suspended && search->searched_patterns == index &&
            scan->visits++ < (search->is_long ? LONG_VISITS_MAX : visits_max)) {
         const struct subject *s = is_literal ? subject_find(scan->store, pattern)
                                              : subject_seek(scan->store, pattern, &search->from);
@@ -73,7 +100,7 @@ void scan_add_pattern(struct scan *scan, struct bytes pattern)
             search_drop(scan->store, &scan->search);
             return;
         }
-        search->done_count += is_literal || s == NULL;
+        search->searched_patterns += is_literal || s == NULL;
     }
 }
 
@@ -81,6 +108,7 @@ void scan_choose(struct scan *scan)
 {
     struct search *search = scan->search;
 
+    /* A kept search is useless if the patterns or the horizon have changed. This chunk then uses a full scan. */
     if (search == NULL || (search->is_long && search->digest != scan->digest)) {
         search_drop(scan->store, &scan->search);
         return;
@@ -88,7 +116,9 @@ void scan_choose(struct scan *scan)
     if (!search->is_long)
         search->change = scan->store->change;
     search->digest = scan->digest;
-    scan->is_full_scan = search->done_count < scan->pattern_count;
+
+    /* An incomplete list would miss entries. Use a full scan meanwhile, and keep the search for the next chunk. */
+    scan->is_full_scan = search->searched_patterns < scan->pattern_count;
     search->is_long |= scan->is_full_scan;
 }
 
@@ -101,9 +131,11 @@ struct search *scan_end(struct scan *scan)
         uint64_t bytes = sizeof *search + search->cap * sizeof *search->sources;
         bool has_grown = bytes > search->charged_bytes;
 
-        search->is_suspended = scan->hits * HITS_PART > scan->given;
+        /* While the full scan finds enough of what the caller wants, the next chunk need not search on. */
+        search->is_suspended = scan->hits * FULL_SCAN_HITS_PART > scan->returned;
         charge_search(store, search, bytes);
-        if (!has_grown || store->search_bytes <= store->charged_bytes / SEARCHES_PART)
+        /* Only a search that has grown is dropped for its memory. The others may finish. */
+        if (!has_grown || store->search_bytes <= store->charged_bytes / SEARCH_MEMORY_PART)
             return search;
     }
     search_drop(store, &scan->search);
@@ -144,11 +176,13 @@ static bool sift_down(struct scan *scan)
     return at > 0;
 }
 
+/* Returns the entry of this tree that follows the last returned one, in the direction of the scan; or NULL. */
 static struct entry *next_in(const struct scan *scan, struct tree_node *root, enum order order)
 {
     return (scan->direction == SCAN_FORWARD ? entry_after : entry_before)(root, order, scan->key);
 }
 
+/* The same for the history or the value of <s>, which is NULL if the subject is gone. */
 static struct entry *next_of_subject(const struct scan *scan, const struct subject *s)
 {
     if (s != NULL && scan->goal == SCAN_HISTORY)
@@ -156,13 +190,6 @@ static struct entry *next_of_subject(const struct scan *scan, const struct subje
     if (s == NULL || s->value == NULL)
         return NULL;
     return entry_key_compare(scan->key, entry_key_of(s->value)) < 0 ? s->value : NULL;
-}
-
-static bool needs_rule(const struct scan *scan, const struct rule *rule)
-{
-    if (scan->goal == SCAN_HISTORY && rule->history_max == 0)
-        return false;
-    return rule->is_retained || subject_overlap(rule->pattern, scan->pattern);
 }
 
 void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction direction)
@@ -173,25 +200,27 @@ void scan_begin(struct scan *scan, struct entry_key after, enum scan_direction d
     scan->heap_count = scan->is_full_scan ? 0 : scan->search->count;
     if (scan->is_full_scan) {
         for (const struct rule *rule = scan->store->rules; rule != NULL; rule = rule->next) {
-            if (needs_rule(scan, rule))
+            bool has_wanted_kind = scan->goal != SCAN_HISTORY || rule->history_max > 0;
+
+            if (has_wanted_kind &&
+                (rule->is_retained || subject_overlap(rule->pattern, scan->pattern)))
                 scan->heap[scan->heap_count++].item = &rule->sets[MESSAGES];
             if (scan->goal == SCAN_ALL)
                 scan->heap[scan->heap_count++].item = &rule->sets[DELETIONS];
         }
     } else if (scan->search->direction == direction) {
-        return;
+        return; /* the search has a heap already, and its keys are still valid bounds */
     } else {
         scan->search->direction = direction;
     }
+    /* With equal keys, the sources are a heap in any order. */
     for (uint32_t i = 0; i < scan->heap_count; i++)
         scan->heap[i].key = after;
 }
 
-/* The heap has no pointers to entries, since the store changes between chunks. The key of a source is only a
- * bound. The first source looks up its real next entry, which is returned if the source is still first with that
- * key. */
 struct entry *scan_next(struct scan *scan)
 {
+    /* A source without further entries gets this key, which sorts last. If it is first, the scan has ended. */
     struct entry_key end = entry_key_behind(scan->direction == SCAN_FORWARD ? NEVER : 0);
 
     while (scan->heap_count > 0 && scan->heap->key.time_ns != end.time_ns && !scan->is_paused) {
@@ -200,12 +229,14 @@ struct entry *scan_next(struct scan *scan)
                 ? next_in(scan, ((const struct entry_set *)scan->heap->item)->entries, IN_RULE)
                 : next_of_subject(scan, scan_subject(scan, 0));
 
+        /* If the source stays first with its real key, no other source can have an entry before <e>. */
         scan->heap->key = e == NULL ? end : entry_key_of(e);
         if (!sift_down(scan) && e != NULL) {
             scan->key = entry_key_of(e);
-            scan->given++;
+            scan->returned++;
             return e;
         }
+        /* A long search can have very many sources to correct before it finds an entry. */
         scan->is_paused = scan_is_partial(scan) && ++scan->visits > LONG_VISITS_MAX;
     }
     return NULL;

@@ -44,10 +44,10 @@ struct search {
     struct scan_source *sources;
     uint32_t count;
     uint32_t cap;
-    uint32_t done_count;     /* of patterns */
-    struct subject_key from; /* for the next pattern */
-    uint64_t digest;         /* of all patterns, and the horizon */
-    uint64_t change;         /* of the store, when it began */
+    uint32_t searched_patterns; /* how many patterns have all their subjects in the list */
+    struct subject_key from;    /* the cursor in the tree of names, for the pattern after these */
+    uint64_t digest;            /* of all patterns, and the horizon */
+    uint64_t change;            /* of the store, when it began */
     uint64_t charged_bytes;
     enum scan_direction direction; /* of the heap in <sources>; 0: they are no heap yet */
     bool is_long;
@@ -69,8 +69,8 @@ struct scan {
     uint32_t pattern_count;
     uint64_t digest;
     uint64_t visits;      /* of subjects */
-    uint64_t given;       /* entries that scan_next() has returned */
-    uint64_t hits;        /* the caller counts those that it wanted */
+    uint64_t returned;    /* entries that scan_next() has returned */
+    uint64_t hits;        /* how many of these the caller wanted; the caller counts them */
     struct entry_key key; /* of the last returned entry */
     struct scan_source *heap;
     uint32_t heap_count;
