@@ -1,3 +1,21 @@
+/* Flow control for stored messages: decides when the store may send a client the next chunk, and how large it is. The
+ * store itself decides what to send. stored.h defines the terms, and stored_refill() is the algorithm.
+ *
+ * For example, a new subscription matches 1 MiB of last values:
+ *
+ *  1. stored_refill() limits the outbox to 64 KiB, and calls the store. The store calls subscription_send_stored()
+ *     until client_has_room() is false, and remembers where it has stopped.
+ *  2. The bytes of this chunk are charged to the shard's allowance, which bounds the unwritten chunks of all clients.
+ *  3. The runtime writes to the socket, and stored_refill() runs again. It returns the written bytes to the allowance,
+ *     and goes on with step 1 until the store has nothing left.
+ *
+ * So the client's own reading drives the loop. If no write is to come, one of two other things continues it: the
+ * shard's queue if the allowance was used up (stored_serve_queue()), or else a timer (refill_in()).
+ *
+ * Clients that have stopped reading could hold the whole allowance. So even then a shard *overcommits* one more chunk.
+ * The next may follow as soon as that one has been written, or otherwise after a delay in proportion to its size.
+ *
+ * The sections "subscriptions", "interests" and "readers" only pass calls between the broker and the store. */
 #include "node/broker/client/stored.h"
 
 #include "lib/base/list.h"
@@ -11,11 +29,15 @@
 
 #include <stdio.h>
 
-/* An overcommit that its client does not read delays the next one, by 0.1 s for a chunk of the usual size. */
+/* An overcommitted chunk that its client does not read delays the next one, by 0.1 s for a chunk of the usual size. */
 #define OVERCOMMIT_NS_PER_BYTE 1500
 #define OVERCOMMIT_NS_MAX (2 * CLOCK_NS_PER_SEC)
 
-#define SLOW_READER_NS (250 * CLOCK_NS_PER_MS) /* for which its socket was full */
+/* A client whose socket has been full for this long reads slowly, and lets the others go first. */
+#define SLOW_READER_NS (250 * CLOCK_NS_PER_MS)
+
+/* A joining node sends no stored messages, because its store is incomplete. It checks again at this interval. */
+#define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
 
 /* --- the allowance ---------------------------------------------------------------------------- */
 
@@ -25,15 +47,17 @@ uint64_t stored_queue_due_ns(const struct shard *shard)
 }
 
 /* Sets how much of the allowance the client uses. */
-static void set_charge(struct waiting *w, size_t bytes)
+static void set_charged_bytes(struct waiting *w, size_t bytes)
 {
     struct refill_allowance *refills = &w->shard->refills;
 
     if (bytes > w->chunk.charged_bytes && refills->bytes >= refills->bytes_max) {
+        /* The allowance was used up already, so this chunk is overcommitted. The next such chunk has to wait. */
         refills->overcommit = &w->chunk;
         refills->overcommit_due_ns =
             w->shard->now_ns + min_of(bytes * OVERCOMMIT_NS_PER_BYTE, OVERCOMMIT_NS_MAX);
     } else if (bytes == 0 && refills->overcommit == &w->chunk) {
+        /* The overcommitted chunk has been written or cancelled, which ends that wait. */
         refills->overcommit = NULL;
         refills->overcommit_due_ns = 0;
     }
@@ -44,30 +68,6 @@ static void set_charge(struct waiting *w, size_t bytes)
 static bool reads_slowly(const struct client *c)
 {
     return c->peer.blocked_ns != 0 && c->peer.shard->now_ns > c->peer.blocked_ns + SLOW_READER_NS;
-}
-
-/* Whether the client must wait for the allowance. A slow reader also yields to the clients in the queue. */
-static bool lacks_allowance(const struct client *c)
-{
-    const struct stored_chunk *next = c->peer.shard->refills.oldest;
-
-    return c->peer.shard->now_ns < stored_queue_due_ns(c->peer.shard) ||
-           (reads_slowly(c) && next != NULL && next->client != c);
-}
-
-static void join_refill_queue(struct client *c)
-{
-    struct stored_chunk *chunk = &c->waiting->chunk;
-
-    /* The write that completes its last chunk will ask again. */
-    if (chunk->is_queued || chunk->charged_bytes > 0)
-        return;
-    chunk->is_queued = true;
-    chunk->client = c;
-    if (!reads_slowly(c))
-        QUEUE_ADD_FRONT(&c->peer.shard->refills, chunk);
-    else
-        QUEUE_ADD(&c->peer.shard->refills, chunk);
 }
 
 static void leave_refill_queue(struct waiting *w)
@@ -82,17 +82,19 @@ static void cancel_refills(struct waiting *w)
 {
     timers_cancel(&w->shard->timers, &w->chunk.deadline.timer);
     leave_refill_queue(w);
-    set_charge(w, 0);
+    set_charged_bytes(w, 0);
 }
 
 void stored_serve_queue(struct shard *shard)
 {
+    /* Each refill takes the first client out of the queue, and may use up the allowance again. */
     while (shard->refills.oldest != NULL && shard->now_ns >= stored_queue_due_ns(shard))
         peer_refill(&shard->refills.oldest->client->peer, REFILL_SOME);
 }
 
 /* --- subscriptions ---------------------------------------------------------------------------- */
 
+/* These two tell what the protocol of a client can receive. NATS clients have no <format>. */
 static bool takes_retained(const struct peer *p)
 {
     return p->kind->format != NULL && p->kind->format->skips_retained != NULL;
@@ -186,6 +188,7 @@ static void on_chunk_due(struct deadline *deadline, uint64_t now_ns)
     peer_refill(&((struct stored_chunk *)deadline)->client->peer, REFILL_SOME);
 }
 
+/* Sets the timer that refills the client after <wait_ns>. Closes the client when out of memory. */
 static void refill_in(struct client *c, uint64_t wait_ns)
 {
     struct stored_chunk *chunk = &c->waiting->chunk;
@@ -218,7 +221,7 @@ bool client_has_room(const struct client *c)
 {
     const struct stored_chunk *chunk = &c->waiting->chunk;
 
-    return c->peer.outbox.pending < chunk->pending_max && chunk->ending == NULL &&
+    return c->peer.outbox.pending < chunk->pending_max && chunk->ending_sub == NULL &&
            !chunk->has_failed && !c->peer.is_closing;
 }
 
@@ -234,23 +237,24 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
     message.is_stored = true;
     chunk->has_failed = !subscriber_send(
         sub, &message, c->peer.headers || c->peer.kind->format != NULL ? added : NULL);
+    /* The subscription has reached its maximum of messages, or has come near it. That cannot be handled under the
+     * store's lock, so end the chunk, and leave it to stored_refill(). */
     if (subscription_is_exhausted(sub) || ended_soon != subscription_ends_soon(sub))
-        chunk->ending = sub;
+        chunk->ending_sub = sub;
 }
 
 /* Returns the size of the outbox at which this chunk ends. Live messages of other subscriptions may keep the outbox
- * full. A chunk is then added on top whenever the last one has been written, so stored messages do not starve. */
-static size_t find_chunk_end(const struct client *c)
+ * full. A chunk is then added on top whenever the last one has been written, so stored messages do not starve.
+ * The limit is at most half of max_pending, which leaves room for live messages. */
+static size_t find_outbox_limit(const struct client *c)
 {
     size_t half = (size_t)c->peer.shard->options->max_pending / 2;
     size_t end = STORED_READY_BYTES;
 
-    if (c->peer.outbox.pending >= end && waiting_chunk_is_due(c, c->waiting->chunk.mark))
+    if (c->peer.outbox.pending >= end && waiting_chunk_is_due(c, c->waiting->chunk.end_mark))
         end += c->peer.outbox.pending;
     return end < half ? end : half;
 }
-
-#define JOINING_RETRY_NS (50 * CLOCK_NS_PER_MS)
 
 /* Lets the store send a chunk. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
@@ -265,9 +269,11 @@ static uint64_t send_chunk(struct client *c)
     wait_ns = store_callbacks->refill(c);
     if (is_measured)
         end_user_end_work(&c->peer);
+    /* Remember where the chunk ends in the output, and charge it to the allowance. */
     if (c->peer.outbox.pending > pending && c->waiting->chunk.pending_max > 0) {
-        c->waiting->chunk.mark = waiting_mark_outbox(c);
-        set_charge(c->waiting, c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending);
+        c->waiting->chunk.end_mark = waiting_mark_outbox(c);
+        set_charged_bytes(c->waiting,
+                          c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending);
     }
     return wait_ns;
 }
@@ -281,34 +287,58 @@ bool stored_refill(struct client *c, bool is_urgent)
 {
     struct stored_chunk *chunk = &c->waiting->chunk;
     struct shard *shard = c->peer.shard;
+    const struct stored_chunk *first_queued = shard->refills.oldest;
     uint64_t throttled_ns;
     uint64_t wait_ns;
     bool must_queue;
 
-    if (chunk->charged_bytes > 0) { /* return the written bytes to the allowance */
-        set_charge(c->waiting, waiting_chunk_is_due(c, chunk->mark)
-                                   ? 0
-                                   : min_of(chunk->charged_bytes, c->peer.outbox.pending));
+    /* Return the written bytes to the allowance. Until the whole chunk is written, the size of the outbox is an upper
+     * bound for the rest. */
+    if (chunk->charged_bytes > 0) {
+        set_charged_bytes(c->waiting, waiting_chunk_is_due(c, chunk->end_mark)
+                                          ? 0
+                                          : min_of(chunk->charged_bytes, c->peer.outbox.pending));
     }
-    must_queue = !is_urgent && lacks_allowance(c);
+
+    /* The client has to queue while the allowance is used up. A slow reader also yields to those that queue already. */
+    must_queue =
+        !is_urgent && (shard->now_ns < stored_queue_due_ns(shard) ||
+                       (reads_slowly(c) && first_queued != NULL && first_queued->client != c));
     if (!must_queue)
         leave_refill_queue(c->waiting);
     if (!stored_knows(c) || c->peer.is_closing)
         return false;
+
+    /* A client that has to queue, or is over its limits as an end user, gets no room. The store is called anyway,
+     * because only the store knows whether there is anything to wait for. */
     throttled_ns = end_user_wait_ns(&c->peer, shard->now_ns);
-    chunk->pending_max = throttled_ns > 0 || must_queue ? 0 : find_chunk_end(c);
+    chunk->pending_max = throttled_ns > 0 || must_queue ? 0 : find_outbox_limit(c);
+
+    /* The store stops early for a subscription at or near its maximum. Handle that here, where the store is unlocked,
+     * and let the store go on. */
     do {
-        chunk->ending = NULL;
+        chunk->ending_sub = NULL;
         wait_ns = shard->broker->is_joining ? JOINING_RETRY_NS : send_chunk(c);
-        if (chunk->ending != NULL)
-            subscriber_note_delivered(chunk->ending, false);
-    } while (chunk->ending != NULL && stored_knows(c) && !shard->step.is_over);
-    if (chunk->has_failed)
+        if (chunk->ending_sub != NULL)
+            subscriber_note_delivered(chunk->ending_sub, false);
+    } while (chunk->ending_sub != NULL && stored_knows(c) && !shard->step.is_over);
+
+    /* If the store has more, make sure that something asks for it: the queue, a timer, or the next write. */
+    if (chunk->has_failed) {
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
-    else if (wait_ns == 0 && must_queue)
-        join_refill_queue(c);
-    else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing)
+    } else if (wait_ns == 0 && must_queue) {
+        /* A client with an unwritten chunk stays out of the queue, since the write of that chunk will ask again. */
+        if (!chunk->is_queued && chunk->charged_bytes == 0) {
+            chunk->is_queued = true;
+            chunk->client = c;
+            if (reads_slowly(c))
+                QUEUE_ADD(&c->peer.shard->refills, chunk);
+            else
+                QUEUE_ADD_FRONT(&c->peer.shard->refills, chunk);
+        }
+    } else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing) {
         refill_in(c, wait_ns + throttled_ns);
+    }
     return wait_ns != UINT64_MAX;
 }
 

@@ -54,18 +54,18 @@ struct waiting_queue;
  * this size. */
 #define WAITING_READY_BYTES ((size_t)16 << 10)
 
-/* Belongs to stored.c. */
+/* A client's current chunk of stored messages. It belongs to stored.c. */
 struct stored_chunk {
     struct deadline deadline; /* first; set if no write will ask for the next chunk */
     struct client *client;
-    size_t pending_max;          /* of the outbox */
-    uint64_t mark;               /* its end: see waiting_mark_outbox() */
-    struct subscription *ending; /* has reached its maximum, or has come near it */
-    struct stored_chunk *older;  /* in the shard's struct refill_allowance, if <is_queued> */
+    size_t pending_max; /* the store may send while the outbox has fewer bytes */
+    uint64_t end_mark;  /* where the chunk ends in the output: see waiting_mark_outbox() */
+    struct subscription *ending_sub; /* has reached its maximum of messages, or has come near it */
+    struct stored_chunk *older;      /* in the shard's struct refill_allowance, if <is_queued> */
     struct stored_chunk *newer;
     size_t charged_bytes; /* its part of that allowance */
     bool is_queued;
-    bool has_failed;
+    bool has_failed; /* a message could not be sent, so stored_refill() closes the client */
 };
 
 struct waiting {
