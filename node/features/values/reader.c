@@ -1,3 +1,22 @@
+/* Takes a reader from its last event id to the live messages. reader.h defines the terms, and shows the states.
+ *
+ * A reader's *position* is its cursor in the history. Each publishing node has a sequence of its own, so the position
+ * has one time for each sequence. An event id is a position as text. refill_reader() goes through the states:
+ *
+ *     SUBSCRIBING   waits until the client has sent its subscriptions, since they decide which messages it gets
+ *     SEEKING       turns the id into a position. If the id is ahead of this node, waits for replication for a while
+ *     BEHIND        sends the messages after the position, one chunk per refill (send_chunk())
+ *     LIVE          has no position. It accepts what the home shard releases to all readers (reader_takes())
+ *
+ * For example, a client resumes with the id {A: 20, B: 15}, and its subjects have the messages A10, B15, A20, B25 and
+ * A30. The reader sends B25 and A30, each with the id of its position after that message, and then the notice "live".
+ * If B25 had been evicted, its tombstone would be later than the position, so the client would get "gap" and then A30.
+ *
+ * The store is unlocked between chunks, and may evict what the reader has yet to send. Each chunk therefore first looks
+ * for new tombstones (find_gap()), and <checked> remembers the change number up to which that has been done.
+ *
+ * No message is lost or repeated on the way to LIVE, because the last chunk notes the store's release number under the
+ * same lock. The reader then accepts only messages with higher numbers. */
 #include "node/features/values/reader.h"
 
 #include "node/features/values/dispatch.h"
@@ -13,13 +32,15 @@
 /* How long to wait for the PING that ends a client's subscriptions. A library that reconnects may send none. */
 #define PING_NS CLOCK_NS_PER_SEC
 #define NO_GAP GAP_CAUSES
+#define ALL_MESSAGES UINT64_MAX /* instead of a number of last messages */
 
 /* The part of the history that a reader wants, such as the last 50 messages: see client_limit_history(). */
 struct range {
     struct version_vector end; /* only for a snapshot */
-    struct entry_key first;    /* the search for its beginning has gone back to here */
-    uint64_t missing;  /* messages that this search has yet to find; UINT64_MAX: no search */
-    uint64_t asked_ns; /* later messages do not count for <missing> */
+    struct entry_key first;    /* skip_to_last_messages() has counted back to here */
+    uint64_t
+        uncounted; /* messages that it has yet to count; ALL_MESSAGES: there is nothing to skip */
+    uint64_t asked_ns; /* the time of the request; later messages are not counted */
     char until[];      /* the event id at which a snapshot ends */
 };
 
@@ -28,6 +49,7 @@ static struct shard *shard_of(const struct reader *reader)
     return client_view(reader->owner->client).shard;
 }
 
+/* Calls <visit> for the reader's subscription, or for those of its connection, until it returns true. */
 static bool find_interest(const struct reader *reader,
                           bool (*visit)(const struct sub_interest *interest, void *arg), void *arg)
 {
@@ -198,7 +220,7 @@ static bool set_range(struct reader *reader, uint64_t last, const char *until)
     reader->range->asked_ns = shard_view(shard_of(reader)).now_ns;
     memcpy(reader->range->until, text.data, text.len);
     reader->range->first = entry_key_behind(NEVER);
-    reader->range->missing = last;
+    reader->range->uncounted = last;
     return true;
 }
 
@@ -219,7 +241,7 @@ void reader_announce_values(struct reader *reader)
 /* Makes sure that the store has a history sequence, by stamping a time without a message. An id without any
  * would still look valid after the whole cluster has restarted and lost its messages, so the reader would get no
  * gap. */
-static void begin_sequence(struct store *store)
+static void ensure_history_sequence(struct store *store)
 {
     struct stamp stamp = {0};
 
@@ -239,7 +261,7 @@ static void join_store(struct reader *reader, struct store *store)
         (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS);
     LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], reader);
     store_write(store, shard_of(reader));
-    begin_sequence(store);
+    ensure_history_sequence(store);
     if (store->reader_count++ == 0)
         dispatch_release_all(store);
     store_write_end(store, shard_of(reader));
@@ -265,6 +287,7 @@ static bool has_too_many_interests(const struct reader *reader)
     return are_too_many;
 }
 
+/* Ends SUBSCRIBING. The reader joins the store only if its subjects can have a history. */
 static void start_reader(struct reader *reader)
 {
     struct shard_view view = shard_view(shard_of(reader));
@@ -291,7 +314,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
     struct subscription_view view = subscription_view(sub);
     struct reader *reader = add_reader(view.client, sub, last_id, view.sid);
 
-    if (reader == NULL || (last != UINT64_MAX && !set_range(reader, last, NULL)) ||
+    if (reader == NULL || (last != ALL_MESSAGES && !set_range(reader, last, NULL)) ||
         !replay_begin(sub, false))
         return false;
     reader_announce_values(reader);
@@ -312,7 +335,7 @@ static bool has_hole(const struct store *store, uint64_t now_ns)
 }
 
 /* Sets the end of a snapshot: at the id <until>, or at the present if that is no id of this account. */
-static enum id_result seek_end(const struct reader *reader)
+static enum id_result set_snapshot_end(const struct reader *reader)
 {
     const struct sequences *sequences = &reader->store->sequences;
     struct version_vector *end = &reader->range->end;
@@ -332,13 +355,14 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
 {
     const struct store *store = reader->store;
     const char *id = reader->last_id;
-    enum id_result of_end = reader->is_snapshot ? seek_end(reader) : ID_IS_KNOWN;
+    enum id_result end_result = reader->is_snapshot ? set_snapshot_end(reader) : ID_IS_KNOWN;
     enum id_result result = ID_IS_KNOWN;
 
     version_vector_clear(&reader->position);
     /* Earlier removals do not concern a new reader, or one that gets a gap anyway. */
     reader->checked = store->change;
-    if (id == NULL && of_end == ID_IS_KNOWN) {
+    /* A new reader begins with the oldest message. Only a hole in this node's history gives it a gap. */
+    if (id == NULL && end_result == ID_IS_KNOWN) {
         *waits = now_ns < reader->deadline_ns;
         return has_hole(store, now_ns) ? GAP_HOLE : NO_GAP;
     }
@@ -347,13 +371,14 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
                      ? event_id_read(store, bytes_of_str(id), &reader->position)
                      : ID_IS_FOREIGN;
     }
-    result = result == ID_IS_KNOWN ? of_end : result;
+    result = result == ID_IS_KNOWN ? end_result : result;
     *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < reader->deadline_ns);
     if (result != ID_IS_KNOWN)
         return result == ID_WAS_TOO_LONG ? GAP_ID_TOO_LONG : GAP_UNKNOWN_ID;
+    /* The store has forgotten sequences that the reader may not have read to their end. */
     if (reader->position.default_ns < store->sequences.horizon_ns)
         return GAP_FORGOTTEN;
-    reader->checked = 0;
+    reader->checked = 0; /* any tombstone may be of a message after this position */
     return NO_GAP;
 }
 
@@ -382,12 +407,12 @@ static bool seek_reader(struct reader *reader)
 
 /* --- behind ----------------------------------------------------------------------------------- */
 
-/* One refill. */
+/* The state of one call of send_chunk(). */
 struct chunk {
     struct reader *reader;
     uint64_t visits;
     uint64_t now_ns;
-    const struct subject *subject; /* the last one that lacks() has looked up */
+    const struct subject *subject; /* the last one that lacks_message() has looked up */
     struct subscription *sub;      /* the subscription that receives this subject, or NULL */
     struct scan scan;
 };
@@ -414,9 +439,9 @@ static bool interest_wants(const struct sub_interest *interest, void *arg)
     return true;
 }
 
-/* Whether the reader lacks this message, and would receive it. */
-static bool lacks(struct chunk *chunk, const struct subject *s, uint32_t sequence_id,
-                  uint64_t time_ns)
+/* Whether the reader lacks this message, and would receive it. If so, chunk->sub is the subscription for it. */
+static bool lacks_message(struct chunk *chunk, const struct subject *s, uint32_t sequence_id,
+                          uint64_t time_ns)
 {
     if (time_ns <= version_vector_time(&chunk->reader->position, sequence_id))
         return false;
@@ -452,6 +477,7 @@ static enum gap_cause find_gap(struct chunk *chunk)
     struct search *search = chunk->scan.search;
     const struct tombstone *tombstone;
 
+    /* If messages after the position are gone without a tombstone, they may have been for this reader. */
     for (uint32_t i = 0; i < store->sequences.count; i++) {
         const struct sequence *sequence = &store->sequences.items[i];
 
@@ -459,8 +485,11 @@ static enum gap_cause find_gap(struct chunk *chunk)
             sequence->forgotten_ns > reader->position.items[i].time_ns)
             return sequence->complete_ns < sequence->settled_ns ? GAP_HOLE : GAP_FORGOTTEN;
     }
+
+    /* A reader that is nearly up to date usually needs to look at no tombstone. */
     if (is_past_all_tombstones(reader))
         reader->checked = store->change;
+
     /* If a search has listed the reader's subjects, check only their tombstones. */
     while (!chunk->scan.is_full_scan && reader->checked < search->change &&
            search->checked_count < search->count) {
@@ -472,18 +501,20 @@ static enum gap_cause find_gap(struct chunk *chunk)
         for (tombstone = s == NULL ? NULL : s->tombstones; tombstone != NULL;
              tombstone = tombstone->next) {
             if (tombstone->change > reader->checked &&
-                lacks(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
+                lacks_message(chunk, tombstone->subject, tombstone->sequence_id,
+                              tombstone->time_ns))
                 return GAP_REMOVED;
         }
     }
     if (!chunk->scan.is_full_scan)
         reader->checked = max_of(reader->checked, search->change);
+
     /* Check all tombstones that no search covers. */
     for (; (tombstone = tombstone_after(store, reader->checked)) != NULL;
          reader->checked = tombstone->change) {
         if (++chunk->visits > VISITS_MAX)
             return NO_GAP;
-        if (lacks(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
+        if (lacks_message(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
             return GAP_REMOVED;
     }
     reader->checked = store->change;
@@ -491,7 +522,7 @@ static enum gap_cause find_gap(struct chunk *chunk)
 }
 
 /* Returns how far this chunk may read, or NULL for all that was released. */
-static const struct version_vector *end_of(const struct chunk *chunk)
+static const struct version_vector *read_limit(const struct chunk *chunk)
 {
     if (scan_is_partial(&chunk->scan))
         return &chunk->scan.search->end;
@@ -517,29 +548,30 @@ static void open_scan(struct chunk *chunk)
         return;
     }
     for (uint32_t i = 0; i < sequences->count; i++)
-        search->end.items[i].time_ns = sequence_end_ns(&sequences->items[i], end_of(chunk));
+        search->end.items[i].time_ns = sequence_end_ns(&sequences->items[i], read_limit(chunk));
 }
 
+/* Whether <e> is a history message within read_limit() that the reader lacks. */
 static bool wants_entry(struct chunk *chunk, const struct entry *e)
 {
     const struct sequence *sequence =
         sequences_find(&chunk->reader->store->sequences, e->sequence_id);
 
     return e->is_history &&
-           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, end_of(chunk))) &&
-           lacks(chunk, e->subject, e->sequence_id, e->time_ns);
+           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, read_limit(chunk))) &&
+           lacks_message(chunk, e->subject, e->sequence_id, e->time_ns);
 }
 
-/* Moves the position up to <key>, but not beyond end_of(). Entries with equal times are sorted by sequence, so a
+/* Moves the position up to <key>, but not beyond read_limit(). Entries with equal times are sorted by sequence, so a
  * sequence with a higher id has only been read up to the nanosecond before. */
-static void advance(struct chunk *chunk, struct entry_key key)
+static void advance_position(struct chunk *chunk, struct entry_key key)
 {
     struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
 
     for (uint32_t i = 0; i < sequences->count; i++) {
         uint64_t time_ns = min_of(key.time_ns - (sequences->items[i].id > key.sequence_id),
-                                  sequence_end_ns(&sequences->items[i], end_of(chunk)));
+                                  sequence_end_ns(&sequences->items[i], read_limit(chunk)));
 
         reader->position.items[i].time_ns = max_of(reader->position.items[i].time_ns, time_ns);
     }
@@ -549,31 +581,32 @@ static void advance(struct chunk *chunk, struct entry_key key)
 
 /* For a reader that wants only the last N messages: counts back from the newest, and moves the position past the
  * earlier ones. Returns false if that needs another chunk. */
-static bool find_beginning(struct chunk *chunk)
+static bool skip_to_last_messages(struct chunk *chunk)
 {
     struct reader *reader = chunk->reader;
     struct range *range = reader->range;
     const struct entry *e;
 
-    if (range == NULL || range->missing == UINT64_MAX)
+    if (range == NULL || range->uncounted == ALL_MESSAGES)
         return true;
     scan_begin(&chunk->scan, range->first, SCAN_BACKWARD);
     for (; (e = scan_next(&chunk->scan)) != NULL; range->first = entry_key_of(e)) {
-        bool is_old = (int64_t)(e->created_ns - range->asked_ns) <= 0;
+        bool existed_at_request = (int64_t)(e->created_ns - range->asked_ns) <= 0;
 
-        if (is_old && range->missing == 0)
+        if (existed_at_request && range->uncounted == 0)
             break;
         if (++chunk->visits > VISITS_MAX)
             return false;
-        range->missing -= is_old && wants_entry(chunk, e);
+        range->uncounted -= existed_at_request && wants_entry(chunk, e);
     }
     if (chunk->scan.is_paused)
         return false;
     /* With a lower sequence, the key comes just before the first message. */
     if (e != NULL)
-        advance(chunk, (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
+        advance_position(chunk,
+                         (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
     reader->checked = reader->store->change;
-    range->missing = UINT64_MAX;
+    range->uncounted = ALL_MESSAGES;
     return true;
 }
 
@@ -583,7 +616,7 @@ static void send_entry(struct chunk *chunk, const struct entry *e)
     struct buffer reply = buffer_over(text, sizeof text);
 
     buffer_put_str(&reply, CATCH_UP_PREFIX);
-    advance(chunk, entry_key_of(e));
+    advance_position(chunk, entry_key_of(e));
     event_id_write(chunk->reader->store, &chunk->reader->position, &reply);
     store_client_send_entry(
         chunk->sub,
@@ -598,33 +631,35 @@ static bool send_entries(struct chunk *chunk)
 {
     struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
-    uint64_t start_ns = version_vector_start(&reader->position, sequences, true, end_of(chunk));
+    uint64_t start_ns = version_vector_start(&reader->position, sequences, true, read_limit(chunk));
     const struct entry *e;
 
     scan_begin(&chunk->scan, entry_key_behind(start_ns), SCAN_FORWARD);
     while ((e = scan_next(&chunk->scan)) != NULL) {
         if (wants_entry(chunk, e))
             send_entry(chunk, e);
+        /* The next chunk may begin a nanosecond before <e> (see advance_position()). So stop for the visits only if
+         * that is later than this chunk began, or the reader might never get past entries with equal times. */
         if ((++chunk->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
             !client_has_room(reader->owner->client)) {
-            advance(chunk, entry_key_of(e));
+            advance_position(chunk, entry_key_of(e));
             return false;
         }
     }
-    advance(chunk, chunk->scan.is_paused ? chunk->scan.key : entry_key_behind(NEVER));
+    advance_position(chunk, chunk->scan.is_paused ? chunk->scan.key : entry_key_behind(NEVER));
     if (scan_is_partial(&chunk->scan)) {
         /* A full scan reads what has arrived meanwhile. Further searches might never catch up. */
         reader->is_full_scan = !chunk->scan.is_paused;
         return false;
     }
-    reader->released = reader->store->released;
+    reader->released = reader->store->released; /* live messages go on from here */
     return true;
 }
 
 /* Sends one chunk. Returns true if the reader has all that the store has released. A gap must
  * precede the messages after it, but cannot be sent under the lock. So a second round follows if the first finds a
  * gap. */
-static bool read_store(struct reader *reader)
+static bool send_chunk(struct reader *reader)
 {
     struct store *store = reader->store;
     enum gap_cause gap = NO_GAP;
@@ -636,7 +671,7 @@ static bool read_store(struct reader *reader)
     chunk.now_ns = shard_view(shard_of(reader)).now_ns;
     for (int round = 0; round == 0 || (round == 1 && gap != NO_GAP); round++) {
         bool is_aligned;
-        bool has_begun;
+        bool is_positioned;
 
         account_lock_read(&store->lock);
         chunk.subject = NULL;
@@ -644,10 +679,11 @@ static bool read_store(struct reader *reader)
         is_aligned = version_vector_align(&reader->position, &store->sequences);
         if (round > 0) /* the gap stands for all removals so far */
             reader->checked = store->change;
-        has_begun = is_aligned && find_beginning(&chunk);
-        gap = has_begun ? find_gap(&chunk) : NO_GAP;
-        is_done =
-            has_begun && gap == NO_GAP && reader->checked == store->change && send_entries(&chunk);
+        /* Three steps, each of which can use up the chunk: skip unwanted messages, look for a gap, and send. */
+        is_positioned = is_aligned && skip_to_last_messages(&chunk);
+        gap = is_positioned ? find_gap(&chunk) : NO_GAP;
+        is_done = is_positioned && gap == NO_GAP && reader->checked == store->change &&
+                  send_entries(&chunk);
         reader->search = scan_end(&chunk.scan);
         account_lock_read_end(&store->lock);
         if (!is_aligned)
@@ -662,6 +698,7 @@ static bool read_store(struct reader *reader)
     return is_done;
 }
 
+/* Tells the client that it has caught up, and with which id. Frees a reader that has no live messages to expect. */
 static void go_live(struct reader *reader)
 {
     char text[EVENT_ID_MAX];
@@ -690,6 +727,7 @@ static uint64_t refill_reader(struct reader *reader)
 {
     uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
 
+    /* reader_start() ends SUBSCRIBING. A NATS client causes that with a PING, or else its deadline does. */
     if (reader->state == READER_SUBSCRIBING && reader->sid_len > 0) {
         if (now_ns < reader->deadline_ns)
             return reader->deadline_ns - now_ns;
@@ -705,7 +743,7 @@ static uint64_t refill_reader(struct reader *reader)
     } else if (reader->state == READER_SEEKING && !seek_reader(reader)) {
         return SEEKING_PAUSE_NS;
     }
-    if (reader->store != NULL && !read_store(reader))
+    if (reader->store != NULL && !send_chunk(reader))
         return 0;
     go_live(reader);
     return NEVER;
@@ -717,6 +755,7 @@ uint64_t readers_refill(struct store_client *sc)
     const struct reader *last = sc->reader_queue.newest;
     uint64_t wait_ns = NEVER;
 
+    /* One round robin over the queue. Each reader moves to the back first, since its refill may remove or free it. */
     for (bool goes_on = last != NULL; goes_on;) {
         struct reader *reader = sc->reader_queue.oldest;
 
@@ -741,6 +780,7 @@ bool reader_reads(struct client *client, const struct subscription *sub)
     return reader != NULL && (reader->state == READER_SUBSCRIBING || reader->store != NULL);
 }
 
+/* Makes a live reader read from the store again. */
 static void fall_behind(struct reader *reader, enum reader_state state)
 {
     QUEUE_ADD(&reader->owner->reader_queue, reader);
@@ -784,23 +824,12 @@ static struct version_vector parse_rewind(struct bytes payload)
     return position;
 }
 
+/* Whether this NOTE_ID is for the reader: see dispatch_refresh_ids(). */
 static bool has_refresh_turn(const struct reader *reader, uint64_t turn)
 {
     return reader->refresh_turn == turn ||
            (reader->refresh_turn % DISPATCH_CONNECTION_TURNS == turn % DISPATCH_CONNECTION_TURNS &&
             reader->sub == NULL);
-}
-
-static void rewind_reader(struct reader *reader, const struct version_vector *position)
-{
-    if (position->items == NULL)
-        client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
-    else
-        reader->position = version_vector_share(position);
-    reader->checked = 0;
-    reader->has_missed = false;
-    reader->needs_id = true;
-    fall_behind(reader, READER_BEHIND);
 }
 
 void reader_on_note(struct store *store, struct shard *shard, const struct note *note)
@@ -823,7 +852,15 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
             reader->released = note->id;
             notify(reader, NOTICE_ID, note->message.payload);
         } else {
-            rewind_reader(reader, &rewound);
+            /* The reader goes back to the store, and reads on from the position in the note. */
+            if (rewound.items == NULL)
+                client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
+            else
+                reader->position = version_vector_share(&rewound);
+            reader->checked = 0;
+            reader->has_missed = false;
+            reader->needs_id = true;
+            fall_behind(reader, READER_BEHIND);
         }
     }
     version_vector_clear(&rewound);
