@@ -1,3 +1,23 @@
+/* Anti-entropy: finds out what this node lacks, and asks other nodes for it. exchange.h lists the lines of the
+ * protocol, and transfer.c answers the requests.
+ *
+ * Nodes compare *progress*, which is the time up to which they have each sequence. For example, node A has published
+ * messages at the times 10, 20 and 30, and a partition has kept the last two from node B. When the route opens again
+ * (only the lines that repair B are shown, in short):
+ *
+ *     A to B   HAVE a:30          B learns that sequence a goes up to 30, and sets <must_ask>
+ *     B to A   WANT a:10          B says what it has, and sets <is_asked>
+ *     A to B   LVAL 20, LVAL 30   the transfer
+ *     A to B   DONE a:30          B adopts this progress, even if A had evicted or replaced some of the messages
+ *
+ * While the route is open, a later stamp or "HAVE more" reveals a lost message as a hole. If the hole lasts, this node
+ * asks all partners, one after another. If none can fill the hole, it is skipped, and readers get a gap.
+ *
+ * Progress can be trusted fully only between nodes with equal rules and no permissions on the route
+ * (exchange_is_equal()). Any other partner may have left out subjects. If this node has had to adopt the progress of
+ * such a partner for a third node, it asks each equal partner once for everything (begin_full_sync()).
+ *
+ * The handlers of lines and link events mostly set flags. exchange_maintain() turns these into lines. */
 #include "node/features/values/exchange.h"
 
 #include "node/config/auth.h"
@@ -14,7 +34,7 @@
 /* If a node sends nothing for this long after WANT, the next node is asked, too. */
 #define SILENT_NS CLOCK_NS_PER_SEC
 #define STALL_NS (30 * CLOCK_NS_PER_SEC) /* see exchange_delays_readiness() */
-#define PAUSE_NS CLOCK_NS_PER_SEC        /* before a failed transfer is repeated */
+#define RETRY_NS CLOCK_NS_PER_SEC        /* before a failed transfer is repeated */
 #define NAME_SIZE 512
 
 /* --- lines ------------------------------------------------------------------------------------ */
@@ -44,7 +64,7 @@ static void write_progress(const struct store *store, uint64_t change, uint32_t 
     }
 }
 
-/* Names the sequences that have grown since the last time. */
+/* Writes HAVE, with the progress of the sequences that have advanced since the last HAVE to this partner. */
 static void write_have(struct exchange *x, const char *word, struct buffer *out)
 {
     const struct store *store = x->store;
@@ -73,6 +93,7 @@ static unsigned rank_as_source(const struct exchange *x)
     return exchange_is_equal(x) ? 2 : 1;
 }
 
+/* Whether the partner is ready, and no ready node that is as good a source has completed a transfer yet. */
 static bool is_needed_source(const struct exchange *x)
 {
     return is_ready_node(x) && rank_as_source(x) > x->store->supplied_rank;
@@ -84,7 +105,8 @@ static void write_want(struct exchange *x, struct buffer *out)
     const struct store *store = x->store;
     /* An old cluster has so many sequences that the horizon rises during the first transfer. If that transfer is
      * interrupted, this node lacks entries before its horizon. */
-    bool wants_all = x->wants_history || (store->sequences.horizon_ns > 0 && is_needed_source(x));
+    bool omits_progress =
+        x->wants_everything || (store->sequences.horizon_ns > 0 && is_needed_source(x));
 
     x->must_ask = x->has_missed_entry = false;
     x->is_asked = true;
@@ -92,8 +114,8 @@ static void write_want(struct exchange *x, struct buffer *out)
     x->ask_ns = store->now_ns;
     exchange_begin_line(x, "WANT", out);
     buffer_printf(out, " %s %llu", x->wants_skipped ? "all" : "new",
-                  wants_all ? 0 : (unsigned long long)store->sequences.horizon_ns);
-    write_progress(store, wants_all ? NEVER : 0, x->wanted_sequence_id, out);
+                  omits_progress ? 0 : (unsigned long long)store->sequences.horizon_ns);
+    write_progress(store, omits_progress ? NEVER : 0, x->wanted_sequence_id, out);
     buffer_put_str(out, store->retains ? " retained" : "");
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
     x->wants_skipped = false;
@@ -119,7 +141,7 @@ bool exchange_is_equal(const struct exchange *x)
 }
 
 /* Whether the greeting is complete, and both sides store something for this account. */
-static bool has_rules(const struct exchange *x)
+static bool both_have_rules(const struct exchange *x)
 {
     return x->has_greeting && x->rules_digest != 0 && x->store->rules_digest != 0;
 }
@@ -152,7 +174,8 @@ struct sequence *exchange_accept_progress(const struct exchange *x, const struct
 
 /* --- what is due ------------------------------------------------------------------------------ */
 
-static bool is_pending(const struct exchange *x)
+/* Whether the greeting or a transfer from this partner is still to come. */
+static bool awaits_partner(const struct exchange *x)
 {
     return x->must_greet || !x->has_greeting || x->must_ask || x->is_asked;
 }
@@ -161,13 +184,15 @@ bool exchange_is_fetching(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
-        if (is_pending(x))
+        if (awaits_partner(x))
             return true;
     }
     return false;
 }
 
-static void note_progress(const struct exchange *x)
+/* Lets a starting node wait for another STALL_NS, unless this is only a repeated transfer from a node that it does not
+ * need. */
+static void extend_stall_deadline(const struct exchange *x)
 {
     if (!x->has_transferred || is_needed_source(x))
         x->store->node->stalled_ns = shard_view(x->partner->home).now_ns + STALL_NS;
@@ -179,12 +204,13 @@ bool exchange_delays_readiness(struct store *store, uint64_t now_ns)
          x = x->next) {
         if (!is_needed_source(x))
             continue;
-        if (x->was_unready && has_rules(x) && !x->must_ask) {
+        /* The partner was still starting when it was last asked, so it may have more by now. */
+        if (x->was_unready && both_have_rules(x) && !x->must_ask) {
             x->must_ask = x->wants_skipped = true;
-            note_progress(x);
+            extend_stall_deadline(x);
             store_wake(store, x->partner->home);
         }
-        if (is_pending(x) && now_ns >= store->node->stalled_ns) {
+        if (awaits_partner(x) && now_ns >= store->node->stalled_ns) {
             log_ratelimited(LOG_WARN, "last_value.source_stalled", "account=\"%s\" peer=\"%s\"",
                             store->name, link_view(x->partner->link).name);
             store_write(store, x->partner->home);
@@ -198,10 +224,11 @@ bool exchange_delays_readiness(struct store *store, uint64_t now_ns)
     return now_ns < store->node->stalled_ns && exchange_is_fetching(store);
 }
 
+/* Schedules a WANT for each partner with rules. With <for_skipped>, it also covers the holes that were skipped. */
 static void ask_all_nodes(struct store *store, bool for_skipped)
 {
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        x->must_ask |= has_rules(x);
+        x->must_ask |= both_have_rules(x);
         x->wants_skipped |= for_skipped;
     }
 }
@@ -231,7 +258,8 @@ static void request_missing(struct store *store)
     }
 }
 
-/* Nodes are asked one after another, so each entry comes once. Those with equal rules come first. */
+/* Returns the partner that may get WANT now, or NULL. Nodes are asked one after another, so each entry comes once, but
+ * a silent one is not waited for. Those with equal rules come first. */
 static const struct exchange *choose_node_to_ask(struct store *store)
 {
     const struct exchange *chosen = NULL;
@@ -258,6 +286,8 @@ static void choose_nodes_to_announce(struct store *store, bool has_operator)
         change = max_of(change, store->sequences.items[i].change);
     for (struct exchange *x = store->exchanges; x != NULL && store->rules_digest != 0;
          x = x->next) {
+        /* In operator mode, a partner without rules may not have loaded the account. Progress makes it load the
+         * account (answer_without_rules()), so repeat all of it from time to time. */
         if (has_operator && x->rules_digest == 0 && store->subjects != NULL) {
             x->announced = store->now_ns >= x->announced_ns + REMIND_NS ? 0 : x->announced;
             store_maintain_in(store, REMIND_NS);
@@ -299,7 +329,7 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
     } else {
         has_line = false;
         store_maintain_in(store, x->must_ask ? TICK_NS : NEVER);
-        if (has_rules(x) && transfer_is_due(x) && !x->is_sending) {
+        if (both_have_rules(x) && transfer_is_due(x) && !x->is_sending) {
             x->is_sending = true;
             QUEUE_ADD(partner, x);
         }
@@ -314,11 +344,14 @@ void exchange_maintain(struct store *store, struct shard *home)
 {
     const struct exchange *asked;
 
+    /* Decide under the lock which lines are due. */
     store_write(store, home);
     request_missing(store);
     choose_nodes_to_announce(store, auth_is_external(shard_view(home).options->auth));
     asked = choose_node_to_ask(store);
     store_write_end(store, home);
+
+    /* Send them without the lock. Any send can close the link, so it is checked each time. */
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (x->partner->link != NULL && x->partner->has_missed_line)
             link_close(x->partner->link, STATUS_OUT_OF_MEMORY);
@@ -331,7 +364,7 @@ void exchange_maintain(struct store *store, struct shard *home)
 
 /* --- lines of the other side ------------------------------------------------------------------ */
 
-/* Handles HAVE. The first one after a reset (<is_new>) makes this node ask for what it lacks. Later ones mostly just
+/* Handles HAVE. The first one after a reset (<is_greeting>) makes this node ask for what it lacks. Later ones mostly just
  * reveal holes, for request_missing(). */
 static enum status on_have(struct exchange *x, struct bytes words)
 {
@@ -339,7 +372,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
     bool is_reply = !is_first && bytes_skip(&words, "reply");
     struct store *store = x->store;
     struct buffer reply = {0};
-    bool is_new;
+    bool is_greeting;
     bool fetches = false;
     struct progress progress;
     uint64_t node;
@@ -350,29 +383,33 @@ static enum status on_have(struct exchange *x, struct bytes words)
         return STATUS_BAD_ARGUMENTS;
     store_write(store, x->partner->home);
     x->node_id = (uint32_t)node;
+
+    /* The partner begins anew, or stores nothing. Its earlier requests and holds are void. */
     if (is_first || x->rules_digest == 0) {
         reset_exchange(x);
         presence_leave(store, &x->holder, VALUE_NODE_LOST);
     }
     if (is_first)
         write_have(x, "HAVE reply", &reply);
-    is_new = !x->has_greeting && (is_first || is_reply || x->rules_digest == 0);
-    x->has_greeting |= is_new;
+    is_greeting = !x->has_greeting && (is_first || is_reply || x->rules_digest == 0);
+    x->has_greeting |= is_greeting;
     x->may_lack_values = false;
-    if (is_new && has_rules(x)) {
+    if (is_greeting && both_have_rules(x)) {
         x->wants_skipped = true;
         x->was_unready = !is_ready_node(x);
-        x->wants_history |= store->needs_full_sync && exchange_is_equal(x);
+        x->wants_everything |= store->needs_full_sync && exchange_is_equal(x);
         /* What a starting node has fetched from others is probably on its way to this one, and a transfer would
          * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough if its version
          * vector may overstate what it has. */
-        fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_history;
+        fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_everything;
         x->must_ask = fetches && words.len > 0;
     }
-    while (has_rules(x) && progress_parse(&words, &progress)) {
+
+    /* Note how far the partner has each sequence. */
+    while (both_have_rules(x) && progress_parse(&words, &progress)) {
         struct sequence *sequence = exchange_accept_progress(x, &progress);
 
-        if (sequence != NULL && is_new) {
+        if (sequence != NULL && is_greeting) {
             sequence->is_requested |= fetches && progress.settled_ns > sequence->settled_ns;
             /* If the sequence belongs to that node, it has not ended after all. */
             sequence->is_folded &= (sequence->id & SEQUENCE_NODE_MASK) != x->node_id;
@@ -383,7 +420,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
     }
     store_write_end(store, x->partner->home);
     exchange_send_line(x, &reply);
-    if (is_new)
+    if (is_greeting)
         confirm_repeat_check(x);
     return STATUS_OK;
 }
@@ -393,8 +430,8 @@ static void begin_full_sync(struct store *store)
 {
     store->needs_full_sync = true;
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (has_rules(x) && exchange_is_equal(x))
-            x->must_ask = x->wants_history = true;
+        if (both_have_rules(x) && exchange_is_equal(x))
+            x->must_ask = x->wants_everything = true;
     }
 }
 
@@ -410,7 +447,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
     if (x->has_missed_entry) { /* this node lacks a part of the transfer, so it asks again */
         x->is_asked = false;
         x->must_ask = x->wants_skipped = true;
-        x->ask_ns += PAUSE_NS;
+        x->ask_ns += RETRY_NS;
         return STATUS_OK;
     }
     store_write(store, x->partner->home);
@@ -419,6 +456,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
 
         if (sequence == NULL)
             continue;
+        /* This partner may have left out subjects of a third node's sequence, which now counts as complete here. */
         if (progress.complete_ns > sequence->complete_ns &&
             (sequence->id & SEQUENCE_NODE_MASK) != x->node_id && !exchange_is_equal(x))
             begin_full_sync(store);
@@ -429,7 +467,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
     }
     /* While this node fetched everything, its own DONE lines called no sequence complete. So announce all of them
      * again. */
-    for (struct exchange *other = store->exchanges; other != NULL && x->wants_history;
+    for (struct exchange *other = store->exchanges; other != NULL && x->wants_everything;
          other = other->next)
         other->announced = 0;
     if (horizon_ns > store->sequences.horizon_ns && horizon_ns <= store->sequences.clock_ns)
@@ -440,11 +478,13 @@ static enum status on_done(struct exchange *x, struct bytes words)
                         store->name, (unsigned long long)x->taken,
                         store_link_view(x->partner->link).name);
     }
+
+    /* The transfer has ended. It counts for readiness only if the partner was ready when it was asked. */
     x->is_asked = false;
     x->may_lack_values = x->has_transferred = true;
     if (!x->was_unready && is_needed_source(x))
         store->supplied_rank = rank_as_source(x);
-    x->wants_history &= x->must_ask;
+    x->wants_everything &= x->must_ask; /* it remains for a WANT that is due already */
     x->taken = 0;
     return STATUS_OK;
 }
@@ -490,7 +530,7 @@ static struct exchange *find_exchange(const struct partner *partner, const struc
 }
 
 /* Returns NULL if the account has no rules. */
-static struct exchange *find_named(const struct partner *partner, struct bytes name)
+static struct exchange *find_account_exchange(const struct partner *partner, struct bytes name)
 {
     const struct store *store = store_of(shard_find_account(partner->home, name));
 
@@ -500,7 +540,7 @@ static struct exchange *find_named(const struct partner *partner, struct bytes n
 enum status exchange_on_line(struct link *link, struct bytes account, struct bytes words)
 {
     struct partner *partner = link_view(link).states[values_slot];
-    struct exchange *x = find_named(partner, account);
+    struct exchange *x = find_account_exchange(partner, account);
 
     if (x == NULL) {
         answer_without_rules(partner, account, words);
@@ -526,11 +566,11 @@ enum status exchange_on_line(struct link *link, struct bytes account, struct byt
 
 enum status exchange_on_entry(struct link *link, struct bytes account, const struct event *entry)
 {
-    struct exchange *x = find_named(link_view(link).states[values_slot], account);
+    struct exchange *x = find_account_exchange(link_view(link).states[values_slot], account);
 
     if (x == NULL)
         return STATUS_OK;
-    note_progress(x);
+    extend_stall_deadline(x);
     return transfer_on_entry(x, entry);
 }
 
@@ -541,8 +581,8 @@ static struct exchange *open_exchange(struct partner *partner, struct store *sto
 {
     struct exchange *x = find_exchange(partner, store);
 
-    if (x != NULL) {
-        x->wants_history = true;
+    if (x != NULL) { /* rules or permissions have changed, so progress may overstate what is here */
+        x->wants_everything = true;
     } else if ((x = calloc(1, sizeof *x)) != NULL &&
                table_add(&partner->exchanges, hash_of(store), x)) {
         x->partner = partner;
@@ -600,7 +640,8 @@ static void close_exchange(struct exchange *x)
         ask_all_nodes(store, true);
     for (struct exchange *other = store->exchanges; other != NULL; other = other->next) {
         other->must_announce |= other->announced < store->change;
-        other->wants_history |= is_unfinished && x->wants_history;
+        other->wants_everything |= is_unfinished && x->wants_everything;
+        /* Values that the partner changed during its transfer may be missing without a hole, so fetch them all. */
         if (is_unfinished)
             other->wanted_sequence_id = x->node_id | SEQUENCE_VALUES;
     }

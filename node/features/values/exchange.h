@@ -79,7 +79,7 @@ struct exchange {
     /* fetching from the partner */
     struct holder *holder;       /* the holds that the partner has announced, or NULL */
     bool must_ask;               /* WANT is due */
-    bool wants_history;          /* ask for everything, even for what this node seems to have */
+    bool wants_everything;       /* ask for everything, even for what this node seems to have */
     bool wants_skipped;          /* ask for the holes that this node has skipped, too */
     uint32_t wanted_sequence_id; /* ask for this sequence from its beginning; 0: none */
     /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the

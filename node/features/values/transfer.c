@@ -38,7 +38,7 @@ void transfer_end(struct transfer *transfer)
 static bool is_refetching(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (x->wants_history && (!x->has_greeting || x->must_ask || x->is_asked))
+        if (x->wants_everything && (!x->has_greeting || x->must_ask || x->is_asked))
             return true;
     }
     return false;
@@ -352,7 +352,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     x->has_missed_entry |= a->is_missing;
     x->partner->has_missed_line |= a->is_missing && rule_has_presence(rule);
     if (a->is_new && a->age_ns < rule->max_age_ns)
-        arrivals_add_gap_if_late(store, &a->stamp, x->wants_history);
+        arrivals_add_gap_if_late(store, &a->stamp, x->wants_everything);
     x->taken += a->is_new;
     store->figures.fetched += a->is_new;
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))
