@@ -15,7 +15,8 @@
  * Clients that have stopped reading could hold the whole allowance. So even then a shard *overcommits* one more chunk.
  * The next may follow as soon as that one has been written, or otherwise after a delay in proportion to its size.
  *
- * The sections "subscriptions", "interests" and "readers" only pass calls between the broker and the store. */
+ * The sections "subscriptions", "interests" and "readers" are not part of this loop. They pass calls between the broker
+ * and the store, and write the notices for readers. */
 #include "node/broker/client/stored.h"
 
 #include "lib/base/list.h"

@@ -364,8 +364,8 @@ void exchange_maintain(struct store *store, struct shard *home)
 
 /* --- lines of the other side ------------------------------------------------------------------ */
 
-/* Handles HAVE. The first one after a reset (<is_greeting>) makes this node ask for what it lacks. Later ones mostly just
- * reveal holes, for request_missing(). */
+/* Handles HAVE. The first one after a reset (<is_greeting>) makes this node ask for what it lacks. Later ones mostly
+ * just reveal holes, for request_missing(). */
 static enum status on_have(struct exchange *x, struct bytes words)
 {
     bool is_first = bytes_skip(&words, "first");

@@ -38,10 +38,9 @@
 struct range {
     struct version_vector end; /* only for a snapshot */
     struct entry_key first;    /* skip_to_last_messages() has counted back to here */
-    uint64_t
-        uncounted; /* messages that it has yet to count; ALL_MESSAGES: there is nothing to skip */
-    uint64_t asked_ns; /* the time of the request; later messages are not counted */
-    char until[];      /* the event id at which a snapshot ends */
+    uint64_t uncounted;        /* messages that it has yet to count; ALL_MESSAGES: skip none */
+    uint64_t asked_ns;         /* the time of the request; later messages are not counted */
+    char until[];              /* the event id at which a snapshot ends */
 };
 
 static struct shard *shard_of(const struct reader *reader)
@@ -361,7 +360,7 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
     version_vector_clear(&reader->position);
     /* Earlier removals do not concern a new reader, or one that gets a gap anyway. */
     reader->checked = store->change;
-    /* A new reader begins with the oldest message. Only a hole in this node's history gives it a gap. */
+    /* A new reader begins with the oldest message. It gets a gap if this node's history has a lasting hole. */
     if (id == NULL && end_result == ID_IS_KNOWN) {
         *waits = now_ns < reader->deadline_ns;
         return has_hole(store, now_ns) ? GAP_HOLE : NO_GAP;

@@ -9,9 +9,9 @@
  *
  * Maintenance calls store_clean() for expiry, and for the evictions that step 3 has left over.
  *
- * Most entries are *ordinary*, and can be evicted at any limit. Three kinds are *protected*, because their publishers
- * may never send them again: presence values and revocations are never evicted, and retained messages only as a last
- * resort for the memory budget. When presence values or retained messages fill a limit, new ones are refused instead.
+ * Most entries are *ordinary*, and can be evicted at any limit. Three kinds are *protected*: presence values and
+ * revocations are never evicted, and retained messages only if protected entries take nearly the whole memory budget.
+ * When presence values or retained messages fill a limit, new ones are refused instead.
  *
  * For example, a rule with max_messages 2 has values for price.a and price.b. A message to price.c is added, and evicts
  * the older of the two. If the rule had presence, price.c would be refused, since an eviction would show a connected
@@ -42,10 +42,12 @@
 
 /* The next three divide the space within one store or rule. */
 
-/* The part of a full rule or store in which deletions are safe from eviction. Without it, deleted values would return
- * after a partition. With more, anybody could evict all values by deleting subjects that have never had one. */
+/* While deletions take at most this part of a full rule or store, messages are evicted first. Otherwise deleted values
+ * would return after a partition. With a larger part, anybody could evict all values by deleting subjects that have
+ * never had one. */
 #define DELETION_RESERVE_PART 8
-/* The same for tombstones, as a part of the bytes of the store's entries. Forgetting one causes needless gaps. */
+/* While a store's tombstones take less than this part of the bytes of its entries, the memory budget evicts entries
+ * first. Forgetting a tombstone causes needless gaps. */
 #define TOMBSTONE_RESERVE_PART 16
 /* The part of the retained bytes that max_retained_bytes ignores for an update or a fetched message. So a device can
  * still update its state in a full store, and a new node can take all that the others have. */
