@@ -25,15 +25,9 @@
 /* Maximum of members counted on all other nodes together, so that sums cannot overflow. */
 #define WEIGHT_MAX (UINT32_C(1) << 30)
 
-/* Spreads the same subject of different accounts over the cache. */
-#define ACCOUNT_HASH_FACTOR UINT32_C(0x9e3779b1)
-
 /* Makes room for <count> items. False when out of memory, or for more than PLAN_ITEMS_MAX. */
 #define GROW(items, cap, count)                                                                    \
     ((count) <= PLAN_ITEMS_MAX && array_grow(&(items), &(cap), (count), sizeof *(items)))
-
-/* plan_fits() gives up after so many nodes of the wildcard tree. */
-#define FIT_VISITS_MAX 40
 
 #define PREFETCH_MATCHES 32
 
@@ -453,7 +447,7 @@ static void sort_matches(struct plan_cache *cache)
         qsort(cache->matches, cache->match_count, sizeof *cache->matches, compare_matches);
 }
 
-static bool append_route_prefix(struct plan *p)
+bool plan_append_route_prefix(struct plan *p)
 {
     p->route_prefix_at = p->text_len;
     if (!append_text(p, bytes_of_str("HMSG ")) || !append_text(p, bytes_of_str(p->account->name)) ||
@@ -835,7 +829,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         p->crosses_accounts || (!is_revocation && service_import_matches(account, plan_subject(p)));
     add_system_service(&builder, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
-    if (account->has_cluster && !append_route_prefix(p))
+    if (account->has_cluster && !plan_append_route_prefix(p))
         return false;
     if (key_rules != NULL)
         queue_key_ignore_affinity(p, cache, key_rules);
@@ -851,113 +845,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }
 
-static bool plan_set_subject(struct plan *p, struct account *account, struct bytes subject,
-                             struct bytes left_accounts, uint32_t hash)
-{
-    p->account = NULL;
-    if (!GROW(p->subject, p->subject_cap, (uint32_t)(subject.len + left_accounts.len)))
-        return false;
-    memcpy(p->subject, subject.data, subject.len);
-    if (left_accounts.len > 0)
-        memcpy(p->subject + subject.len, left_accounts.data, left_accounts.len);
-    p->subject_len = (uint32_t)subject.len;
-    p->left_accounts_len = (uint32_t)left_accounts.len;
-    p->hash = hash;
-    p->account = account;
-    return true;
-}
-
-struct plan *plan_for_links(struct shard *shard, struct account *account, struct bytes subject)
-{
-    struct plan *p = &shard->delivery->plans.for_links;
-
-    p->text_len = 0;
-    p->batch_max = BATCH_MAX;
-    return plan_set_subject(p, account, subject, bytes_of("", 0), 0) && append_route_prefix(p)
-               ? p
-               : NULL;
-}
-
-static bool same_patterns(const struct interest_patterns *a, const struct interest_patterns *b)
-{
-    for (uint32_t i = 0; i < a->count && i < b->count; i++) {
-        if (a->entries[i] != b->entries[i])
-            return false;
-    }
-    return a->count == b->count;
-}
-
-bool plan_fits(const struct plan *p, struct shard *shard, struct account *account,
-               struct bytes subject)
-{
-    struct plan_cache *cache = &shard->delivery->plans;
-    struct interest_patterns patterns;
-    uint32_t visited = FIT_VISITS_MAX;
-    bool fits;
-
-    if (!p->is_general || shard->delivery->batch.count >= p->mixed_max ||
-        subject_has_gateway(subject) ||
-        (atomic_load(&account->imports) != NULL && service_import_matches(account, subject)))
-        return false;
-    /* JetStream's subjects do not cross leaf connections, and the node answers others itself. */
-    if (subject.data[0] == '$' &&
-        ((p->link_places & (TO_LEAF_NODES | TO_HUBS)) != 0 ||
-         system_service_find(shard->broker, account, subject) != SYSTEM_SERVICE_NONE))
-        return false;
-    account_read(account);
-    if (!cache->has_patterns) {
-        uint32_t visited_before = FIT_VISITS_MAX;
-
-        cache->has_patterns = interest_find_patterns(&account->interest, plan_subject(p),
-                                                     &cache->patterns, &visited_before);
-    }
-    fits = plan_is_current(p) && cache->has_patterns &&
-           interest_find_patterns(&account->interest, subject, &patterns, &visited) &&
-           same_patterns(&patterns, &cache->patterns) &&
-           (account->node_subscriptions == NULL ||
-            account_find_node_subscription(account, subject) == NULL);
-    account_read_end(account);
-    /* The tree nodes of fitting patterns are in the CPU's cache, so they do not count as work. */
-    if (!fits || visited > patterns.count)
-        step_count(shard, fits ? visited - patterns.count : visited);
-    return fits;
-}
-
-bool plan_is_current(const struct plan *p)
-{
-    return interest_stamp(p->stamp_at) == p->stamp;
-}
-
-static inline bool plan_is_for(const struct plan *p, const struct source *from,
-                               struct bytes subject, uint32_t hash)
-{
-    return p->hash == hash && p->account == from->account &&
-           bytes_equal(plan_subject(p), subject) && p->marks == (from->flags & MESSAGE_MARKS) &&
-           (!p->has_stream_imports || bytes_equal(plan_left_accounts(p), from->left_accounts));
-}
-
-/* Returns the slot for <subject>. Each subject has a pair of slots. If neither has its plan, the one used less recently
- * is replaced. */
-static struct plan *find_slot(struct plan_cache *cache, const struct source *from,
-                              struct bytes subject, uint32_t hash, bool *is_found)
-{
-    uint32_t at =
-        (hash ^ from->account->index * ACCOUNT_HASH_FACTOR) % (PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS);
-    struct plan *pair = &cache->plans[at * PLAN_CACHE_WAYS];
-    unsigned last = cache->last_used[at] >> 1;
-
-    *is_found = true;
-    if (plan_is_for(&pair[last], from, subject, hash))
-        return &pair[last];
-    cache->last_used[at] = (uint8_t)(2 - last);
-    *is_found = plan_is_for(&pair[1 - last], from, subject, hash);
-    return &pair[1 - last];
-}
-
-/* Builds the plan in the slot <p>, whose subject is set. False when out of memory. Not inlined, to keep
- * plan_find() small. */
-__attribute__((noinline)) static bool lock_and_build(struct plan *p, struct shard *shard,
-                                                     struct account *account)
+bool plan_lock_and_build(struct plan *p, struct shard *shard, struct account *account)
 {
     bool is_built;
 
@@ -967,38 +855,4 @@ __attribute__((noinline)) static bool lock_and_build(struct plan *p, struct shar
     account_read_end(account);
     plan_count_build(p, shard);
     return is_built;
-}
-
-struct plan *plan_find(struct shard *shard, const struct source *from, struct bytes subject)
-{
-    struct plan_cache *cache = &shard->delivery->plans;
-    uint32_t hash = bytes_hash(subject);
-    struct plan *p;
-    size_t bytes_before;
-    bool is_found;
-    bool is_built;
-
-    if (cache->plans == NULL) {
-        cache->plans = calloc(PLAN_CACHE_SLOTS, sizeof *cache->plans);
-        if (cache->plans == NULL)
-            return NULL;
-    }
-    cache->has_patterns = false;
-    p = find_slot(cache, from, subject, hash, &is_found);
-    if (is_found && plan_is_current(p))
-        return p;
-    bytes_before = plan_bytes(p);
-    p->marks = from->flags & MESSAGE_MARKS;
-    is_built = (is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
-               plan_set_subject(p, from->account, subject, from->left_accounts, hash);
-    is_built = is_built && lock_and_build(p, shard, from->account);
-    cache->bytes += plan_bytes(p) - bytes_before;
-    if (cache->bytes > PLAN_CACHE_BYTES_MAX)
-        plan_free_all_except(cache, p);
-    if (!is_built) {
-        cache->bytes -= plan_bytes(p);
-        plan_free(p); /* it may be incomplete */
-        return NULL;
-    }
-    return p;
 }

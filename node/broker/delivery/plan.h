@@ -272,7 +272,12 @@ struct plan *plan_for_links(struct shard *shard, struct account *account, struct
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 
-/* For plan.c, in plan_memory.c: the memory in a plan's arrays, and freeing it. <kept> may be NULL. */
+/* For plan_cache.c, in plan.c: builds the plan in the slot <p>, whose subject is set, or only appends the prefix of its
+ * messages to other nodes. Both return false when out of memory. */
+bool plan_lock_and_build(struct plan *p, struct shard *shard, struct account *account);
+bool plan_append_route_prefix(struct plan *p);
+
+/* In plan_cache.c: the memory in a plan's arrays, and freeing it. <kept> may be NULL. */
 size_t plan_bytes(const struct plan *p);
 void plan_free(struct plan *p);
 void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
