@@ -24,6 +24,7 @@
 #include "node/broker/session/publish_acks.h"
 #include "node/broker/session/reply_rule.h"
 #include "node/broker/session/service_checks.h"
+#include "node/broker/session/store_requests.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/protocol_log.h"
@@ -32,7 +33,6 @@
 #include "node/config/permissions.h"
 
 #include <assert.h>
-#include <stdio.h>
 
 /* Proxies close a connection after 30 to 60 s of silence. */
 #define HEARTBEAT_NS (20 * CLOCK_NS_PER_SEC)
@@ -75,41 +75,6 @@ enum status client_session_check_subscription(const struct client *c, struct byt
     return STATUS_TOO_MANY_SUBSCRIPTIONS;
 }
 
-/* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern" or "AFTER.id.pattern". */
-static enum status on_read(struct client *c, const struct event *e, struct bytes rest)
-{
-    bool is_all = bytes_skip(&rest, "ALL.");
-    bool is_after = !is_all && bytes_skip(&rest, "AFTER.");
-    bool is_last = !is_all && !is_after && bytes_skip(&rest, "LAST.");
-    struct bytes start = is_all ? bytes_of("", 0) : bytes_take_until(&rest, '.');
-    struct subscription_request request = {
-        .pattern = rest, .sid = e->sid, .queue = e->queue, .skips_stored = true};
-    uint64_t last = UINT64_MAX;
-    enum status st = STATUS_BAD_SUBJECT;
-
-    client_send_ok(c);
-    if (client_find_subscription(c, e->sid) != NULL)
-        return STATUS_OK;
-    if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
-        e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
-        end_user_check_sid(c->login.user, e->sid) == NULL)
-        st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c),
-                                               false);
-    if (st == STATUS_OK)
-        st = client_add_subscription(c, &request);
-    c->has_subscribed = true;
-    if (st == STATUS_OUT_OF_MEMORY)
-        return st;
-    if (st != STATUS_OK)
-        stored_refuse_reader(c, e->sid, rest, st);
-    else if (store_callbacks == NULL)
-        client_notify(c, e->sid, NOTICE_LIVE, bytes_of("", 0));
-    else if (!waiting_begin(c) || !store_callbacks->read(client_find_subscription(c, e->sid),
-                                                         is_after ? &start : NULL, last))
-        return STATUS_OUT_OF_MEMORY;
-    return STATUS_OK;
-}
-
 static enum status on_subscribe(struct client *c, const struct event *e)
 {
     const char *sid_error = end_user_check_sid(c->login.user, e->sid);
@@ -117,16 +82,8 @@ static enum status on_subscribe(struct client *c, const struct event *e)
     enum status st;
 
     c->peer.active_ns = c->peer.shard->now_ns;
-    if (bytes_start_with(e->subject, bytes_of_str(READ_PREFIX)))
-        return on_read(c, e, bytes_after(e->subject, sizeof READ_PREFIX - 1));
-    if (store_callbacks != NULL && catch_up_is_subject(e->subject)) { /* it needs no permission */
-        struct bytes id = e->subject;
-
-        client_send_ok(c);
-        return stored_begin_reader(c, bytes_skip(&id, CATCH_UP_PREFIX) ? &id : NULL, e->sid)
-                   ? STATUS_OK
-                   : STATUS_OUT_OF_MEMORY;
-    }
+    if (store_requests_take_subscribe(c, e, &st))
+        return st;
     if (c->login.permissions != NULL && c->login.permissions->is_strict &&
         bytes_equal_str(e->subject, USER_INBOX)) {
         client_send_ok(c);
@@ -370,9 +327,9 @@ static bool may_publish(struct client *c, struct bytes subject)
     return false;
 }
 
-/* A message with a trace or with flags is a batch of its own. False if it is refused. */
-__attribute__((noinline)) static bool publish_singly(struct client *c, struct event *e,
-                                                     struct block *input_block, unsigned flags)
+__attribute__((noinline)) bool client_session_publish_singly(struct client *c, struct event *e,
+                                                             struct block *input_block,
+                                                             unsigned flags)
 {
     delivery_flush(c->peer.shard);
     if (!check_publish(c, e) || !may_publish(c, e->subject))
@@ -380,60 +337,6 @@ __attribute__((noinline)) static bool publish_singly(struct client *c, struct ev
     client_send_ok(c);
     delivery_publish_singly(c, e, input_block,
                             (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
-    return true;
-}
-
-/* Publishes a presence value for HOLD_SET or HOLD_RENEW. Returns false if it was refused, dropped or not stored. The
- * client has then got an -ERR, so it does not believe that it holds the value. */
-static bool publish_held_value(struct client *c, struct event *e)
-{
-    struct denial denial = {.what = "Publish to", .name = e->subject};
-    const char *limit;
-    char text[100];
-
-    (void)client_take_refusal(c); /* of an earlier message */
-    if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
-        denial.more = ", which has no presence rule";
-    } else if (!publish_singly(c, e, NULL, 0)) {
-        if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
-            return false;
-        denial.more = ", since a rate limit has dropped it";
-    } else if ((limit = client_take_refusal(c)) != NULL) {
-        snprintf(text, sizeof text, ", which was delivered, but not stored: %s", limit);
-        denial.more = text;
-    }
-    if (denial.more != NULL)
-        client_deny(c, &denial);
-    return denial.more == NULL;
-}
-
-/* Handles a message to HOLD_PREFIX, and returns false for any other. The value is only published if the store cannot
- * simply add the client to the holders of an equal value. */
-__attribute__((noinline)) static bool take_hold_request(struct client *c, struct event e)
-{
-    static const char *const prefixes[] = {[HOLD_SET] = HOLD_PREFIX "SET.",
-                                           [HOLD_RENEW] = HOLD_PREFIX "RENEW.",
-                                           [HOLD_END] = HOLD_PREFIX "END."};
-    struct bytes body = bytes_after(e.payload, e.header_len);
-    enum hold_request request = HOLD_SET;
-    struct bytes subject;
-
-    while (request <= HOLD_END && !bytes_skip(&e.subject, prefixes[request]))
-        request++;
-    if (request > HOLD_END || e.reply.len > 0 || client_protocol_is_module(c->port_kind))
-        return false;
-    subject = e.subject;
-    client_begin_operation(c);
-    if (client_hold_value(c, request, subject, body) || request == HOLD_END) {
-        /* All tabs of a user repeat all their values. HOLD_END still counts, which limits changes. */
-        if (request != HOLD_END)
-            login_rate_limit_refund(&c->peer);
-        client_send_ok(c);
-    } else if (!publish_held_value(c, &e) && c->login.permissions != NULL &&
-               !permissions_may_publish(c->login.permissions, subject)) {
-        /* The client may still hold the value from a login that had the permission. */
-        client_hold_value(c, HOLD_END, subject, body);
-    }
     return true;
 }
 
@@ -466,7 +369,8 @@ __attribute__((noinline)) static bool take_slow_path(struct client *c, struct ev
         audit_fast_path(c, e);
         return true;
     }
-    return !(e->subject.data[0] == '$' && take_hold_request(c, *e)) && check_publish(c, e);
+    return !(e->subject.data[0] == '$' && store_requests_take_publish(c, *e)) &&
+           check_publish(c, e);
 }
 
 /* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
@@ -527,7 +431,7 @@ __attribute__((noinline)) static bool publish_traced(struct client *c, struct ev
         client_send_ok(c);
         return true;
     }
-    return publish_singly(c, e, NULL, flags);
+    return client_session_publish_singly(c, e, NULL, flags);
 }
 
 /* Returns the receivers of an admitted message: see struct published. */
@@ -592,7 +496,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0)
-        is_admitted = publish_singly(c, e, input_block, flags);
+        is_admitted = client_session_publish_singly(c, e, input_block, flags);
     else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
         result.receivers = add_to_batch(c, d, e, input_block);
     if (!is_admitted)

@@ -14,11 +14,7 @@
  * Add a new rule for messages to check_publish(), and make sure that client_set_checks() selects the clients to which
  * it applies. The unit tests and the simulator abort if it does not.
  *
- * Three kinds of subjects are commands for the store (api/history.h), so that any NATS library can use them:
- *
- *   SUB $SYS.READ.LAST.10.chat.*   subscribes to chat.*, and first delivers the last 10 history messages
- *   SUB $SYS.CATCH_UP[.id]         makes the whole client a reader, which starts at its next PING
- *   PUB $SYS.HOLD.SET.online.ann   publishes the presence value online.ann, and lets the client hold it
+ * store_requests.h handles the subjects that ask for stored messages or hold a presence value.
  *
  * Threads   the client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_CLIENT_SESSION_H
@@ -60,6 +56,11 @@ void client_session_yield(struct client *c);
  * block that contains its tail, or NULL. */
 struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags);
+
+/* Checks a message, and delivers it as a batch of its own, as a message with a trace or with <flags> must be. It does
+ * not count the message, and does not wait for a rate limit. False if the message is refused. */
+bool client_session_publish_singly(struct client *c, struct event *e, struct block *input_block,
+                                   unsigned flags);
 
 /* Whether a client with <count> subscriptions may add this one. <queue> may be empty. <is_own_inbox> is as in struct
  * subscribing. The first error counts:
