@@ -36,52 +36,67 @@ enum __attribute__((packed)) publish_checks {
 };
 
 struct client {
-    struct peer peer;        /* first */
-    struct account *account; /* the global account until client_join() */
-    uint8_t port_kind;       /* enum port_kind: the port it connected to */
-    struct tls_offer tls;
-    bool verbose;
-    enum publish_checks checks; /* see client_set_checks() */
-    /* See silent_member.h. Other shards read it while the account is locked. Keep it apart from other bit-fields:
-     * writing a neighbour in the same byte would be a data race. */
+    struct peer peer; /* first, so that client_of() is a cast */
+
+    /* Used for every published message. Some small fields only fill gaps. */
+    struct account *account;    /* the global account until client_join() */
+    uint8_t port_kind;          /* enum port_kind: the port it connected to */
+    struct tls_offer tls;       /* what its INFO says about TLS */
+    bool verbose;               /* it gets +OK for each operation */
+    enum publish_checks checks; /* whether its messages may take the fast path */
+    /* It is a member of a queue group that does not answer PINGs (silent_member.h). Other shards read this while the
+     * account is locked. Keep it apart from other bit-fields: writing a neighbour in the same byte would be a data
+     * race. */
     bool is_silent : 1;
-    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
-    bool no_responders : 1;
-    bool pedantic : 1;
-    bool info_is_due : 1;   /* see client_send_due_info() */
-    bool has_urls : 1;      /* has received connect_urls in INFO */
-    bool must_move : 1;     /* INFO asks it to use another server */
+    bool may_wait;          /* it has rules of slow_subscribers, or <waiting> */
+    bool no_responders : 1; /* it gets status 503 for a request that nobody receives */
+    bool pedantic : 1;      /* it gets an error if it publishes to an invalid subject */
+
+    /* INFO */
+    bool info_is_due : 1; /* it gets another INFO after the next PONG */
+    bool has_urls : 1;    /* has received connect_urls in INFO */
+    bool must_move : 1;   /* INFO asks it to use another server */
+
+    /* Authentication */
     bool is_logged_in : 1;  /* its CONNECT was accepted */
     bool has_new_login : 1; /* it has sent CONNECT, and client_note_login() has yet to count that */
-    bool hands_over : 1;    /* see client_hand_over() */
-    bool is_recorded : 1;   /* among the closed clients, for monitoring */
-    bool is_new_reader : 1; /* see stored_begin_reader(); it has not started yet */
-    bool has_subscribed : 1; /* since its last PING: see session/delayed_pongs.h */
-    bool has_service : 1;    /* it may run a microservice: see session/service_checks.h */
-    bool is_logging_in : 1;  /* client_login() has begun a check */
+    bool is_logging_in : 1; /* client_login() has begun a check */
     /* Login.has_credentials before that check, to restore it after a failure. */
     bool had_credentials : 1;
     bool is_other_user : 1; /* that check has found valid credentials of another user */
-    bool has_expired : 1;   /* see client_expired() */
-    bool is_finishing : 1;  /* see finish_client() in api/module.h */
-    bool is_lingering : 1;  /* see client_linger() */
-    bool has_ended : 1;     /* its connection is gone, so any message that it publishes is a will */
-    bool awaits_intakes : 1; /* it sleeps in client_await_intakes() */
-    /* Work queues have yet to confirm some of its messages: see intake_confirm(). */
-    bool has_open_results : 1;
-    bool watches_for_close : 1;   /* see client_watch_for_close() */
-    bool awaits_ack : 1;          /* see session/publish_acks.h */
+    bool has_expired : 1;   /* its token has expired, but it may finish its jobs */
+
+    /* Confirmations of its messages: see session/publish_acks.h and api/intake.h */
+    bool awaits_intakes : 1;      /* it sleeps until work queues have confirmed its messages */
+    bool has_open_results : 1;    /* work queues have yet to confirm some of them */
+    bool awaits_ack : 1;          /* the node still owes it +ACK or -NAK */
     bool is_in_acked_publish : 1; /* the message that is being delivered will get +ACK or -NAK */
-    bool belongs_on_home : 1;     /* see client_keep_on_home_shard() */
-    uint32_t shed_at;             /* where client_shed() continues in <subs> */
-    struct table subs;            /* struct subscription by sid */
-    uint64_t subscription_bytes;  /* estimated memory for them */
+
+    /* Closing */
+    bool is_finishing : 1;      /* it is about to be closed, and only finishes its jobs */
+    bool watches_for_close : 1; /* notice a closed socket even while it waits */
+    bool hands_over : 1;   /* its unprocessed input is kept for the next session on its socket */
+    bool has_ended : 1;    /* its connection is gone, so any message that it publishes is a will */
+    bool is_lingering : 1; /* the struct outlives the connection, to publish a delayed will */
+    bool is_recorded : 1;  /* among the closed clients, for monitoring */
+
+    /* Subscriptions */
+    bool has_subscribed : 1;  /* since its last PING: see session/delayed_pongs.h */
+    bool has_service : 1;     /* it may run a microservice: see session/service_checks.h */
+    bool is_new_reader : 1;   /* it has asked to catch up on history, which has not started yet */
+    bool belongs_on_home : 1; /* the runtime must move it to the home shard, and leave it there */
+    uint32_t shed_at;         /* where client_shed() continues in <subs> */
+    struct table subs;        /* struct subscription by sid */
+    uint64_t subscription_bytes; /* estimated memory for them */
     /* imported subscriptions, in other accounts: see stream_import.h */
     struct table stream_imports;
     struct waiting *waiting; /* messages that are not in its outbox yet; NULL: never needed */
-    struct connect_options connect;
 
-    void *states[FEATURES_MAX]; /* of the features */
+    /* Options, and the state of modules */
+    struct connect_options connect; /* from its latest CONNECT */
+    void *states[FEATURES_MAX];     /* one slot for each feature; NULL: unused */
+
+    /* User and permissions */
     struct login login;
     struct permission_cache *permission_cache; /* NULL: it has no permissions to check */
     struct client *next;  /* among the revocable clients of its shard: see revocation.h */

@@ -165,17 +165,18 @@ struct traffic_sampler {
 };
 
 struct peer {
-    /* used for every delivered message, so kept together; some small fields only fill gaps */
+    /* Output. These fields are used for every delivered message, so they share cache lines. Some small ones only fill
+     * gaps. */
     struct outbox outbox;
     struct shard *shard;
     const struct peer_kind *kind;
     enum peer_type type; /* copy of kind->type, to save a load for each message */
     bool is_closing;
-    bool is_dirty;             /* see peer_mark_dirty() */
-    bool is_paused;            /* see peer_pause() */
+    bool is_dirty;             /* the runtime must write to it, close it, or update what it reads */
+    bool is_paused;            /* backpressure: the runtime does not read from it */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
-    bool allows_responses : 1; /* client with allow_responses: see permission_cache.h */
-    bool sends_history : 1;    /* with its latest message: see session/history_order.h */
+    bool allows_responses : 1; /* it may publish to the reply subjects that it receives */
+    bool sends_history : 1;    /* its latest message went to a subject with history */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     /* How often its closing was put off after a missed deadline, to read its socket again. */
@@ -183,17 +184,19 @@ struct peer {
     uint32_t last_plan_serial; /* of the last plan that includes it */
     uint64_t out_msgs;
     uint64_t out_bytes;
-    uint64_t active_ns;       /* last message in either direction, or change of its subscriptions */
-    struct peer_queue *queue; /* see peer_mark_dirty(); NULL: there is nothing to do */
+    uint64_t active_ns; /* last message in either direction, or change of its subscriptions */
+
+    /* Scheduling, also for every delivered message */
+    struct peer_queue *queue; /* in which it waits for the runtime; NULL: there is nothing to do */
     struct peer *older;       /* in <queue> */
     struct peer *newer;
     struct flow *flow; /* that of its account: see flows.h */
 
-    /* used for every published message */
+    /* Input. These fields are used for every published message, but the second group of bits only fills a gap. */
     struct parser_limits limits;
     uint8_t waits;               /* enum wait_reason */
     bool is_in_burst : 1;        /* the end of a step has interrupted its last input */
-    bool sends_bulk : 1;         /* its last input was bulk: see shard->is_bulk */
+    bool sends_bulk : 1;         /* its last input was large, or continued a burst */
     bool has_delaying_limit : 1; /* any message may have to wait: see login_rate_limit.h */
     uint8_t : 0;                 /* writing the bits above does not touch those below */
     bool is_in_handshake : 1;    /* TLS or WebSocket: no NATS operations yet */
@@ -210,42 +213,52 @@ struct peer {
     uint8_t watch : 3;         /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
-    struct traffic_sampler sampler;
-    uint64_t receiver_cid;       /* cid of a recent receiver of its messages; 0: none */
-    uint64_t unconfirmed_shards; /* that got its messages since peer_await_deliveries() */
-    uint64_t delayed_until_ns;   /* when its backpressure delay ends: see pace.h */
-    uint64_t slowed_until_ns;    /* see pace_is_slowed() */
+    struct traffic_sampler sampler; /* chooses the messages that /trafficz counts */
+    uint64_t receiver_cid;          /* cid of a recent receiver of its messages; 0: none */
+    uint64_t unconfirmed_shards;    /* that got its messages since peer_await_deliveries() */
+    uint64_t delayed_until_ns;      /* when its backpressure delay ends: see pace.h */
+    uint64_t slowed_until_ns;       /* until when it counts as slowed by backpressure */
 
-    uint64_t cid;
-    enum status status; /* why it closes: see peer_close() and peer_close_in_order() */
+    /* Identity and lifetime. <pings_out> fills a gap. */
+    uint64_t cid;       /* the connection's ID in this node */
+    enum status status; /* why it closes; STATUS_OK: it stays open */
     uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
     bool is_lookupd;    /* a route to a lookup daemon, which carries no messages of users */
-    struct peer *next;
-    struct peer **back; /* see list.h */
+    struct peer *next;  /* in the shard's list of all peers */
+    struct peer **back; /* the pointer that points to this peer */
     uint64_t number;    /* order in the shard's list, where the highest comes first */
     void *owner;        /* the runtime's connection */
+
+    /* Counting the messages that are lost when it closes */
     /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */
     struct unsent *unsent_to;
     uint64_t pinged_msgs; /* <out_msgs> at the oldest unanswered PING */
     /* those of <out_msgs> that have certainly arrived, or were counted as lost */
     uint64_t confirmed_msgs;
 
-    /* timers: see keepalive.h */
-    struct deadline deadline;   /* fires at the earliest of the following deadlines */
-    uint64_t started_ns;        /* when it connected */
-    uint64_t heard_ns;          /* when it last sent anything, also PONG */
-    uint64_t ping_due_ns;       /* when to check whether a PING is needed */
-    uint64_t ping_sent_ns;      /* when the last regular PING was sent */
-    uint64_t rtt_ns;            /* round trip time; 0: not measured yet */
-    uint64_t admit_due_ns;      /* deadline for authentication; 0: none, or done */
-    uint64_t expires_ns;        /* when its token expires; 0: never */
+    /* Timers: see keepalive.h */
+    struct deadline
+        deadline;           /* fires at the earliest time that this and the next two groups need */
+    uint64_t started_ns;    /* when it connected */
+    uint64_t heard_ns;      /* when it last sent anything, also PONG */
+    uint64_t admit_due_ns;  /* deadline for authentication; 0: none, or done */
+    uint64_t expires_ns;    /* when its token expires; 0: never */
+    uint64_t resume_due_ns; /* when the wait of peer_wait_until() ends; 0: there is none */
+
+    /* A full socket */
     uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
-    uint64_t resume_due_ns;     /* see peer_wait_until(); 0: it does not wait for a time */
-    uint64_t probed_ns;  /* when keepalive_probe() or the stage <watch> began; 0: neither runs */
-    uint32_t pongs_due;  /* all PINGs that are still unanswered */
-    uint32_t flushed_in; /* PONGs until keepalive_is_flushed() */
+
+    /* PINGs */
+    uint64_t ping_due_ns;  /* when to check whether a PING is needed */
+    uint64_t ping_sent_ns; /* when the last regular PING was sent */
+    uint64_t rtt_ns;       /* round trip time; 0: not measured yet */
+    uint64_t probed_ns;    /* when keepalive_probe() or the stage <watch> began; 0: neither runs */
+    uint32_t pongs_due;    /* all PINGs that are still unanswered */
+    uint32_t flushed_in;   /* PONGs until keepalive_is_flushed() */
+
+    /* The other side's address, and TLS */
     uint16_t port;
     char ip[PEER_IP_MAX];
     uint64_t network;        /* identifies the address or its network: see address_limits.h */
