@@ -1,4 +1,5 @@
 # The architecture's rules, and a test of each rule.
 natter_add_test(tools/tidy/rules LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run)
 natter_add_test(tools/tidy/self_test LABELS tidy slow COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --self-test)
-set_tests_properties(tools/tidy/rules PROPERTIES COST 30) # ctest starts costly tests first
+natter_add_test(tools/tidy/format_js LABELS tidy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/format-js --check)
+set_tests_properties(tools/tidy/rules tools/tidy/format_js PROPERTIES COST 30) # ctest starts costly tests first

@@ -1,0 +1,3 @@
+# tests/tools/tidy/format-js applies this to all JavaScript.
+printWidth: 120
+embeddedLanguageFormatting: "off"
