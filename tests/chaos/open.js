@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // open: the cells of tests/chaos that natter does not hold yet. In these cells, only the named measures may have
 // faults.
 //

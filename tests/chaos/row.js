@@ -1,8 +1,8 @@
-'use strict';
+"use strict";
 // row: the process of one row. It repeats the operations of rows/NAME.js, and counts their faults.
 
-const { TIMEOUT_MS, pause, until } = require('../support/harness');
-const { ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed } = require('./promises.js');
+const { TIMEOUT_MS, pause, until } = require("../support/harness");
+const { ROWS, SLACK_MS, SPREAD_MS, WAY_MS, isHarmed } = require("./promises.js");
 
 const NAME = process.argv[2];
 const TICK_MS = 100;
@@ -33,14 +33,22 @@ class Connection {
         this.node = node;
     }
 
-    breaksIn(from, to = Date.now()) { return this.breaks.filter((away) => away.from <= to && away.to >= from); }
+    breaksIn(from, to = Date.now()) {
+        return this.breaks.filter((away) => away.from <= to && away.to >= from);
+    }
 
-    wasAway(from, to) { return this.breaksIn(from, to).length > 0; }
+    wasAway(from, to) {
+        return this.breaksIn(from, to).length > 0;
+    }
 
     // Like wasAway(), but includes the moment in which other nodes did not know its subscriptions yet.
-    wasDeaf(from, to) { return this.wasAway(from - SPREAD_MS, to); }
+    wasDeaf(from, to) {
+        return this.wasAway(from - SPREAD_MS, to);
+    }
 
-    nodesIn(from, to = Date.now()) { return this.stays.filter((stay) => stay.from <= to && stay.to >= from).map(({ node }) => node); }
+    nodesIn(from, to = Date.now()) {
+        return this.stays.filter((stay) => stay.from <= to && stay.to >= from).map(({ node }) => node);
+    }
 }
 
 class Row {
@@ -81,21 +89,32 @@ class Row {
     }
 
     // Call it only in final checks.
-    isAllowed(fault) { return fault.isExcused || isHarmed(this.column, this.event, fault); }
+    isAllowed(fault) {
+        return fault.isExcused || isHarmed(this.column, this.event, fault);
+    }
 
     // The time in which the process of this row stood still. That is the fault of the machine, so no bound counts it.
     stalledMs(from, to = Date.now()) {
-        return this.stalls.reduce((sum, stall) => sum + Math.max(0, Math.min(to, stall.to) - Math.max(from, stall.from)), 0);
+        return this.stalls.reduce(
+            (sum, stall) => sum + Math.max(0, Math.min(to, stall.to) - Math.max(from, stall.from)),
+            0,
+        );
     }
 
     // The output shows the highest <value>, so that a reader sees how much room a bound has.
-    peak(name, value) { this.peaks[name] = Math.max(this.peaks[name] ?? 0, value); }
+    peak(name, value) {
+        this.peaks[name] = Math.max(this.peaks[name] ?? 0, value);
+    }
 
     // <check> returns faults. When the traffic has stopped, the row calls it until each is allowed, or <isFinal>.
-    atEnd(check) { this.finalChecks.push(check); }
+    atEnd(check) {
+        this.finalChecks.push(check);
+    }
 
     // Counts what the clients have done or received since the event began. A count that stays 0 fails the cell.
-    count(name, number = 1) { this.traffic[name] = (this.traffic[name] ?? 0) + number; }
+    count(name, number = 1) {
+        this.traffic[name] = (this.traffic[name] ?? 0) + number;
+    }
 
     // --- for main.js
 
@@ -106,7 +125,7 @@ class Row {
         this.leftAfterMs = column.leftAfterMs?.[NAME] ?? column.leftAfterMs?.others;
         this.wayMsMax = Math.max(column.wayMs ?? ROWS[NAME].wayMs ?? WAY_MS, addresses.slackMs ?? 0);
         await require(`./rows/${NAME}.js`)(this, addresses);
-        await until(() => this.connections.every(({ isUp }) => isUp), 'all clients are connected');
+        await until(() => this.connections.every(({ isUp }) => isUp), "all clients are connected");
     }
 
     async begin() {
@@ -123,7 +142,11 @@ class Row {
     }
 
     async burst() {
-        await Promise.all(this.activities.flatMap((activity) => Array.from({ length: activity.burst }, () => this.run(activity, true))));
+        await Promise.all(
+            this.activities.flatMap((activity) =>
+                Array.from({ length: activity.burst }, () => this.run(activity, true)),
+            ),
+        );
     }
 
     // Returns the cell.
@@ -137,8 +160,8 @@ class Row {
         const last = await this.finalFaults();
         for (const fault of [...this.faults, ...last, ...this.trafficFaults(), ...this.hangFaults()]) {
             const counts = this.isAllowed(fault) ? cell.allowed : cell.broken;
-            const where = fault.nodes ? ` at ${[...new Set(fault.nodes)].join(', ')}` : '';
-            const when = fault.at ? ` (${((fault.at - event.begin) / 1000).toFixed(1)} s after the event began)` : '';
+            const where = fault.nodes ? ` at ${[...new Set(fault.nodes)].join(", ")}` : "";
+            const when = fault.at ? ` (${((fault.at - event.begin) / 1000).toFixed(1)} s after the event began)` : "";
             counts[fault.measure] = (counts[fault.measure] ?? 0) + 1;
             if (counts === cell.broken) cell.examples[fault.measure] ??= fault.example + where + when;
             if (fault.at) cell.seconds = Math.max(cell.seconds, Math.ceil((fault.at - event.end) / 1000));
@@ -154,13 +177,13 @@ class Row {
             await pause(TICK_MS);
             if (Date.now() - from < TICK_MS) continue;
             this.stalls.push({ from, to: Date.now() });
-            this.peak('stalls of the test in ms', this.stalledMs(0));
+            this.peak("stalls of the test in ms", this.stalledMs(0));
         }
     }
 
     run(activity, isBurst = false) {
         const attempt = async () => {
-            const at = activity.lastBegin = Date.now();
+            const at = (activity.lastBegin = Date.now());
             try {
                 await activity.operation(isBurst);
                 this.count(activity.name);
@@ -169,7 +192,7 @@ class Row {
                 this.fault(error.measure ?? `${activity.name} failed`, error.message, { ...error, at: error.at ?? at });
             }
         };
-        const done = activity.last = activity.isSerial && activity.last ? activity.last.then(attempt) : attempt();
+        const done = (activity.last = activity.isSerial && activity.last ? activity.last.then(attempt) : attempt());
         this.running.add(done);
         return done.then(() => this.running.delete(done));
     }
@@ -185,7 +208,8 @@ class Row {
     async nextRound() {
         const from = Date.now();
         while (this.activities.some(({ lastBegin }) => lastBegin <= from)) {
-            if (Date.now() - from - this.stalledMs(from) > TIMEOUT_MS) throw new Error('an operation does not begin again');
+            if (Date.now() - from - this.stalledMs(from) > TIMEOUT_MS)
+                throw new Error("an operation does not begin again");
             await pause(TICK_MS);
         }
     }
@@ -197,37 +221,39 @@ class Row {
         }
     }
 
-    * trafficFaults() {
+    *trafficFaults() {
         const { reconnects, harms, endsConnections, delaysConnections } = this.column;
-        for (const name in this.traffic)
-            if (this.traffic[name] === 0) yield { measure: 'no traffic', example: name };
+        for (const name in this.traffic) if (this.traffic[name] === 0) yield { measure: "no traffic", example: name };
         for (const { breaks } of this.connections) {
             let count = 0;
             for (const { from: at, to, node, isExpiry } of breaks) {
                 const ms = Math.min(to, Date.now()) - at - this.stalledMs(at, to);
                 const example = `a client of ${node} was away for ${ms} ms`;
                 const limit = (endsConnections || delaysConnections) && harms.includes(node) ? 1 : reconnects;
-                this.peak('longest reconnect in ms', ms);
-                if (ms > this.awayMsMax) yield { measure: to < Infinity ? 'slow reconnects' : 'clients gone', example, at };
-                if (isExpiry) yield { measure: 'pods closed at the expiry', example, at };
-                else yield { measure: 'reconnects', example, at, isExcused: ++count <= limit };
+                this.peak("longest reconnect in ms", ms);
+                if (ms > this.awayMsMax)
+                    yield { measure: to < Infinity ? "slow reconnects" : "clients gone", example, at };
+                if (isExpiry) yield { measure: "pods closed at the expiry", example, at };
+                else yield { measure: "reconnects", example, at, isExcused: ++count <= limit };
             }
         }
     }
 
-    * hangFaults() {
+    *hangFaults() {
         if (this.leftAfterMs === undefined) return;
-        const { begin } = this.event, [node] = this.column.harms;
+        const { begin } = this.event,
+            [node] = this.column.harms;
         for (const connection of this.connections) {
             if (connection.isClosed || !connection.nodesIn(begin, begin).includes(node)) continue;
             const backAt = connection.breaksIn(begin)[0]?.to ?? Infinity;
             const ms = backAt - begin - this.stalledMs(begin, backAt);
-            this.peak('longest time to replace the hung node in ms', ms);
-            if (ms > this.leftAfterMs + this.awayMsMax) yield { measure: 'clients kept by a hung node', example: `back after ${ms} ms` };
+            this.peak("longest time to replace the hung node in ms", ms);
+            if (ms > this.leftAfterMs + this.awayMsMax)
+                yield { measure: "clients kept by a hung node", example: `back after ${ms} ms` };
         }
     }
 }
 
 const row = new Row();
-process.on('message', async ({ method, args }) => process.send(await row[method](...args) ?? {}));
-process.on('disconnect', () => process.exit(1));
+process.on("message", async ({ method, args }) => process.send((await row[method](...args)) ?? {}));
+process.on("disconnect", () => process.exit(1));

@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // versions: the events of `tests/chaos/run --from COMMIT`. Each is judged like the column `upgrade`.
 
 const directory = process.env.NATTER_OLDER;
@@ -10,6 +10,11 @@ const switchTo = (version) => async (site) => {
 };
 
 module.exports = {
-    from_older: { title: 'an upgrade from the older version', column: 'upgrade', firstVersion: OLDER, event: switchTo() },
-    to_older: { title: 'a rollback to the older version', column: 'upgrade', event: switchTo(OLDER) },
+    from_older: {
+        title: "an upgrade from the older version",
+        column: "upgrade",
+        firstVersion: OLDER,
+        event: switchTo(),
+    },
+    to_older: { title: "a rollback to the older version", column: "upgrade", event: switchTo(OLDER) },
 };

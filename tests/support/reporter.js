@@ -1,30 +1,31 @@
-'use strict'
+"use strict";
 // reporter: prints a line for each test in JavaScript, and ends the process when the first one fails.
 //
 // A failed test does not reach the code that stops its servers and clients, and these would keep Node.js running until
 // the time limit. tests/tools/limit ends the processes that remain.
-const fs = require('node:fs')
-const { inspect } = require('node:util')
+const fs = require("node:fs");
+const { inspect } = require("node:util");
 
 function fail(text) {
-    fs.writeSync(1, `${text}\n`)
-    process.exit(1)
+    fs.writeSync(1, `${text}\n`);
+    process.exit(1);
 }
 
 module.exports = async function* report(events) {
-    let passed = 0
+    let passed = 0;
     for await (const { type, data } of events) {
-        if (type === 'test:fail') {
-            const { error } = data.details
-            fail(`${inspect(error.cause ?? error, { depth: 4 })}\nFAILED: ${data.name}`)
-        } else if (type === 'test:pass' && data.skip) {
-            yield `skipped: ${data.name}${data.skip === true ? '' : ` (${data.skip})`}\n`
-        } else if (type === 'test:pass' && data.details.type !== 'suite') {
-            passed++
-            yield `ok: ${data.name} (${Math.round(data.details.duration_ms)} ms)\n`
-        } else if (type === 'test:diagnostic' && !/^[a-z_]+ [\d.]+$/.test(data.message)) { // not the final counts
-            yield `${data.message}\n`
+        if (type === "test:fail") {
+            const { error } = data.details;
+            fail(`${inspect(error.cause ?? error, { depth: 4 })}\nFAILED: ${data.name}`);
+        } else if (type === "test:pass" && data.skip) {
+            yield `skipped: ${data.name}${data.skip === true ? "" : ` (${data.skip})`}\n`;
+        } else if (type === "test:pass" && data.details.type !== "suite") {
+            passed++;
+            yield `ok: ${data.name} (${Math.round(data.details.duration_ms)} ms)\n`;
+        } else if (type === "test:diagnostic" && !/^[a-z_]+ [\d.]+$/.test(data.message)) {
+            // not the final counts
+            yield `${data.message}\n`;
         }
     }
-    if (passed === 0) fail('FAILED: no test has run')
-}
+    if (passed === 0) fail("FAILED: no test has run");
+};

@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // clients: many clients that request, reply and subscribe, whatever happens to their nodes.
 //
 //     node clients.js URL FIRST OFFICIAL RAW        ids begin with FIRST
@@ -16,14 +16,14 @@
 // A client that loses its node loses its requests, too, and tries again at another node. `failed_twice` counts requests
 // that failed for no such reason, twice in a row.
 
-const net = require('node:net');
-const { connect, StringCodec } = require('nats');
-const { pause } = require('../../support/harness');
+const net = require("node:net");
+const { connect, StringCodec } = require("nats");
+const { pause } = require("../../support/harness");
 
 const REQUEST_TIMEOUT_MS = 2000;
 const PAUSE_MS = 1000; // between two requests of a client
 const GIVE_UP_MS = 30_000;
-const NO_RESPONDERS = '503';
+const NO_RESPONDERS = "503";
 
 const totals = { requests: 0, retried: 0, failed: 0, failed_twice: 0, no_responders: 0, slowest_ms: 0, reconnects: 0 };
 let isEnding = false;
@@ -64,22 +64,25 @@ async function sendRequests(request, connection) {
 async function startOfficial(id, url) {
     const text = StringCodec();
     const client = await connect({ servers: url, name: `js-${id}`, maxReconnectAttempts: -1 });
-    client.subscribe('all', { callback: (error, message) => message.respond(text.encode(String(id))) });
-    client.subscribe('work', { queue: 'workers', callback: (error, message) => message.respond(message.data) });
+    client.subscribe("all", { callback: (error, message) => message.respond(text.encode(String(id))) });
+    client.subscribe("work", { queue: "workers", callback: (error, message) => message.respond(message.data) });
     await client.flush();
     let connection = {};
     (async () => {
         for await (const { type } of client.status()) {
-            totals.reconnects += type === 'reconnect';
-            if (type === 'disconnect') connection = null;
-            if (type === 'reconnect') connection = {};
+            totals.reconnects += type === "reconnect";
+            if (type === "disconnect") connection = null;
+            if (type === "reconnect") connection = {};
         }
     })();
-    sendRequests(async () => {
-        const question = String(Math.random());
-        const reply = await client.request('work', text.encode(question), { timeout: REQUEST_TIMEOUT_MS });
-        if (text.decode(reply.data) !== question) throw new Error(`wrong reply: ${text.decode(reply.data)}`);
-    }, () => connection);
+    sendRequests(
+        async () => {
+            const question = String(Math.random());
+            const reply = await client.request("work", text.encode(question), { timeout: REQUEST_TIMEOUT_MS });
+            if (text.decode(reply.data) !== question) throw new Error(`wrong reply: ${text.decode(reply.data)}`);
+        },
+        () => connection,
+    );
 }
 
 // --- raw clients
@@ -87,25 +90,29 @@ async function startOfficial(id, url) {
 class RawClient {
     constructor(id, url) {
         Object.assign(this, { id, service: new URL(url), isConnected: false, asked: 0, waiting: new Map(), urls: [] });
-        this.hello = new Promise((resolve) => { this.onConnected = resolve; });
+        this.hello = new Promise((resolve) => {
+            this.onConnected = resolve;
+        });
     }
 
     // After a disconnect, the client returns to the Service. If that fails, it tries an address that a node announced.
     open(url) {
         const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(url ?? this.service.host);
         const socket = net.connect({ host, port });
-        let input = '';
+        let input = "";
         this.socket = socket;
         this.hasGreeted = false;
         socket.setNoDelay(true);
-        socket.setEncoding('latin1');
+        socket.setEncoding("latin1");
         socket.setTimeout(20_000, () => socket.destroy());
-        socket.on('error', () => {});
-        socket.on('data', (data) => { input = this.read(input + data); });
-        socket.on('close', () => {
+        socket.on("error", () => {});
+        socket.on("data", (data) => {
+            input = this.read(input + data);
+        });
+        socket.on("close", () => {
             const wasConnected = this.isConnected;
             this.isConnected = false;
-            for (const end of this.waiting.values()) end(new Error('disconnected'));
+            for (const end of this.waiting.values()) end(new Error("disconnected"));
             if (isEnding) return;
             if (!wasConnected && url === undefined && this.urls.length > 0) {
                 this.open(this.urls[Math.floor(Math.random() * this.urls.length)]);
@@ -121,27 +128,29 @@ class RawClient {
         this.urls = info.connect_urls ?? [];
         if (this.hasGreeted) return;
         this.hasGreeted = true;
-        this.socket.write(`CONNECT {"verbose":false,"protocol":1,"lang":"raw","name":"raw-${this.id}","headers":true,"no_responders":true}\r\n`
-            + `SUB all 1\r\nSUB work workers 2\r\nSUB _IN.${this.id}.* 3\r\nPING\r\n`);
+        this.socket.write(
+            `CONNECT {"verbose":false,"protocol":1,"lang":"raw","name":"raw-${this.id}","headers":true,"no_responders":true}\r\n` +
+                `SUB all 1\r\nSUB work workers 2\r\nSUB _IN.${this.id}.* 3\r\nPING\r\n`,
+        );
     }
 
     // Handles all complete operations, and returns the rest.
     read(input) {
         for (;;) {
-            const end = input.indexOf('\r\n');
+            const end = input.indexOf("\r\n");
             if (end < 0) return input;
-            const words = input.slice(0, end).split(' ');
+            const words = input.slice(0, end).split(" ");
             let rest = input.slice(end + 2);
-            if (words[0] === 'MSG' || words[0] === 'HMSG') {
+            if (words[0] === "MSG" || words[0] === "HMSG") {
                 const length = Number(words.at(-1));
                 if (rest.length < length + 2) return input;
                 this.receive(words, rest.slice(0, length));
                 rest = rest.slice(length + 2);
-            } else if (words[0] === 'INFO') {
-                this.hear(JSON.parse(input.slice('INFO '.length, end)));
-            } else if (words[0] === 'PING') {
-                this.socket.write('PONG\r\n');
-            } else if (words[0] === 'PONG') {
+            } else if (words[0] === "INFO") {
+                this.hear(JSON.parse(input.slice("INFO ".length, end)));
+            } else if (words[0] === "PING") {
+                this.socket.write("PONG\r\n");
+            } else if (words[0] === "PONG") {
                 this.isConnected = true;
                 this.onConnected();
             }
@@ -150,18 +159,21 @@ class RawClient {
     }
 
     receive([operation, subject, sid, reply], payload) {
-        if (sid === '1') this.socket.write(`PUB ${reply} ${String(this.id).length}\r\n${this.id}\r\n`);
-        if (sid === '2') this.socket.write(`PUB ${reply} ${payload.length}\r\n${payload}\r\n`);
-        if (sid === '3') this.waiting.get(subject)?.(operation === 'HMSG' ? Object.assign(new Error('no responders'), { code: NO_RESPONDERS }) : null);
+        if (sid === "1") this.socket.write(`PUB ${reply} ${String(this.id).length}\r\n${this.id}\r\n`);
+        if (sid === "2") this.socket.write(`PUB ${reply} ${payload.length}\r\n${payload}\r\n`);
+        if (sid === "3")
+            this.waiting.get(subject)?.(
+                operation === "HMSG" ? Object.assign(new Error("no responders"), { code: NO_RESPONDERS }) : null,
+            );
     }
 
     async request() {
         const inbox = `_IN.${this.id}.${++this.asked}`;
         const question = String(this.asked);
-        if (!this.isConnected) throw new Error('not connected');
+        if (!this.isConnected) throw new Error("not connected");
         try {
             await new Promise((resolve, reject) => {
-                const timer = setTimeout(() => reject(new Error('timeout')), REQUEST_TIMEOUT_MS);
+                const timer = setTimeout(() => reject(new Error("timeout")), REQUEST_TIMEOUT_MS);
                 this.waiting.set(inbox, (error) => {
                     clearTimeout(timer);
                     if (error === null) resolve();
@@ -179,7 +191,10 @@ async function startRaw(id, url) {
     const client = new RawClient(id, url);
     client.open();
     await client.hello;
-    sendRequests(() => client.request(), () => (client.isConnected ? client.socket : null));
+    sendRequests(
+        () => client.request(),
+        () => (client.isConnected ? client.socket : null),
+    );
 }
 
 // --- main
@@ -189,11 +204,11 @@ async function main([url, first, official, raw]) {
         const start = i < Number(official) ? startOfficial : startRaw;
         await start(Number(first) + i, url);
     }
-    console.log('ready');
+    console.log("ready");
 }
 
-process.on('SIGUSR2', () => console.log(JSON.stringify(totals)));
-process.on('SIGTERM', () => {
+process.on("SIGUSR2", () => console.log(JSON.stringify(totals)));
+process.on("SIGTERM", () => {
     isEnding = true;
     console.log(JSON.stringify(totals));
     process.exit();

@@ -1,13 +1,13 @@
-'use strict';
+"use strict";
 // How the JavaScript clients authenticate, and which error they get for wrong credentials.
 
-const { describe, it, before, after } = require('node:test');
-const assert = require('node:assert/strict');
-const { startServer } = require('../../support/harness');
+const { describe, it, before, after } = require("node:test");
+const assert = require("node:assert/strict");
+const { startServer } = require("../../support/harness");
 
 const clients = {
-    '@nats-io/transport-node': require('@nats-io/transport-node'),
-    'nats': require('nats'),
+    "@nats-io/transport-node": require("@nats-io/transport-node"),
+    nats: require("nats"),
 };
 
 // Each user may publish to one subject only, which shows who the client was taken for. The hash is of "sesame".
@@ -17,15 +17,15 @@ const users = `authorization { users: [
     { nkey: UDSAGCMYZ7K22FZDYFU7SVVKBOPLQYM3LGJL2YJMFL2CR26HT6G7AGME, permissions: { publish: "who.key" } }
 ] }`;
 const seeds = {
-    right: 'SUAACCAPCYOSIKZSHFAEOTSVLRRWU4LYP6DI3FE3UKU3BN56YXGNHWVCJA',
-    wrong: 'SUANVU6MYW7LPMFJUKNZJDMGP54HC2TDLRKU4R2AHEZCWJA5CYHQQAPSUA',
+    right: "SUAACCAPCYOSIKZSHFAEOTSVLRRWU4LYP6DI3FE3UKU3BN56YXGNHWVCJA",
+    wrong: "SUANVU6MYW7LPMFJUKNZJDMGP54HC2TDLRKU4R2AHEZCWJA5CYHQQAPSUA",
 };
 
-describe('authentication', () => {
+describe("authentication", () => {
     let tokenServer, userServer;
 
     before(async () => {
-        tokenServer = await startServer({ config: 'authorization { token: sesame }' });
+        tokenServer = await startServer({ config: "authorization { token: sesame }" });
         userServer = await startServer({ config: users });
     });
     after(() => Promise.all([tokenServer.stop(), userServer.stop()]));
@@ -36,24 +36,28 @@ describe('authentication', () => {
         const isRefused = (server, options) => assert.rejects(connect(server, options), /authorization violation/i);
 
         it(`${name}: with a token`, async () => {
-            await (await connect(tokenServer, { token: 'sesame' })).close();
-            await isRefused(tokenServer, { token: 'sesam' });
+            await (await connect(tokenServer, { token: "sesame" })).close();
+            await isRefused(tokenServer, { token: "sesam" });
             await isRefused(tokenServer, {});
         });
 
         it(`${name}: with a password, a hashed password or a key`, async () => {
-            const logins = { ali: { user: 'ali', pass: 'sesame' }, eve: { user: 'eve', pass: 'sesame' }, key: withKey(seeds.right) };
+            const logins = {
+                ali: { user: "ali", pass: "sesame" },
+                eve: { user: "eve", pass: "sesame" },
+                key: withKey(seeds.right),
+            };
             for (const [who, credentials] of Object.entries(logins)) {
                 const nc = await connect(userServer, credentials);
                 const received = [];
-                nc.subscribe('who.*', { callback: (_, message) => received.push(message.subject) });
+                nc.subscribe("who.*", { callback: (_, message) => received.push(message.subject) });
                 for (const subject of Object.keys(logins)) nc.publish(`who.${subject}`);
                 await nc.flush();
                 assert.deepEqual(received, [`who.${who}`]);
                 await nc.close();
             }
-            await isRefused(userServer, { user: 'ali', pass: 'sesam' });
-            await isRefused(userServer, { user: 'eve', pass: 'sesam' });
+            await isRefused(userServer, { user: "ali", pass: "sesam" });
+            await isRefused(userServer, { user: "eve", pass: "sesam" });
             await isRefused(userServer, withKey(seeds.wrong));
             await isRefused(userServer, {});
         });

@@ -1,23 +1,32 @@
-'use strict';
+"use strict";
 // The keys of authorization.tokens: tokens of jose, PyJWT and `natter token`, files and URLs whose keys change, and a
 // real OpenID provider.
 
-const { describe, it, before, after } = require('node:test');
-const assert = require('node:assert/strict');
-const { execFileSync, spawnSync } = require('node:child_process');
-const crypto = require('node:crypto');
-const fs = require('node:fs');
-const http = require('node:http');
-const https = require('node:https');
-const net = require('node:net');
-const path = require('node:path');
-const jose = require('jose');
-const { TIMEOUT_MS, freePort, makeKeys, newFolder, onFreePorts, programs, startServer, until } = require('../../support/harness');
+const { describe, it, before, after } = require("node:test");
+const assert = require("node:assert/strict");
+const { execFileSync, spawnSync } = require("node:child_process");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
+const net = require("node:net");
+const path = require("node:path");
+const jose = require("jose");
+const {
+    TIMEOUT_MS,
+    freePort,
+    makeKeys,
+    newFolder,
+    onFreePorts,
+    programs,
+    startServer,
+    until,
+} = require("../../support/harness");
 
-const ACCEPTED = 'PONG';
+const ACCEPTED = "PONG";
 const REFUSED = "-ERR 'Authorization Violation'";
-const CLOSED = ''; // without an error, so that clients try again
-const PYTHON = '/usr/bin/python3';
+const CLOSED = ""; // without an error, so that clients try again
+const PYTHON = "/usr/bin/python3";
 
 const folder = newFolder();
 const inFolder = (name) => path.join(folder, name);
@@ -35,32 +44,53 @@ function write(name, text) {
 }
 
 function makeKey(alg, kid = crypto.randomUUID()) {
-    if (alg === 'HS256') {
-        const secret = crypto.randomBytes(32).toString('hex');
+    if (alg === "HS256") {
+        const secret = crypto.randomBytes(32).toString("hex");
         return { alg, kid, signer: Buffer.from(secret), secret, shared: `${secret}\n` };
     }
-    const [type, options] = { RS256: ['rsa', { modulusLength: 2048 }], ES256: ['ec', { namedCurve: 'P-256' }], EdDSA: ['ed25519', {}],
-        ES384: ['ec', { namedCurve: 'P-384' }], ES512: ['ec', { namedCurve: 'P-521' }] }[alg];
+    const [type, options] = {
+        RS256: ["rsa", { modulusLength: 2048 }],
+        ES256: ["ec", { namedCurve: "P-256" }],
+        EdDSA: ["ed25519", {}],
+        ES384: ["ec", { namedCurve: "P-384" }],
+        ES512: ["ec", { namedCurve: "P-521" }],
+    }[alg];
     // As text: exporting a key object of generateKeyPairSync() can deadlock in some versions of Node.js.
-    const { privateKey: secret, publicKey: shared } = crypto.generateKeyPairSync(type,
-        { ...options, publicKeyEncoding: { type: 'spki', format: 'pem' }, privateKeyEncoding: { type: 'pkcs8', format: 'pem' } });
-    const jwk = { ...crypto.createPublicKey(shared).export({ format: 'jwk' }), kid };
+    const { privateKey: secret, publicKey: shared } = crypto.generateKeyPairSync(type, {
+        ...options,
+        publicKeyEncoding: { type: "spki", format: "pem" },
+        privateKeyEncoding: { type: "pkcs8", format: "pem" },
+    });
+    const jwk = { ...crypto.createPublicKey(shared).export({ format: "jwk" }), kid };
     return { alg, kid, signer: crypto.createPrivateKey(secret), secret, shared, jwk };
 }
 
 const jwksOf = (...keys) => JSON.stringify({ keys: keys.map((key) => key.jwk) });
-const sign = (key, iss = 'shop') => new jose.SignJWT({ iss, aud: 'natter', sub: 'ali' })
-    .setProtectedHeader({ alg: key.alg, kid: key.kid }).setExpirationTime('1h').sign(key.signer);
+const sign = (key, iss = "shop") =>
+    new jose.SignJWT({ iss, aud: "natter", sub: "ali" })
+        .setProtectedHeader({ alg: key.alg, kid: key.kid })
+        .setExpirationTime("1h")
+        .sign(key.signer);
 
 function configure(name, ...entries) {
-    const tokens = entries.map((entry) => ({ issuer: 'shop', audience: 'natter', permissions: { subscribe: ['a'] }, ...entry }));
-    return write(`${name}.conf`, `max_failed_logins_per_ip: 0\nauthorization: ${JSON.stringify({ timeout: 45, tokens })}`);
+    const tokens = entries.map((entry) => ({
+        issuer: "shop",
+        audience: "natter",
+        permissions: { subscribe: ["a"] },
+        ...entry,
+    }));
+    return write(
+        `${name}.conf`,
+        `max_failed_logins_per_ip: 0\nauthorization: ${JSON.stringify({ timeout: 45, tokens })}`,
+    );
 }
 
 async function nodeWithKeys(name, ...entries) {
     const node = await onFreePorts(async () => {
         const httpPort = await freePort();
-        return Object.assign(await startServer({ args: ['-c', configure(name, ...entries), '-m', httpPort] }), { httpPort });
+        return Object.assign(await startServer({ args: ["-c", configure(name, ...entries), "-m", httpPort] }), {
+            httpPort,
+        });
     });
     cleanups.push(() => node.kill());
     return node;
@@ -70,181 +100,260 @@ async function nodeWithKeys(name, ...entries) {
 function logIn(node, token, sent = () => {}) {
     return new Promise((resolve, reject) => {
         const connect = `CONNECT ${JSON.stringify({ verbose: false, auth_token: token })}\r\nPING\r\n`;
-        const socket = net.connect(node.port, '127.0.0.1', () => socket.write(connect, () => sent(socket)));
-        let text = '';
-        socket.setTimeout(TIMEOUT_MS, () => { reject(new Error(`no answer:\n${node.log}`)); socket.destroy(); });
-        socket.on('error', () => {});
-        socket.on('data', (data) => { if ((text += data).split('\r\n').length > 2) socket.destroy(); });
-        socket.on('close', () => resolve(text.split('\r\n')[1] ?? CLOSED));
+        const socket = net.connect(node.port, "127.0.0.1", () => socket.write(connect, () => sent(socket)));
+        let text = "";
+        socket.setTimeout(TIMEOUT_MS, () => {
+            reject(new Error(`no answer:\n${node.log}`));
+            socket.destroy();
+        });
+        socket.on("error", () => {});
+        socket.on("data", (data) => {
+            if ((text += data).split("\r\n").length > 2) socket.destroy();
+        });
+        socket.on("close", () => resolve(text.split("\r\n")[1] ?? CLOSED));
     });
 }
 
 // A web server whose <answer> can be replaced. <times> has the time of each request.
 async function serve(answer, certificate) {
     const handle = (request, response) => {
-        if (request.url.startsWith('/jwks')) web.times.push(Date.now());
+        if (request.url.startsWith("/jwks")) web.times.push(Date.now());
         web.answer(request, response);
     };
     const read = (name) => fs.readFileSync(inFolder(name));
-    const web = certificate ? https.createServer({ cert: read(certificate), key: read('server.key') }, handle) : http.createServer(handle);
-    await new Promise((resolve) => web.listen(0, '127.0.0.1', resolve));
-    cleanups.push(() => { web.close(); web.closeAllConnections(); });
-    const origin = `${certificate ? 'https://localhost' : 'http://127.0.0.1'}:${web.address().port}`;
+    const web = certificate
+        ? https.createServer({ cert: read(certificate), key: read("server.key") }, handle)
+        : http.createServer(handle);
+    await new Promise((resolve) => web.listen(0, "127.0.0.1", resolve));
+    cleanups.push(() => {
+        web.close();
+        web.closeAllConnections();
+    });
+    const origin = `${certificate ? "https://localhost" : "http://127.0.0.1"}:${web.address().port}`;
     return Object.assign(web, { answer, times: [], origin, url: `${origin}/jwks` });
 }
 
-const natter = (args, input) => spawnSync(programs.natter, ['token', ...args], { input, encoding: 'utf8' });
-const hasPyJwt = spawnSync(PYTHON, ['-c', 'import jwt, cryptography']).status === 0;
+const natter = (args, input) => spawnSync(programs.natter, ["token", ...args], { input, encoding: "utf8" });
+const hasPyJwt = spawnSync(PYTHON, ["-c", "import jwt, cryptography"]).status === 0;
 
-describe('keys in files', () => {
-    const keys = ['HS256', 'RS256', 'ES256', 'EdDSA'].map((alg) => makeKey(alg));
-    const all = [...keys, makeKey('ES384'), makeKey('ES512'), ...['HS384', 'HS512'].map((alg) => ({ ...keys[0], alg })),
-        ...['RS384', 'RS512', 'PS256', 'PS384', 'PS512'].map((alg) => ({ ...keys[1], alg }))];
-    const optionOf = (key) => key.jwk ? 'key_file' : 'secret_file';
+describe("keys in files", () => {
+    const keys = ["HS256", "RS256", "ES256", "EdDSA"].map((alg) => makeKey(alg));
+    const all = [
+        ...keys,
+        makeKey("ES384"),
+        makeKey("ES512"),
+        ...["HS384", "HS512"].map((alg) => ({ ...keys[0], alg })),
+        ...["RS384", "RS512", "PS256", "PS384", "PS512"].map((alg) => ({ ...keys[1], alg })),
+    ];
+    const optionOf = (key) => (key.jwk ? "key_file" : "secret_file");
     let node;
 
     before(async () => {
-        node = await nodeWithKeys('files', { issuer: 'set', jwks_file: write('set', jwksOf(...keys.slice(1))) },
-            ...all.map((key) => ({ issuer: key.alg, [optionOf(key)]: write(key.alg, key.shared) })));
+        node = await nodeWithKeys(
+            "files",
+            { issuer: "set", jwks_file: write("set", jwksOf(...keys.slice(1))) },
+            ...all.map((key) => ({ issuer: key.alg, [optionOf(key)]: write(key.alg, key.shared) })),
+        );
     });
 
-    it('accept the tokens of jose, and refuse those of other keys', async () => {
+    it("accept the tokens of jose, and refuse those of other keys", async () => {
         for (const key of keys) {
             assert.equal(await logIn(node, await sign(key, key.alg)), ACCEPTED, key.alg);
-            assert.equal(await logIn(node, await sign(key, 'set')), key.jwk ? ACCEPTED : REFUSED, key.alg);
+            assert.equal(await logIn(node, await sign(key, "set")), key.jwk ? ACCEPTED : REFUSED, key.alg);
             assert.equal(await logIn(node, await sign(makeKey(key.alg, key.kid), key.alg)), REFUSED, key.alg);
         }
     });
 
-    it('accept the tokens of PyJWT', { skip: !hasPyJwt && 'python3-jwt or python3-cryptography is missing' }, async () => {
-        const script = `import json, jwt, sys, time
+    it(
+        "accept the tokens of PyJWT",
+        { skip: !hasPyJwt && "python3-jwt or python3-cryptography is missing" },
+        async () => {
+            const script = `import json, jwt, sys, time
 for key in json.load(sys.stdin):
     print(jwt.encode({"iss": key["alg"], "aud": ["natter"], "sub": "ali", "exp": time.time() + 3600}, key["secret"], key["alg"]))`;
-        const input = JSON.stringify(all.map(({ alg, secret }) => ({ alg, secret })));
-        const tokens = execFileSync(PYTHON, ['-c', script], { input, encoding: 'utf8' }).trim().split('\n');
-        assert.deepEqual(await Promise.all(tokens.map((token) => logIn(node, token))), all.map(() => ACCEPTED));
-    });
+            const input = JSON.stringify(all.map(({ alg, secret }) => ({ alg, secret })));
+            const tokens = execFileSync(PYTHON, ["-c", script], { input, encoding: "utf8" }).trim().split("\n");
+            assert.deepEqual(
+                await Promise.all(tokens.map((token) => logIn(node, token))),
+                all.map(() => ACCEPTED),
+            );
+        },
+    );
 
-    it('accept the tokens of natter token make, as jose and natter token show do', async () => {
+    it("accept the tokens of natter token make, as jose and natter token show do", async () => {
         for (const key of keys) {
-            const flag = `--${optionOf(key).replace('_', '-')}`;
-            const made = natter(['make', 'ali', flag, write('signer', key.secret), '--issuer', key.alg, '--audience', 'natter',
-                '--lifetime', '2h', '--kid', 'k', '-c', 'teams=["red"]', '-c', 'name=Ali B.']).stdout;
-            const { payload, protectedHeader } = await jose.jwtVerify(made.trim(), key.jwk ? crypto.createPublicKey(key.shared) : key.signer);
-            assert.deepEqual([protectedHeader.kid, payload.exp - payload.iat, payload.teams, payload.name], ['k', 7200, ['red'], 'Ali B.']);
+            const flag = `--${optionOf(key).replace("_", "-")}`;
+            const made = natter([
+                "make",
+                "ali",
+                flag,
+                write("signer", key.secret),
+                "--issuer",
+                key.alg,
+                "--audience",
+                "natter",
+                "--lifetime",
+                "2h",
+                "--kid",
+                "k",
+                "-c",
+                'teams=["red"]',
+                "-c",
+                "name=Ali B.",
+            ]).stdout;
+            const { payload, protectedHeader } = await jose.jwtVerify(
+                made.trim(),
+                key.jwk ? crypto.createPublicKey(key.shared) : key.signer,
+            );
+            assert.deepEqual(
+                [protectedHeader.kid, payload.exp - payload.iat, payload.teams, payload.name],
+                ["k", 7200, ["red"], "Ali B."],
+            );
             assert.equal(await logIn(node, made.trim()), ACCEPTED, key.alg);
-            const shown = natter(['show', flag, inFolder(key.alg)], made);
-            assert.match(shown.stdout, /^header +\{"alg".*\nclaims +\{"sub": ?"ali".*\nexpires +20\S+Z\nresult +valid\n$/);
+            const shown = natter(["show", flag, inFolder(key.alg)], made);
+            assert.match(
+                shown.stdout,
+                /^header +\{"alg".*\nclaims +\{"sub": ?"ali".*\nexpires +20\S+Z\nresult +valid\n$/,
+            );
             assert.equal(shown.status, 0);
         }
     });
 
-    it('are used by natter token show to say what is wrong', async () => {
+    it("are used by natter token show to say what is wrong", async () => {
         const token = await sign(keys[2]);
         for (const [args, status, result] of [
-            [[token], 0, 'signature not checked: no key was given'],
-            [[token, '--jwks-file', inFolder('set')], 0, 'valid'],
-            [[token, '--key-file', inFolder('RS256')], 1, 'wrong algorithm for the key'],
-            [[token, '--audience', 'other'], 1, 'wrong audience'],
-            [[new jose.UnsecuredJWT({}).encode()], 1, 'algorithm none'],
-            [['nonsense'], 1, 'malformed token'],
+            [[token], 0, "signature not checked: no key was given"],
+            [[token, "--jwks-file", inFolder("set")], 0, "valid"],
+            [[token, "--key-file", inFolder("RS256")], 1, "wrong algorithm for the key"],
+            [[token, "--audience", "other"], 1, "wrong audience"],
+            [[new jose.UnsecuredJWT({}).encode()], 1, "algorithm none"],
+            [["nonsense"], 1, "malformed token"],
         ]) {
-            const shown = natter(['show', ...args]);
+            const shown = natter(["show", ...args]);
             assert.deepEqual([shown.status, shown.stdout.match(/result +(.*)/)[1]], [status, result]);
         }
-        for (const args of [[], ['--key-file', inFolder('ES256')], ['--secret-file', write('short', 'short')], ['--secret-file', inFolder('HS256'), '-c', 'x']])
-            assert.equal(natter(['make', 'ali', ...args]).status, 2, String(args));
+        for (const args of [
+            [],
+            ["--key-file", inFolder("ES256")],
+            ["--secret-file", write("short", "short")],
+            ["--secret-file", inFolder("HS256"), "-c", "x"],
+        ])
+            assert.equal(natter(["make", "ali", ...args]).status, 2, String(args));
     });
 });
 
-describe('sources of keys', { concurrency: true }, () => {
-    it('are checked with the configuration', () => {
+describe("sources of keys", { concurrency: true }, () => {
+    it("are checked with the configuration", () => {
         for (const [entry, error] of [
             [{}, /expected one of secret_file/],
-            [{ jwks_url: 'https://a/', key_file: 'a' }, /expected one of secret_file/],
-            [{ key_file: inFolder('missing') }, /key_file: No such file/],
-            [{ secret_file: write('weak', 'hunter2') }, /secret_file: weak key/],
-            [{ jwks_url: 'http://localhost.example.com/' }, /use https/],
-            [{ jwks_url: 'http://localhost:1@example.com/' }, /expected https/],
-            [{ jwks_url: 'https://a/\r\nX: y' }, /expected https/],
-            [{ jwks_url: 'http://id.example.com/', jwks_allow_http: true }, /is valid/],
+            [{ jwks_url: "https://a/", key_file: "a" }, /expected one of secret_file/],
+            [{ key_file: inFolder("missing") }, /key_file: No such file/],
+            [{ secret_file: write("weak", "hunter2") }, /secret_file: weak key/],
+            [{ jwks_url: "http://localhost.example.com/" }, /use https/],
+            [{ jwks_url: "http://localhost:1@example.com/" }, /expected https/],
+            [{ jwks_url: "https://a/\r\nX: y" }, /expected https/],
+            [{ jwks_url: "http://id.example.com/", jwks_allow_http: true }, /is valid/],
         ]) {
-            const checked = spawnSync(programs.node, ['-t', '-c', configure('check', entry)], { encoding: 'utf8' });
+            const checked = spawnSync(programs.node, ["-t", "-c", configure("check", entry)], { encoding: "utf8" });
             assert.match(checked.stdout + checked.stderr, error);
         }
     });
 
-    it('a changed file applies without a reload, and a damaged one does not', async () => {
-        const [old, fresh] = [makeKey('HS256'), makeKey('HS256')];
-        const node = await nodeWithKeys('rotation', { secret_file: write('secrets', old.shared) });
-        write('secrets', 'damaged');
+    it("a changed file applies without a reload, and a damaged one does not", async () => {
+        const [old, fresh] = [makeKey("HS256"), makeKey("HS256")];
+        const node = await nodeWithKeys("rotation", { secret_file: write("secrets", old.shared) });
+        write("secrets", "damaged");
         await node.logs(/token_keys\.failed.*weak key.*kept=1/);
         assert.match(await node.metrics(), /\nnatter_token_keys_failing 1\n/);
         assert.equal(await logIn(node, await sign(old)), ACCEPTED);
-        write('secrets', fresh.shared);
-        await until(async () => (await node.metrics()).includes('\nnatter_token_keys_failing 0\n'));
-        assert.deepEqual([await logIn(node, await sign(old)), await logIn(node, await sign(fresh))], [REFUSED, ACCEPTED]);
+        write("secrets", fresh.shared);
+        await until(async () => (await node.metrics()).includes("\nnatter_token_keys_failing 0\n"));
+        assert.deepEqual(
+            [await logIn(node, await sign(old)), await logIn(node, await sign(fresh))],
+            [REFUSED, ACCEPTED],
+        );
         await node.stop();
     });
 
-    it('a login waits for the first keys, which outlast a failing server and a reload', async () => {
-        const key = makeKey('ES256');
+    it("a login waits for the first keys, which outlast a failing server and a reload", async () => {
+        const key = makeKey("ES256");
         let release;
-        const released = new Promise((resolve) => { release = resolve; });
-        const web = await serve((request, response) => released.then(() => { // in chunks
-            response.write(jwksOf(key).slice(0, 9));
-            response.end(jwksOf(key).slice(9));
-        }));
-        const node = await nodeWithKeys('first', { jwks_url: `${web.url}?key=hunter2` });
+        const released = new Promise((resolve) => {
+            release = resolve;
+        });
+        const web = await serve((request, response) =>
+            released.then(() => {
+                // in chunks
+                response.write(jwksOf(key).slice(0, 9));
+                response.end(jwksOf(key).slice(9));
+            }),
+        );
+        const node = await nodeWithKeys("first", { jwks_url: `${web.url}?key=hunter2` });
         const token = await sign(key);
         await logIn(node, token, (socket) => socket.destroy());
         const first = await logIn(node, token, release);
         // On a very slow machine the first fetch runs out of time.
         if (!/in time/.test(await node.logs(/token_keys\./).then(() => node.log))) assert.equal(first, ACCEPTED);
-        await until(async () => await logIn(node, token) === ACCEPTED);
-        web.answer = (request, response) => response.writeHead(500).end(jwksOf(makeKey('ES256')));
-        configure('first', { jwks_url: `${web.url}?key=hunter2`, permissions: { subscribe: ['b'] } });
-        node.signal('SIGHUP');
+        await until(async () => (await logIn(node, token)) === ACCEPTED);
+        web.answer = (request, response) => response.writeHead(500).end(jwksOf(makeKey("ES256")));
+        configure("first", { jwks_url: `${web.url}?key=hunter2`, permissions: { subscribe: ["b"] } });
+        node.signal("SIGHUP");
         await node.logs(/token_keys\.failed.*(status 500|in time).*kept=1/);
         assert.equal(await logIn(node, token), ACCEPTED);
-        assert.equal(await logIn(node, await sign(makeKey('ES256'))), CLOSED);
+        assert.equal(await logIn(node, await sign(makeKey("ES256"))), CLOSED);
         assert.match(await node.metrics(), /\nnatter_token_key_failures_total [1-9]/);
         assert.doesNotMatch(node.log, /hunter2/);
         await node.stop();
     });
 
-    it('a fetch fails with its reason, and the node goes on', async () => {
-        const key = makeKey('EdDSA');
+    it("a fetch fails with its reason, and the node goes on", async () => {
+        const key = makeKey("EdDSA");
         const good = (request, response) => response.end(jwksOf(key));
         const cases = [
-            ['too large', await serve((request, response) => response.end(' '.repeat(300_000) + jwksOf(key)))],
-            ['status 302', await serve((request, response) => response.writeHead(302, { location: '/' }).end())],
-            ['not HTTP', await serve((request) => request.socket.end('SSH-2.0\r\n'))],
-            ['ended before', await serve((request) => request.socket.end(`HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n${jwksOf(key)}`))],
-            ['expected JSON', await serve((request) => request.socket.end('HTTP/1.0 200 OK\r\n\r\n<html>'))],
-            ['TLS failed', await serve(good, 'elsewhere.pem'), 'ca.pem'],
-            ['TLS failed', await serve(good, 'server.pem'), 'others/ca.pem'],
-            ['missing', await serve(good, 'server.pem'), 'missing.pem'],
-            ['in time', await serve(() => {})],
+            ["too large", await serve((request, response) => response.end(" ".repeat(300_000) + jwksOf(key)))],
+            ["status 302", await serve((request, response) => response.writeHead(302, { location: "/" }).end())],
+            ["not HTTP", await serve((request) => request.socket.end("SSH-2.0\r\n"))],
+            [
+                "ended before",
+                await serve((request) =>
+                    request.socket.end(`HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n${jwksOf(key)}`),
+                ),
+            ],
+            ["expected JSON", await serve((request) => request.socket.end("HTTP/1.0 200 OK\r\n\r\n<html>"))],
+            ["TLS failed", await serve(good, "elsewhere.pem"), "ca.pem"],
+            ["TLS failed", await serve(good, "server.pem"), "others/ca.pem"],
+            ["missing", await serve(good, "server.pem"), "missing.pem"],
+            ["in time", await serve(() => {})],
         ];
-        const node = await nodeWithKeys('failures',
-            ...cases.map(([, web, ca], i) => ({ issuer: `i${i}`, jwks_url: web.url, jwks_ca_file: ca && inFolder(ca) })));
-        await Promise.all(cases.map(async ([reason, web], i) => {
-            if (reason !== 'in time') assert.equal(await logIn(node, await sign(key, `i${i}`)), CLOSED, reason);
-            await node.logs(new RegExp(`token_keys\\.failed.*${web.url}.*(${reason}|in time).*kept=0`));
-        }));
+        const node = await nodeWithKeys(
+            "failures",
+            ...cases.map(([, web, ca], i) => ({
+                issuer: `i${i}`,
+                jwks_url: web.url,
+                jwks_ca_file: ca && inFolder(ca),
+            })),
+        );
+        await Promise.all(
+            cases.map(async ([reason, web], i) => {
+                if (reason !== "in time") assert.equal(await logIn(node, await sign(key, `i${i}`)), CLOSED, reason);
+                await node.logs(new RegExp(`token_keys\\.failed.*${web.url}.*(${reason}|in time).*kept=0`));
+            }),
+        );
         const token = await sign(key, `i${cases.length - 1}`);
         await new Promise((resolve) => logIn(node, token, resolve));
         await node.stop(); // while a login waits
     });
 
-    for (const [change, alg, kid] of [['has the same id', 'ES256', 'k'], ['has no id and another type', 'EdDSA', undefined]]) {
+    for (const [change, alg, kid] of [
+        ["has the same id", "ES256", "k"],
+        ["has no id and another type", "EdDSA", undefined],
+    ]) {
         it(`a new key that ${change} applies at once, and forged tokens cause few fetches`, async () => {
             const keyOf = (algorithm) => {
                 const made = makeKey(algorithm);
                 return { ...made, kid, jwk: { ...made.jwk, kid } };
             };
-            let key = keyOf('ES256');
+            let key = keyOf("ES256");
             const web = await serve((request, response) => response.end(jwksOf(key)));
             const began = Date.now();
             const node = await nodeWithKeys(`new-${alg}`, { jwks_url: web.url });
@@ -259,41 +368,73 @@ describe('sources of keys', { concurrency: true }, () => {
         });
     }
 
-    it('an OpenID provider changes its key during a flood of unknown key ids', async () => {
-        const { default: Provider } = await import(require.resolve('oidc-provider'));
-        const web = await serve(null, 'server.pem');
+    it("an OpenID provider changes its key during a flood of unknown key ids", async () => {
+        const { default: Provider } = await import(require.resolve("oidc-provider"));
+        const web = await serve(null, "server.pem");
         const useKey = (key) => {
-            const resource = { scope: 'chat', audience: 'natter', accessTokenFormat: 'jwt', jwt: { sign: { alg: key.alg } } };
+            const resource = {
+                scope: "chat",
+                audience: "natter",
+                accessTokenFormat: "jwt",
+                jwt: { sign: { alg: key.alg } },
+            };
             web.answer = new Provider(web.origin, {
-                jwks: { keys: [{ ...key.signer.export({ format: 'jwk' }), kid: key.kid }] },
-                clients: [{ client_id: 'app', client_secret: 's', grant_types: ['client_credentials'], response_types: [], id_token_signed_response_alg: key.alg }],
-                cookies: { keys: ['c'] },
+                jwks: { keys: [{ ...key.signer.export({ format: "jwk" }), kid: key.kid }] },
+                clients: [
+                    {
+                        client_id: "app",
+                        client_secret: "s",
+                        grant_types: ["client_credentials"],
+                        response_types: [],
+                        id_token_signed_response_alg: key.alg,
+                    },
+                ],
+                cookies: { keys: ["c"] },
                 ttl: { ClientCredentials: 3600 },
                 features: {
                     devInteractions: { enabled: false },
                     clientCredentials: { enabled: true },
-                    resourceIndicators: { defaultResource: () => 'urn:natter', getResourceServerInfo: () => resource },
+                    resourceIndicators: { defaultResource: () => "urn:natter", getResourceServerInfo: () => resource },
                 },
             }).callback();
         };
-        const askForToken = () => new Promise((resolve, reject) => {
-            const headers = { 'content-type': 'application/x-www-form-urlencoded' };
-            const options = { method: 'POST', auth: 'app:s', headers, ca: fs.readFileSync(inFolder('ca.pem')), agent: false, family: 4 };
-            https.request(`${web.origin}/token`, options, async (response) => {
-                resolve(JSON.parse(Buffer.concat(await response.toArray())).access_token);
-            }).on('error', reject).end('grant_type=client_credentials');
-        });
+        const askForToken = () =>
+            new Promise((resolve, reject) => {
+                const headers = { "content-type": "application/x-www-form-urlencoded" };
+                const options = {
+                    method: "POST",
+                    auth: "app:s",
+                    headers,
+                    ca: fs.readFileSync(inFolder("ca.pem")),
+                    agent: false,
+                    family: 4,
+                };
+                https
+                    .request(`${web.origin}/token`, options, async (response) => {
+                        resolve(JSON.parse(Buffer.concat(await response.toArray())).access_token);
+                    })
+                    .on("error", reject)
+                    .end("grant_type=client_credentials");
+            });
         // Like a client, which tries again unless it gets an error.
         const answerTo = (token) => until(() => logIn(node, token));
 
-        useKey(makeKey('RS256'));
+        useKey(makeKey("RS256"));
         const began = Date.now();
-        const node = await nodeWithKeys('provider', { issuer: web.origin, jwks_url: web.url, jwks_ca_file: inFolder('ca.pem') });
+        const node = await nodeWithKeys("provider", {
+            issuer: web.origin,
+            jwks_url: web.url,
+            jwks_ca_file: inFolder("ca.pem"),
+        });
         const old = await askForToken();
         assert.equal(await answerTo(old), ACCEPTED);
-        const stranger = makeKey('EdDSA');
-        const flood = Promise.all(Array.from({ length: 200 }, async (_, i) => answerTo(await sign({ ...stranger, kid: `k${i}` }, web.origin))));
-        useKey(makeKey('ES256'));
+        const stranger = makeKey("EdDSA");
+        const flood = Promise.all(
+            Array.from({ length: 200 }, async (_, i) =>
+                answerTo(await sign({ ...stranger, kid: `k${i}` }, web.origin)),
+            ),
+        );
+        useKey(makeKey("ES256"));
         assert.equal(await answerTo(await askForToken()), ACCEPTED);
         assert.deepEqual(new Set(await flood), new Set([REFUSED]));
         assert.equal(await answerTo(old), REFUSED);
@@ -303,38 +444,47 @@ describe('sources of keys', { concurrency: true }, () => {
     });
 });
 
-it('the API server of Kubernetes gets the current token of the node, and no other server does', async () => {
-    const [key, next] = [makeKey('RS256'), makeKey('RS256')];
-    let own = await sign(key, 'cluster');
+it("the API server of Kubernetes gets the current token of the node, and no other server does", async () => {
+    const [key, next] = [makeKey("RS256"), makeKey("RS256")];
+    let own = await sign(key, "cluster");
     let keys = jwksOf(key);
-    const api = await serve((request, response) =>
-        response.end(request.url === '/openid/v1/jwks' && request.headers.authorization === `Bearer ${own}` ? keys : ''), 'server.pem');
-    const other = await serve((request, response) => response.end(request.headers.authorization ? '' : keys));
-    Object.assign(process.env, { KUBERNETES_SERVICE_HOST: 'localhost', KUBERNETES_SERVICE_PORT: api.address().port });
-    write('token', own);
-    write('ca.crt', fs.readFileSync(inFolder('ca.pem')));
-    const node = await nodeWithKeys('kubernetes', { issuer: undefined, kubernetes: folder }, { jwks_url: other.url });
+    const api = await serve(
+        (request, response) =>
+            response.end(
+                request.url === "/openid/v1/jwks" && request.headers.authorization === `Bearer ${own}` ? keys : "",
+            ),
+        "server.pem",
+    );
+    const other = await serve((request, response) => response.end(request.headers.authorization ? "" : keys));
+    Object.assign(process.env, { KUBERNETES_SERVICE_HOST: "localhost", KUBERNETES_SERVICE_PORT: api.address().port });
+    write("token", own);
+    write("ca.crt", fs.readFileSync(inFolder("ca.pem")));
+    const node = await nodeWithKeys("kubernetes", { issuer: undefined, kubernetes: folder }, { jwks_url: other.url });
     assert.equal(await logIn(node, own), ACCEPTED);
     assert.equal(await logIn(node, await sign(key)), ACCEPTED);
-    assert.equal(await logIn(node, await sign(key, 'another cluster')), REFUSED);
-    write('token', own = await sign(next, 'cluster'));
+    assert.equal(await logIn(node, await sign(key, "another cluster")), REFUSED);
+    write("token", (own = await sign(next, "cluster")));
     keys = jwksOf(next);
-    await until(async () => await logIn(node, own) === ACCEPTED);
+    await until(async () => (await logIn(node, own)) === ACCEPTED);
 });
 
-it('an entry does not get the keys that another has fetched with a different CA, even at a reload', async () => {
-    const key = makeKey('EdDSA');
-    const api = await serve((request, response) => response.end(jwksOf(key)), 'server.pem');
-    Object.assign(process.env, { KUBERNETES_SERVICE_HOST: 'localhost', KUBERNETES_SERVICE_PORT: api.address().port });
-    const token = await sign(key, 'cluster');
-    write('token', token);
-    const entries = (audience) => [{ audience, jwks_ca_file: inFolder('ca.pem') }, { jwks_ca_file: inFolder('others/ca.pem') }]
-        .map((entry) => ({ issuer: undefined, kubernetes: folder, ...entry }));
-    const node = await nodeWithKeys('two-cas', ...entries('first'));
+it("an entry does not get the keys that another has fetched with a different CA, even at a reload", async () => {
+    const key = makeKey("EdDSA");
+    const api = await serve((request, response) => response.end(jwksOf(key)), "server.pem");
+    Object.assign(process.env, { KUBERNETES_SERVICE_HOST: "localhost", KUBERNETES_SERVICE_PORT: api.address().port });
+    const token = await sign(key, "cluster");
+    write("token", token);
+    const entries = (audience) =>
+        [{ audience, jwks_ca_file: inFolder("ca.pem") }, { jwks_ca_file: inFolder("others/ca.pem") }].map((entry) => ({
+            issuer: undefined,
+            kubernetes: folder,
+            ...entry,
+        }));
+    const node = await nodeWithKeys("two-cas", ...entries("first"));
     await node.logs(/token_keys\.loaded/);
     assert.equal(await logIn(node, token), CLOSED);
-    configure('two-cas', ...entries('second'));
-    node.signal('SIGHUP');
+    configure("two-cas", ...entries("second"));
+    node.signal("SIGHUP");
     await node.logs(/token_keys\.loaded[^]*token_keys\.loaded/);
     assert.equal(await logIn(node, token), CLOSED);
 });

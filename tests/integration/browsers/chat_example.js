@@ -1,13 +1,13 @@
-'use strict';
+"use strict";
 // chat_example: runs deploy/examples/chat, with nodes that a test can ask, delay, stop and start again.
 
-const { once } = require('node:events');
-const fs = require('node:fs');
-const net = require('node:net');
-const path = require('node:path');
-const { dial, freePort, newFolder, pause, startProcess, until } = require('../../support/harness');
+const { once } = require("node:events");
+const fs = require("node:fs");
+const net = require("node:net");
+const path = require("node:path");
+const { dial, freePort, newFolder, pause, startProcess, until } = require("../../support/harness");
 
-const ROOT = path.join(__dirname, '../../..');
+const ROOT = path.join(__dirname, "../../..");
 const PORTS = 16; // the example takes the first eight that are free
 
 // The example starts its nodes with this script, which adds a monitoring port and puts a link in front of each route.
@@ -27,28 +27,47 @@ async function startLink(t, port) {
         if (!link.to) return near.destroy();
         const far = dial(link.to);
         sockets.push(near, far);
-        for (const [from, to] of [[near, far], [far, near]]) {
+        for (const [from, to] of [
+            [near, far],
+            [far, near],
+        ]) {
             let sent = Promise.resolve();
-            from.on('error', () => {}).on('close', () => link.isBlackHole || to.destroy()).on('data', (data) => {
-                if (!link.isBlackHole) sent = Promise.all([sent, link.delayMs && pause(link.delayMs)]).then(() => to.write(data));
-            });
+            from.on("error", () => {})
+                .on("close", () => link.isBlackHole || to.destroy())
+                .on("data", (data) => {
+                    if (!link.isBlackHole)
+                        sent = Promise.all([sent, link.delayMs && pause(link.delayMs)]).then(() => to.write(data));
+                });
         }
     });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
+    await once(server.listen(0, "127.0.0.1"), "listening");
     link.cut = () => sockets.forEach((socket) => socket.destroy());
-    link.close = () => { server.close(); link.cut(); };
+    link.close = () => {
+        server.close();
+        link.cut();
+    };
     t.after(link.close);
     return Object.assign(link, { address: `127.0.0.1:${server.address().port}` });
 }
 
 class Node {
-    constructor(folder, name, link) { Object.assign(this, { folder, name, link }); }
+    constructor(folder, name, link) {
+        Object.assign(this, { folder, name, link });
+    }
 
     // Reads how the example has started this node.
     adopt() {
-        const [pid, WEB_ADDRESS, SECRET_FILE, ...args] = fs.readFileSync(`${this.folder}/${this.name}.started`, 'utf8').trim().split('\n');
-        Object.assign(this, { pid: Number(pid), url: `http://${JSON.parse(WEB_ADDRESS)}`, args, env: { ...process.env, WEB_ADDRESS, SECRET_FILE } });
-        this.link.to = Number(new URL(args[args.indexOf('--cluster') + 1]).port);
+        const [pid, WEB_ADDRESS, SECRET_FILE, ...args] = fs
+            .readFileSync(`${this.folder}/${this.name}.started`, "utf8")
+            .trim()
+            .split("\n");
+        Object.assign(this, {
+            pid: Number(pid),
+            url: `http://${JSON.parse(WEB_ADDRESS)}`,
+            args,
+            env: { ...process.env, WEB_ADDRESS, SECRET_FILE },
+        });
+        this.link.to = Number(new URL(args[args.indexOf("--cluster") + 1]).port);
     }
 
     async ask(page) {
@@ -57,7 +76,10 @@ class Node {
     }
 
     isReady() {
-        return until(async () => (await this.ask('routez')).num_routes === 2 && (await this.ask('readyz')).status === 'ok', `${this.name} is ready`);
+        return until(
+            async () => (await this.ask("routez")).num_routes === 2 && (await this.ask("readyz")).status === "ok",
+            `${this.name} is ready`,
+        );
     }
 
     async stop(signal) {
@@ -76,21 +98,29 @@ class Node {
 const firstPort = freePort();
 let examples = 0;
 
-async function startExample(t, proxy = 'nginx', tokenSeconds = 3600) {
+async function startExample(t, proxy = "nginx", tokenSeconds = 3600) {
     const folder = newFolder();
     const nodes = [];
     for (const n of [1, 2, 3]) nodes.push(new Node(folder, `node-${n}`, await startLink(t)));
     for (const node of nodes) {
         const routes = nodes.filter((other) => other !== node).map(({ link }) => `nats://${link.address}`);
-        fs.writeFileSync(`${folder}/${node.name}.arguments`, `-m -1 --ports_file_dir ${folder} --cluster_advertise ${node.link.address} --routes ${routes}`);
+        fs.writeFileSync(
+            `${folder}/${node.name}.arguments`,
+            `-m -1 --ports_file_dir ${folder} --cluster_advertise ${node.link.address} --routes ${routes}`,
+        );
     }
     fs.writeFileSync(`${folder}/natter-node`, NODE_SCRIPT, { mode: 0o755 });
-    const env = { ...process.env, NATTER_BIN: folder, PORT: await firstPort + PORTS * examples++, TOKEN_SECONDS: tokenSeconds };
-    const example = startProcess(t, `${ROOT}/deploy/examples/chat/run`, [proxy], { env, endSignal: 'SIGTERM' });
+    const env = {
+        ...process.env,
+        NATTER_BIN: folder,
+        PORT: (await firstPort) + PORTS * examples++,
+        TOKEN_SECONDS: tokenSeconds,
+    };
+    const example = startProcess(t, `${ROOT}/deploy/examples/chat/run`, [proxy], { env, endSignal: "SIGTERM" });
     const [, url] = await example.logs(/(http:\S+)\/\n/);
     for (const node of nodes) node.adopt();
     for (const node of nodes) await node.isReady();
-    await until(async () => (await (await fetch(url)).text()).includes('natter chat'), `${proxy} has read its routes`);
+    await until(async () => (await (await fetch(url)).text()).includes("natter chat"), `${proxy} has read its routes`);
     return { url, nodes };
 }
 

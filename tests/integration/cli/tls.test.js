@@ -1,246 +1,303 @@
-'use strict'
+"use strict";
 // If the command line asks for TLS, nothing is sent unencrypted: no password, not a single byte.
-const assert = require('node:assert/strict')
-const { execFileSync } = require('node:child_process')
-const { once } = require('node:events')
-const fs = require('node:fs')
-const net = require('node:net')
-const path = require('node:path')
-const { after, before, test } = require('node:test')
-const tls = require('node:tls')
-const { endAll, makeKeys, newFolder } = require('../../support/harness')
-const { run, start } = require('../../support/harness/cli.js')
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const net = require("node:net");
+const path = require("node:path");
+const { after, before, test } = require("node:test");
+const tls = require("node:tls");
+const { endAll, makeKeys, newFolder } = require("../../support/harness");
+const { run, start } = require("../../support/harness/cli.js");
 
-const folder = newFolder()
-const key = (name) => path.join(folder, name)
-const ca = ['--tlsca', key('ca.pem')]
-const certificate = ['--tlscert', key('client.pem'), '--tlskey', key('client.key')]
+const folder = newFolder();
+const key = (name) => path.join(folder, name);
+const ca = ["--tlsca", key("ca.pem")];
+const certificate = ["--tlscert", key("client.pem"), "--tlskey", key("client.key")];
 
-before(() => makeKeys(folder))
+before(() => makeKeys(folder));
 after(() => {
-    endAll()
-})
+    endAll();
+});
 
-const info = (more) => `INFO ${JSON.stringify({ server_id: 'F', version: '2.10.0', proto: 1, headers: true, max_payload: 1048576, ...more })} \r\n`
+const info = (more) =>
+    `INFO ${JSON.stringify({ server_id: "F", version: "2.10.0", proto: 1, headers: true, max_payload: 1048576, ...more })} \r\n`;
 
 async function listen(serve) {
-    const sockets = new Set()
+    const sockets = new Set();
     const server = net.createServer((socket) => {
-        sockets.add(socket)
-        socket.on('error', () => {})
-        serve(socket)
-    })
-    server.listen(0, '127.0.0.1')
-    await once(server, 'listening')
+        sockets.add(socket);
+        socket.on("error", () => {});
+        serve(socket);
+    });
+    server.listen(0, "127.0.0.1");
+    await once(server, "listening");
     return {
         address: `127.0.0.1:${server.address().port}`,
         close() {
-            sockets.forEach((socket) => socket.destroy())
-            server.close()
+            sockets.forEach((socket) => socket.destroy());
+            server.close();
         },
-    }
+    };
 }
 
 /** A server without TLS that records every byte it receives. `left` resolves when its first client has
  * disconnected. */
 async function plainServer() {
-    const received = []
-    let leave
-    const left = new Promise((resolve) => (leave = resolve))
+    const received = [];
+    let leave;
+    const left = new Promise((resolve) => (leave = resolve));
     const server = await listen((socket) => {
-        socket.on('data', (data) => {
-            received.push(data)
-            if (data.includes('PING')) socket.write('PONG\r\n')
-        })
-        socket.on('close', leave)
-        socket.write(info())
-    })
-    return { ...server, left, received: () => Buffer.concat(received).toString('latin1') }
+        socket.on("data", (data) => {
+            received.push(data);
+            if (data.includes("PING")) socket.write("PONG\r\n");
+        });
+        socket.on("close", leave);
+        socket.write(info());
+    });
+    return { ...server, left, received: () => Buffer.concat(received).toString("latin1") };
 }
 
 /** A server that requires TLS and names <next> in its INFO. It closes the connection once the client has
  * subscribed. */
 function stoppingTlsServer(next) {
-    const secureContext = tls.createSecureContext({ cert: fs.readFileSync(key('server.pem')), key: fs.readFileSync(key('server.key')) })
-    let isGone = false
-    let text = ''
+    const secureContext = tls.createSecureContext({
+        cert: fs.readFileSync(key("server.pem")),
+        key: fs.readFileSync(key("server.key")),
+    });
+    let isGone = false;
+    let text = "";
     return listen((socket) => {
-        if (isGone) return socket.destroy()
-        socket.write(info({ tls_required: true, connect_urls: [next] }))
-        const secure = new tls.TLSSocket(socket, { isServer: true, secureContext })
-        secure.on('error', () => {})
-        secure.on('data', (data) => {
-            text += data
-            if (data.includes('PING')) secure.write('PONG\r\n')
-            if (!/SUB[^]*PING/.test(text)) return
-            isGone = true
-            secure.end()
-        })
-    })
+        if (isGone) return socket.destroy();
+        socket.write(info({ tls_required: true, connect_urls: [next] }));
+        const secure = new tls.TLSSocket(socket, { isServer: true, secureContext });
+        secure.on("error", () => {});
+        secure.on("data", (data) => {
+            text += data;
+            if (data.includes("PING")) secure.write("PONG\r\n");
+            if (!/SUB[^]*PING/.test(text)) return;
+            isGone = true;
+            secure.end();
+        });
+    });
 }
 
 const ways = {
-    'a tls:// URL': (address) => ['-s', `tls://me:SECRET@${address}`],
-    'an upper-case TLS:// URL': (address) => ['-s', `TLS://me:SECRET@${address}`],
-    'one tls:// URL of several': (address) => ['-s', `nats://me:SECRET@${address},tls://${address}`],
-    '--tlsca': (address) => ['-s', `nats://me:SECRET@${address}`, ...ca],
-    '--tlscert': (address) => ['-s', `me:SECRET@${address}`, ...certificate],
-}
+    "a tls:// URL": (address) => ["-s", `tls://me:SECRET@${address}`],
+    "an upper-case TLS:// URL": (address) => ["-s", `TLS://me:SECRET@${address}`],
+    "one tls:// URL of several": (address) => ["-s", `nats://me:SECRET@${address},tls://${address}`],
+    "--tlsca": (address) => ["-s", `nats://me:SECRET@${address}`, ...ca],
+    "--tlscert": (address) => ["-s", `me:SECRET@${address}`, ...certificate],
+};
 
 for (const [name, args] of Object.entries(ways)) {
     test(`with ${name} nothing is sent to a server without TLS`, async () => {
-        const server = await plainServer()
-        const refused = await run(['pub', 'a', 'x', ...args(server.address)])
-        server.close()
-        assert.equal(server.received(), '')
-        assert.match(refused.stderr, /the server does not require TLS/)
-        assert.doesNotMatch(refused.stderr, /SECRET/)
-        assert.equal(refused.status, 3)
-    })
+        const server = await plainServer();
+        const refused = await run(["pub", "a", "x", ...args(server.address)]);
+        server.close();
+        assert.equal(server.received(), "");
+        assert.match(refused.stderr, /the server does not require TLS/);
+        assert.doesNotMatch(refused.stderr, /SECRET/);
+        assert.equal(refused.status, 3);
+    });
 }
 
-test('no command sends anything for a tls:// URL in NATS_URL', async () => {
-    const server = await plainServer()
-    const env = { NATS_URL: `tls://me:SECRET@${server.address}` }
-    for (const args of [['pub', 'a', 'x'], ['sub', 'a', '-n', '1'], ['req', 'a', 'x'], ['reply', 'a', 'x', '-n', '1'],
-        ['rtt'], ['bench', 'pub', 'a', '-n', '1'], ['server', 'list']])
-        assert.equal((await run(args, { env })).status, 3, args.join(' '))
-    server.close()
-    assert.equal(server.received(), '')
-})
+test("no command sends anything for a tls:// URL in NATS_URL", async () => {
+    const server = await plainServer();
+    const env = { NATS_URL: `tls://me:SECRET@${server.address}` };
+    for (const args of [
+        ["pub", "a", "x"],
+        ["sub", "a", "-n", "1"],
+        ["req", "a", "x"],
+        ["reply", "a", "x", "-n", "1"],
+        ["rtt"],
+        ["bench", "pub", "a", "-n", "1"],
+        ["server", "list"],
+    ])
+        assert.equal((await run(args, { env })).status, 3, args.join(" "));
+    server.close();
+    assert.equal(server.received(), "");
+});
 
-test('NATS_CA, and NATS_CERT with NATS_KEY, require TLS like the options', async () => {
-    const server = await plainServer()
-    const certificate = { NATS_CERT: key('client.pem'), NATS_KEY: key('client.key') }
-    for (const env of [{ NATS_CA: key('ca.pem') }, certificate]) {
-        const refused = await run(['pub', 'a', 'x', '-s', server.address], { env })
-        assert.match(refused.stderr, /the server does not require TLS/)
-        assert.equal(refused.status, 3)
+test("NATS_CA, and NATS_CERT with NATS_KEY, require TLS like the options", async () => {
+    const server = await plainServer();
+    const certificate = { NATS_CERT: key("client.pem"), NATS_KEY: key("client.key") };
+    for (const env of [{ NATS_CA: key("ca.pem") }, certificate]) {
+        const refused = await run(["pub", "a", "x", "-s", server.address], { env });
+        assert.match(refused.stderr, /the server does not require TLS/);
+        assert.equal(refused.status, 3);
     }
-    const half = await run(['pub', 'a', 'x', '-s', server.address], { env: { ...certificate, NATS_KEY: '' } })
-    server.close()
-    assert.match(half.stderr, /set both NATS_CERT and NATS_KEY, or neither/)
-    assert.equal(server.received(), '')
-})
+    const half = await run(["pub", "a", "x", "-s", server.address], { env: { ...certificate, NATS_KEY: "" } });
+    server.close();
+    assert.match(half.stderr, /set both NATS_CERT and NATS_KEY, or neither/);
+    assert.equal(server.received(), "");
+});
 
-test('other URL schemes are rejected', async () => {
-    const server = await plainServer()
-    for (const scheme of ['wss', 'ws', 'https', 'natss']) {
-        const refused = await run(['pub', 'a', 'x', '-s', `${scheme}://me:SECRET@${server.address}`])
-        assert.equal(refused.status, 2)
-        assert.equal(refused.stderr, `natter: --server supports nats:// and tls:// URLs, not ${scheme}://\n`)
+test("other URL schemes are rejected", async () => {
+    const server = await plainServer();
+    for (const scheme of ["wss", "ws", "https", "natss"]) {
+        const refused = await run(["pub", "a", "x", "-s", `${scheme}://me:SECRET@${server.address}`]);
+        assert.equal(refused.status, 2);
+        assert.equal(refused.stderr, `natter: --server supports nats:// and tls:// URLs, not ${scheme}://\n`);
     }
-    server.close()
-    assert.equal(server.received(), '')
-})
+    server.close();
+    assert.equal(server.received(), "");
+});
 
-for (const scheme of ['tls', 'nats']) {
+for (const scheme of ["tls", "nats"]) {
     test(`a client connected by TLS (${scheme}://) does not reconnect without it`, async () => {
-        const plain = await plainServer()
-        const first = await stoppingTlsServer(plain.address)
-        const sub = start(['sub', 'a', '-s', `${scheme}://me:SECRET@${first.address}`, ...(scheme === 'tls' ? ca : [])],
-            { env: { SSL_CERT_FILE: key('ca.pem') } })
-        await Promise.race([plain.left, sub.closed])
-        assert.equal(plain.received(), '')
-        assert.equal(sub.status, undefined, sub.stderr)
-        await sub.signalled('SIGINT')
-        first.close()
-        plain.close()
-    })
+        const plain = await plainServer();
+        const first = await stoppingTlsServer(plain.address);
+        const sub = start(
+            ["sub", "a", "-s", `${scheme}://me:SECRET@${first.address}`, ...(scheme === "tls" ? ca : [])],
+            { env: { SSL_CERT_FILE: key("ca.pem") } },
+        );
+        await Promise.race([plain.left, sub.closed]);
+        assert.equal(plain.received(), "");
+        assert.equal(sub.status, undefined, sub.stderr);
+        await sub.signalled("SIGINT");
+        first.close();
+        plain.close();
+    });
 }
 
-test('with a TLS option nothing is sent to a lookup daemon at http://', async () => {
-    const server = await plainServer()
-    for (const [options, url] of [[ca, server.address], [certificate, `http://me:SECRET@${server.address}`], [ca, `https://localhost,${server.address}`]]) {
-        for (const command of [['nodes'], ['events'], ['drain', 'n1']]) {
-            const refused = await run([...command, '-l', url, ...options])
-            assert.equal(refused.status, 2)
-            assert.match(refused.stderr, /--tlsca and --tlscert need https:\/\/ URLs, but the lookup daemon is at http:\/\/127/)
+test("with a TLS option nothing is sent to a lookup daemon at http://", async () => {
+    const server = await plainServer();
+    for (const [options, url] of [
+        [ca, server.address],
+        [certificate, `http://me:SECRET@${server.address}`],
+        [ca, `https://localhost,${server.address}`],
+    ]) {
+        for (const command of [["nodes"], ["events"], ["drain", "n1"]]) {
+            const refused = await run([...command, "-l", url, ...options]);
+            assert.equal(refused.status, 2);
+            assert.match(
+                refused.stderr,
+                /--tlsca and --tlscert need https:\/\/ URLs, but the lookup daemon is at http:\/\/127/,
+            );
         }
     }
-    server.close()
-    assert.equal(server.received(), '')
-})
+    server.close();
+    assert.equal(server.received(), "");
+});
 
 /** A server that shows a certificate of make_keys, and notes whether it has received anything over TLS. */
 async function serverWith(name, hasInfo) {
-    const shown = { cert: fs.readFileSync(key(`chains/${name}.pem`)), key: fs.readFileSync(key('chains/leaf.key')) }
-    let hasHeard = false
+    const shown = { cert: fs.readFileSync(key(`chains/${name}.pem`)), key: fs.readFileSync(key("chains/leaf.key")) };
+    let hasHeard = false;
     const server = await listen((socket) => {
-        if (hasInfo) socket.write(info({ tls_required: true }))
-        const secure = new tls.TLSSocket(socket, { isServer: true, ...shown })
-        secure.on('error', () => {})
-        secure.once('data', () => {
-            hasHeard = true
-            secure.destroy()
-        })
-    })
-    return { ...server, hasHeard: () => hasHeard }
+        if (hasInfo) socket.write(info({ tls_required: true }));
+        const secure = new tls.TLSSocket(socket, { isServer: true, ...shown });
+        secure.on("error", () => {});
+        secure.once("data", () => {
+            hasHeard = true;
+            secure.destroy();
+        });
+    });
+    return { ...server, hasHeard: () => hasHeard };
 }
 
 const diallers = {
-    libnats: [true, (address) => ['pub', 'a', 'x', '-s', `tls://${address}`]],
-    bench: [true, (address) => ['bench', 'pub', 'a', '-n', '1', '-s', `tls://${address}`]],
-    'lookup daemons': [false, (address) => ['nodes', '--lookupd', `https://${address}`]],
-    'monitoring ports': [false, (address) => ['server', 'list', '--http', `https://${address}`]],
-}
+    libnats: [true, (address) => ["pub", "a", "x", "-s", `tls://${address}`]],
+    bench: [true, (address) => ["bench", "pub", "a", "-n", "1", "-s", `tls://${address}`]],
+    "lookup daemons": [false, (address) => ["nodes", "--lookupd", `https://${address}`]],
+    "monitoring ports": [false, (address) => ["server", "list", "--http", `https://${address}`]],
+};
 
 for (const [kind, [hasInfo, args]] of Object.entries(diallers)) {
     test(`${kind}: nothing is sent to a server whose certificate only seems to name it`, async () => {
-        const cases = [['good-critical-constraints', 'localhost'], ['good-sub-ca', '127.0.0.1'],
-            ['bad-constraints', 'localhost'], ['bad-ca-purpose', 'localhost'], ['name-subject', 'localhost'],
-            ['name-uri', 'localhost'], ['name-wildcard-address', '127.0.0.1']]
+        const cases = [
+            ["good-critical-constraints", "localhost"],
+            ["good-sub-ca", "127.0.0.1"],
+            ["bad-constraints", "localhost"],
+            ["bad-ca-purpose", "localhost"],
+            ["name-subject", "localhost"],
+            ["name-uri", "localhost"],
+            ["name-wildcard-address", "127.0.0.1"],
+        ];
         for (const [name, host] of cases) {
-            const server = await serverWith(name, hasInfo)
-            const isGood = name.startsWith('good-')
-            const command = [...args(server.address.replace('127.0.0.1', host)), '--tlsca', key('chains/roots.pem')]
-            let result = await run(command)
+            const server = await serverWith(name, hasInfo);
+            const isGood = name.startsWith("good-");
+            const command = [...args(server.address.replace("127.0.0.1", host)), "--tlsca", key("chains/roots.pem")];
+            let result = await run(command);
             // On a busy machine, the command can give up before the handshake ends.
-            for (let tries = 1; isGood && !server.hasHeard() && tries < 5; tries++) result = await run(command)
-            server.close()
-            assert.equal(server.hasHeard(), isGood, `${name}: ${result.stderr}`)
+            for (let tries = 1; isGood && !server.hasHeard() && tries < 5; tries++) result = await run(command);
+            server.close();
+            assert.equal(server.hasHeard(), isGood, `${name}: ${result.stderr}`);
         }
-    })
+    });
 
     test(`${kind}: --tlsca replaces the CAs of the system`, async () => {
-        const server = await serverWith('good-sub-ca', hasInfo)
-        const result = await run([...args(server.address), '--tlsca', key('client.pem')], { env: { SSL_CERT_FILE: key('chains/roots.pem') } })
-        server.close()
-        assert.equal(server.hasHeard(), false)
-        assert.match(result.stderr, /certificate/)
-    })
+        const server = await serverWith("good-sub-ca", hasInfo);
+        const result = await run([...args(server.address), "--tlsca", key("client.pem")], {
+            env: { SSL_CERT_FILE: key("chains/roots.pem") },
+        });
+        server.close();
+        assert.equal(server.hasHeard(), false);
+        assert.match(result.stderr, /certificate/);
+    });
 }
 
-test('--tlsca can name a certificate that is not a root', async () => {
-    const server = await stoppingTlsServer('127.0.0.1:1')
-    const result = await run(['pub', 'a', 'x', '-s', server.address, '--tlsca', key('server.pem')])
-    server.close()
-    assert.equal(result.status, 0, result.stderr)
-})
+test("--tlsca can name a certificate that is not a root", async () => {
+    const server = await stoppingTlsServer("127.0.0.1:1");
+    const result = await run(["pub", "a", "x", "-s", server.address, "--tlsca", key("server.pem")]);
+    server.close();
+    assert.equal(result.status, 0, result.stderr);
+});
 
 for (const count of [1, 2]) {
     test(`with the CAs of the system and ${count} named servers, a forged INFO does not reveal the password`, async () => {
-        execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-subj', '/CN=attacker',
-            '-keyout', key('attacker.key'), '-out', key('attacker.pem'), '-addext', 'subjectAltName=IP:127.0.0.1'], { stdio: 'ignore' })
-        const shown = { cert: fs.readFileSync(key('attacker.pem')), key: fs.readFileSync(key('attacker.key')) }
-        const servers = []
-        let heard = ''
+        execFileSync(
+            "openssl",
+            [
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-subj",
+                "/CN=attacker",
+                "-keyout",
+                key("attacker.key"),
+                "-out",
+                key("attacker.pem"),
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+            ],
+            { stdio: "ignore" },
+        );
+        const shown = { cert: fs.readFileSync(key("attacker.pem")), key: fs.readFileSync(key("attacker.key")) };
+        const servers = [];
+        let heard = "";
         // Each server advertises the next one, because libnats expects the given name only for the first step.
         for (let i = 0; i < 3; i++) {
-            servers.push(await listen((socket) => {
-                socket.write(info({ tls_required: true, connect_urls: servers.slice(1, i + 2).map(({ address }) => address) }))
-                const secure = new tls.TLSSocket(socket, { isServer: true, ...shown })
-                secure.on('error', () => {}).on('data', (data) => {
-                    heard += data
-                    secure.destroy()
-                })
-            }))
+            servers.push(
+                await listen((socket) => {
+                    socket.write(
+                        info({
+                            tls_required: true,
+                            connect_urls: servers.slice(1, i + 2).map(({ address }) => address),
+                        }),
+                    );
+                    const secure = new tls.TLSSocket(socket, { isServer: true, ...shown });
+                    secure
+                        .on("error", () => {})
+                        .on("data", (data) => {
+                            heard += data;
+                            secure.destroy();
+                        });
+                }),
+            );
         }
-        const urls = ['tls://localhost:1', servers[0].address.replace('127.0.0.1', 'tls://localhost')].slice(-count)
-        const result = await run(['pub', 'a', 'x', '-s', urls.join(), '--user', 'me'],
-            { env: { SSL_CERT_FILE: key('attacker.pem'), NATS_PASSWORD: 'SECRET' } })
-        servers.forEach((server) => server.close())
-        assert.equal(heard, '')
-        assert.equal(result.status, 3, result.stderr)
-    })
+        const urls = ["tls://localhost:1", servers[0].address.replace("127.0.0.1", "tls://localhost")].slice(-count);
+        const result = await run(["pub", "a", "x", "-s", urls.join(), "--user", "me"], {
+            env: { SSL_CERT_FILE: key("attacker.pem"), NATS_PASSWORD: "SECRET" },
+        });
+        servers.forEach((server) => server.close());
+        assert.equal(heard, "");
+        assert.equal(result.status, 3, result.stderr);
+    });
 }

@@ -1,19 +1,19 @@
-'use strict';
+"use strict";
 // client: performs the steps of one client, and reports what it receives.
 
-const net = require('node:net');
-const { Connection } = require('./connection');
-const { accountNamed } = require('./tokens');
+const net = require("node:net");
+const { Connection } = require("./connection");
+const { accountNamed } = require("./tokens");
 
 const INBOX_SID = 0;
-const HEADER = 'NATS/1.0\r\nColour: red\r\n\r\n';
+const HEADER = "NATS/1.0\r\nColour: red\r\n\r\n";
 
 const inboxOf = (step) => `_INBOX.${step.client}.${step.id}`;
 const payloadOf = (step) => `m${step.id}`.padEnd(step.size);
 
 function textOfStep(step) {
-    if (step.action === 'subscribe') return `SUB ${step.subject} ${step.queue ? `${step.queue} ` : ''}${step.id}\r\n`;
-    if (step.action === 'unsubscribe') return `UNSUB ${step.sid}\r\n`;
+    if (step.action === "subscribe") return `SUB ${step.subject} ${step.queue ? `${step.queue} ` : ""}${step.id}\r\n`;
+    if (step.action === "unsubscribe") return `UNSUB ${step.sid}\r\n`;
     const subjects = step.isRequest ? `${step.subject} ${inboxOf(step)}` : step.subject;
     const payload = payloadOf(step);
     if (!step.hasHeader) return `PUB ${subjects} ${payload.length}\r\n${payload}\r\n`;
@@ -21,7 +21,7 @@ function textOfStep(step) {
 }
 
 // Returns the first lines that a client of the setup sends. It has an inbox if it makes requests.
-function greeting(setup, { name, hasEcho }, login = { user: name, pass: 'secret' }) {
+function greeting(setup, { name, hasEcho }, login = { user: name, pass: "secret" }) {
     const options = {
         ...login,
         verbose: false,
@@ -31,19 +31,19 @@ function greeting(setup, { name, hasEcho }, login = { user: name, pass: 'secret'
         protocol: 1,
     };
     const hasInbox = setup.steps.some((step) => step.client === name && step.isRequest);
-    return `CONNECT ${JSON.stringify(options)}\r\n${hasInbox ? `SUB _INBOX.${name}.* ${INBOX_SID}\r\n` : ''}`;
+    return `CONNECT ${JSON.stringify(options)}\r\n${hasInbox ? `SUB _INBOX.${name}.* ${INBOX_SID}\r\n` : ""}`;
 }
 
 // Describes a message without the parts that differ from run to run.
 function describe(subject, reply, header) {
     const fields = header
-        .split('\r\n')
+        .split("\r\n")
         .slice(1)
         .filter(Boolean)
         .map((field) =>
             field.replace(/^(Nats-Request-Info): .*"acc":"([^"]*)".*/, (_, key, acc) => `${key}: ${accountNamed(acc)}`),
         );
-    return [subject, ...(reply ? [`reply ${reply}`] : []), ...fields.sort()].join(', ').replace(/_R_\.[^,]*/g, '_R_');
+    return [subject, ...(reply ? [`reply ${reply}`] : []), ...fields.sort()].join(", ").replace(/_R_\.[^,]*/g, "_R_");
 }
 
 class Client {
@@ -59,25 +59,25 @@ class Client {
         const { name } = this.client;
         this.isLeaving = false;
         this.connection = new Connection(
-            net.connect(port, '127.0.0.1'),
+            net.connect(port, "127.0.0.1"),
             (line, body) => this.read(line, body),
             () => {
-                if (!this.isLeaving) this.observe({ kind: 'client', client: name }, 'closed');
+                if (!this.isLeaving) this.observe({ kind: "client", client: name }, "closed");
             },
         );
         const info = new Promise((resolve) => {
             this.onInfo = resolve;
         });
-        const login = user?.login((await Promise.race([info, this.connection.closed]))?.nonce ?? '');
+        const login = user?.login((await Promise.race([info, this.connection.closed]))?.nonce ?? "");
         this.connection.send(
-            greeting(this.setup, this.client, login) + [...this.subscriptions.values()].map(textOfStep).join(''),
+            greeting(this.setup, this.client, login) + [...this.subscriptions.values()].map(textOfStep).join(""),
         );
         if (user) await this.connection.ping();
     }
 
     // If a new token allows too few subscriptions, nats-server closes the client 20 ms after this error.
     async awaitClosing() {
-        if (this.lastLine?.includes('maximum subscriptions')) await this.connection.closed;
+        if (this.lastLine?.includes("maximum subscriptions")) await this.connection.closed;
     }
 
     leave() {
@@ -86,37 +86,37 @@ class Client {
     }
 
     perform(step) {
-        if (step.action === 'subscribe') this.subscriptions.set(step.id, step);
-        if (step.action === 'unsubscribe') this.subscriptions.delete(step.sid);
+        if (step.action === "subscribe") this.subscriptions.set(step.id, step);
+        if (step.action === "unsubscribe") this.subscriptions.delete(step.sid);
         this.connection.send(textOfStep(step));
     }
 
     // Answers each request that a plain subscription has received. Members of queue groups do not answer, as the
     // result would depend on the server's choice. Tells whether there was any request.
     answer() {
-        const text = [...this.answers].sort().join('');
+        const text = [...this.answers].sort().join("");
         this.answers.clear();
         if (text) this.connection.send(text);
-        return text !== '';
+        return text !== "";
     }
 
     read(line, body) {
         const [operation, ...words] = line.split(/ +/);
-        if (operation === 'PING') return this.connection.send('PONG\r\n');
-        if (operation === 'INFO') return this.onInfo(JSON.parse(line.slice(5)));
+        if (operation === "PING") return this.connection.send("PONG\r\n");
+        if (operation === "INFO") return this.onInfo(JSON.parse(line.slice(5)));
         this.onTraffic(`${this.client.server} > ${this.client.name}: ${line}`);
         this.lastLine = line;
-        if (operation === '-ERR')
+        if (operation === "-ERR")
             return this.observe(
-                { kind: 'error', client: this.client.name },
+                { kind: "error", client: this.client.name },
                 line
                     .slice(5)
-                    .replace(/_R_\.[^"]*/, '_R_')
-                    .replace(/ \(sid .*\)/, ''),
+                    .replace(/_R_\.[^"]*/, "_R_")
+                    .replace(/ \(sid .*\)/, ""),
             );
 
         words.pop();
-        const headerSize = operation === 'HMSG' ? Number(words.pop()) : 0;
+        const headerSize = operation === "HMSG" ? Number(words.pop()) : 0;
         this.readMessage(words, body.slice(0, headerSize), body.slice(headerSize).trimEnd());
     }
 
@@ -127,21 +127,21 @@ class Client {
 
         const step = Number(id);
         const queue = this.subscriptions.get(Number(sid))?.queue;
-        const kind = letter === 'm' ? 'message' : 'answer';
-        if (queue) return this.observe({ kind, step, queue }, 'one member');
+        const kind = letter === "m" ? "message" : "answer";
+        if (queue) return this.observe({ kind, step, queue }, "one member");
         this.observe({ kind, step, client, sid: Number(sid) }, describe(subject, reply, header));
         if (reply) this.answers.add(`PUB ${reply} ${payload.length}\r\na${id}\r\n`);
     }
 
     // Records "no responders" and the answers of JetStream. Events of servers are not compared.
     readMessageOfServer(subject, sid, header, payload) {
-        const [first, client, id] = subject.split('.');
-        if (first !== '_INBOX' || client !== this.client.name) return;
-        const observation = { kind: 'status', step: Number(id), client };
-        if (header.startsWith('NATS/1.0 503'))
-            this.observe(observation, 'no responders'); // to any one subscription
+        const [first, client, id] = subject.split(".");
+        if (first !== "_INBOX" || client !== this.client.name) return;
+        const observation = { kind: "status", step: Number(id), client };
+        if (header.startsWith("NATS/1.0 503"))
+            this.observe(observation, "no responders"); // to any one subscription
         else if (sid === INBOX_SID)
-            this.observe(observation, `JetStream, domain ${/"domain":"(\w+)"/.exec(payload)?.[1] ?? 'none'}`);
+            this.observe(observation, `JetStream, domain ${/"domain":"(\w+)"/.exec(payload)?.[1] ?? "none"}`);
     }
 }
 

@@ -1,8 +1,8 @@
-'use strict';
+"use strict";
 // compare: runs a setup with nats-servers only, and with natter in its places, and finds the differences.
 
-const { runExperiment } = require('./experiment');
-const { withoutKnownCauses, knownAmong } = require('./known');
+const { runExperiment } = require("./experiment");
+const { withoutKnownCauses, knownAmong } = require("./known");
 
 // natter runs once. After a difference, the reference runs so many more times: see README.md.
 const REFERENCE_REPEATS = 12;
@@ -11,9 +11,9 @@ const withoutNatter = (setup) => ({
     ...setup,
     servers: setup.servers.map((server) => ({ ...server, isNatter: false })),
 });
-const failureOf = (observations) => observations.find(({ kind }) => kind === 'failure');
+const failureOf = (observations) => observations.find(({ kind }) => kind === "failure");
 const valuesOf = (observations, key) => observations.find((observation) => observation.key === key)?.values ?? [];
-const areEqual = (values, others) => values.join('\n') === others.join('\n');
+const areEqual = (values, others) => values.join("\n") === others.join("\n");
 
 // Returns the observations that differ, with <expected> and <actual> values. In the round of the first failure only
 // failures count, since the rest depends on timing. Later rounds do not count.
@@ -21,7 +21,7 @@ function differencesOf(reference, natter) {
     const end = Math.min(failureOf(reference)?.round ?? Infinity, failureOf(natter)?.round ?? Infinity);
     const all = new Map([...reference, ...natter].map((observation) => [observation.key, observation]));
     return [...all.values()]
-        .filter(({ round, kind }) => round < end || (round === end && kind === 'failure'))
+        .filter(({ round, kind }) => round < end || (round === end && kind === "failure"))
         .map(({ values, ...rest }) => ({
             ...rest,
             expected: valuesOf(reference, rest.key),
@@ -45,7 +45,7 @@ async function compare(wholeSetup, programs, repeats = REFERENCE_REPEATS) {
         const varying = differencesOf(reference, await runExperiment(withoutNatter(setup), programs));
         // A failure hides all other observations of its round.
         const varies = (fault) =>
-            varying.some(({ key, kind, round }) => key === fault.key || (kind === 'failure' && round === fault.round));
+            varying.some(({ key, kind, round }) => key === fault.key || (kind === "failure" && round === fault.round));
         unstable.push(...faults.filter(varies));
         faults = faults.filter((fault) => !unstable.includes(fault));
     }

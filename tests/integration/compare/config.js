@@ -1,21 +1,21 @@
-'use strict';
+"use strict";
 // config: writes the configuration file of a server. natter-node and nats-server get the same file.
 
-const { serversOf, linksOf, operatorOf, rulesAt } = require('./setup');
-const { accountAt } = require('./tokens');
+const { serversOf, linksOf, operatorOf, rulesAt } = require("./setup");
+const { accountAt } = require("./tokens");
 
 const TIMEOUT_SECONDS = 45;
-const NOWHERE = '127.0.0.1:1';
+const NOWHERE = "127.0.0.1:1";
 
-const isEmpty = (value) => value === undefined || (typeof value === 'object' && Object.values(value).every(isEmpty));
+const isEmpty = (value) => value === undefined || (typeof value === "object" && Object.values(value).every(isEmpty));
 
-function render(value, indent = '') {
-    if (typeof value !== 'object') return JSON.stringify(value);
-    const [open, close] = Array.isArray(value) ? '[]' : '{}';
+function render(value, indent = "") {
+    if (typeof value !== "object") return JSON.stringify(value);
+    const [open, close] = Array.isArray(value) ? "[]" : "{}";
     const members = renderMembers(value, `${indent}  `);
-    const line = `${open} ${members.join(', ')} ${close}`;
-    if (indent.length + line.length <= 100 && !line.includes('\n')) return line;
-    return `${open}\n${members.map((member) => `${indent}  ${member}\n`).join('')}${indent}${close}`;
+    const line = `${open} ${members.join(", ")} ${close}`;
+    if (indent.length + line.length <= 100 && !line.includes("\n")) return line;
+    return `${open}\n${members.map((member) => `${indent}  ${member}\n`).join("")}${indent}${close}`;
 }
 
 function renderMembers(value, indent) {
@@ -39,7 +39,7 @@ class Config {
 
     options(block, owner) {
         return Object.fromEntries(
-            this.rules('option', owner)
+            this.rules("option", owner)
                 .filter((r) => r.block === block)
                 .map((r) => [r.key, r.value]),
         );
@@ -47,10 +47,10 @@ class Config {
 
     permission(owner, action) {
         const subjects = (effect) =>
-            this.rules('permission', owner)
+            this.rules("permission", owner)
                 .filter((rule) => rule.action === action && rule.effect === effect)
                 .map((rule) => rule.subject);
-        return { allow: subjects('allow'), deny: subjects('deny') };
+        return { allow: subjects("allow"), deny: subjects("deny") };
     }
 
     users(account) {
@@ -60,35 +60,35 @@ class Config {
             ...setup.remotes.filter((remote) => remote.hub === server.site && remote.hubAccount === account),
         ]
             .map(({ name }) => name)
-            .filter((name) => this.rules('lockout', name).length === 0);
+            .filter((name) => this.rules("lockout", name).length === 0);
         // An account without users would be left out of the file, and a server without users admits everybody.
-        return (names.length > 0 ? names : [`nobody_${account.replace('$', '')}`]).map((user) => ({
+        return (names.length > 0 ? names : [`nobody_${account.replace("$", "")}`]).map((user) => ({
             user,
-            password: 'secret',
+            password: "secret",
             permissions: {
-                publish: this.permission(user, 'publish'),
-                subscribe: this.permission(user, 'subscribe'),
-                ...this.options('permissions', user),
+                publish: this.permission(user, "publish"),
+                subscribe: this.permission(user, "subscribe"),
+                ...this.options("permissions", user),
             },
         }));
     }
 
     mappings(account) {
         return Object.fromEntries(
-            this.rules('mapping')
+            this.rules("mapping")
                 .filter((r) => r.account === account)
                 .map((r) => [r.subject, r.to]),
         );
     }
 
     account(name) {
-        const imports = this.rules('import');
+        const imports = this.rules("import");
         const exportedTypes = new Set(imports.filter((rule) => rule.from === name).map((rule) => rule.type));
         return {
             users: this.users(name),
-            jetstream: this.rules('jetstream').length > 0 ? 'enabled' : undefined,
+            jetstream: this.rules("jetstream").length > 0 ? "enabled" : undefined,
             mappings: this.mappings(name),
-            exports: [...exportedTypes].map((type) => ({ [type]: '>' })),
+            exports: [...exportedTypes].map((type) => ({ [type]: ">" })),
             imports: imports
                 .filter((rule) => rule.account === name)
                 .map(({ type, from, subject, to, prefix, share }) => ({
@@ -104,16 +104,16 @@ class Config {
         const { setup, server } = this;
         const { resolver } = operatorOf(setup, server.site);
         const { jwt, system, accounts } = this.tokens.operator;
-        const isEmptyAtFirst = resolver === 'lookup' && server.name === serversOf(setup, server.site)[1]?.name;
+        const isEmptyAtFirst = resolver === "lookup" && server.name === serversOf(setup, server.site)[1]?.name;
         return {
             operator: jwt,
-            resolver: resolver === 'memory' ? 'MEMORY' : { type: 'full', dir: `${server.name}.jwt`, timeout: '20s' },
+            resolver: resolver === "memory" ? "MEMORY" : { type: "full", dir: `${server.name}.jwt`, timeout: "20s" },
             resolver_preload: Object.fromEntries((isEmptyAtFirst ? [system] : accounts).map((a) => [a.public, a.jwt])),
         };
     }
 
     serverOptions() {
-        const options = this.options('server');
+        const options = this.options("server");
         const rename = ([account, domain]) => [accountAt(this.setup, this.server.site, account), domain];
         options.default_js_domain &&= Object.fromEntries(Object.entries(options.default_js_domain).map(rename));
         return options;
@@ -122,9 +122,9 @@ class Config {
     accounts() {
         const { accounts } = this.setup;
         if (this.tokens) return this.operator();
-        if (accounts[0] !== '$G')
+        if (accounts[0] !== "$G")
             return { accounts: Object.fromEntries(accounts.map((name) => [name, this.account(name)])) };
-        return { mappings: this.mappings('$G') };
+        return { mappings: this.mappings("$G") };
     }
 
     // Servers advertise an address where nothing listens, so that all their connections pass the experiment's taps.
@@ -133,20 +133,20 @@ class Config {
         if (serversOf(setup, server.site).length === 1) return undefined;
         return {
             name: server.site,
-            listen: places.listen(server, 'routes'),
+            listen: places.listen(server, "routes"),
             routes: this.links
                 .filter((link) => link.from === server.name && !link.remote)
                 .map((link) => `nats-route://${places.dial(link)}`),
             permissions: {
-                import: this.permission(server.site, 'publish'),
-                export: this.permission(server.site, 'subscribe'),
+                import: this.permission(server.site, "publish"),
+                export: this.permission(server.site, "subscribe"),
             },
             advertise: NOWHERE,
             pool_size: -1,
-            compression: 'off',
-            ping_interval: '30s',
+            compression: "off",
+            ping_interval: "30s",
             authorization: { timeout: TIMEOUT_SECONDS },
-            ...this.options('cluster'),
+            ...this.options("cluster"),
         };
     }
 
@@ -159,30 +159,30 @@ class Config {
                     ? { url: `nats-leaf://${places.dial(link)}`, credentials: `${link.remote.name}.creds` }
                     : { url: `nats-leaf://${link.remote.name}:secret@${places.dial(link)}` }),
                 account: accountAt(setup, server.site, link.remote.account),
-                compression: 'off',
-                ...this.options('remote', link.remote.name),
+                compression: "off",
+                ...this.options("remote", link.remote.name),
             }));
         const listener = setup.remotes.some((remote) => remote.hub === server.site) && {
-            listen: places.listen(server, 'leafnodes'),
+            listen: places.listen(server, "leafnodes"),
             advertise: NOWHERE,
-            compression: 'off',
+            compression: "off",
             authorization: { timeout: TIMEOUT_SECONDS },
-            ...this.options('leafnodes'),
+            ...this.options("leafnodes"),
         };
-        return { ...listener, remotes, reconnect: remotes.length > 0 ? '20ms' : undefined };
+        return { ...listener, remotes, reconnect: remotes.length > 0 ? "20ms" : undefined };
     }
 
     whole() {
         const { setup, server, places } = this;
-        const [jetstream] = this.rules('jetstream');
+        const [jetstream] = this.rules("jetstream");
         return {
             server_name: server.name,
-            listen: places.listen(server, 'clients'),
+            listen: places.listen(server, "clients"),
             ...this.serverOptions(),
             jetstream: jetstream && { store_dir: `${server.name}.store`, domain: jetstream.domain ?? undefined },
             authorization: {
                 timeout: TIMEOUT_SECONDS,
-                users: setup.accounts[0] === '$G' ? this.users('$G') : undefined,
+                users: setup.accounts[0] === "$G" ? this.users("$G") : undefined,
             },
             ...this.accounts(),
             cluster: this.cluster(),
@@ -194,7 +194,7 @@ class Config {
 // Returns the text of the file at the <time> 'before' or 'after' the reload. <places> gives "host:port" for
 // listen(server, 'clients' | 'routes' | 'leafnodes') and for dial(link). <tokens> is from makeTokens().
 function configText(setup, server, time, places, tokens) {
-    return `${renderMembers(new Config(setup, server, time, places, tokens).whole(), '').join('\n')}\n`;
+    return `${renderMembers(new Config(setup, server, time, places, tokens).whole(), "").join("\n")}\n`;
 }
 
 module.exports = { configText };

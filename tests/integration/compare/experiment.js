@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // experiment: runs a setup with real servers, and records what happens.
 //
 // The result is a list of observations: { round, kind, ..., values }. A round is a group of steps after which the
@@ -14,17 +14,17 @@
 //
 // A failure ends the experiment.
 
-const fs = require('node:fs');
-const net = require('node:net');
-const os = require('node:os');
-const path = require('node:path');
-const { Client } = require('./client');
-const { configText } = require('./config');
-const { Connection } = require('./connection');
-const { Server } = require('./server');
-const { isPushed, linksOf, named, serversOf } = require('./setup');
-const { Tap } = require('./tap');
-const { credsFiles, makeTokens, pushesOf, userOf } = require('./tokens');
+const fs = require("node:fs");
+const net = require("node:net");
+const os = require("node:os");
+const path = require("node:path");
+const { Client } = require("./client");
+const { configText } = require("./config");
+const { Connection } = require("./connection");
+const { Server } = require("./server");
+const { isPushed, linksOf, named, serversOf } = require("./setup");
+const { Tap } = require("./tap");
+const { credsFiles, makeTokens, pushesOf, userOf } = require("./tokens");
 
 const TIMEOUT_MS = 45_000; // for each wait
 const PINGS_MAX = 100; // more are needed only if messages travel in a circle
@@ -38,7 +38,7 @@ class Failure extends Error {}
 // Steps share a round if their order among different clients does not matter.
 function roundsOf(steps) {
     const groupOf = ({ action, size }) =>
-        (action.endsWith('subscribe') && 'interest') || (action === 'publish' && !size && 'messages');
+        (action.endsWith("subscribe") && "interest") || (action === "publish" && !size && "messages");
     const rounds = [];
     steps.forEach((step, i) => {
         if (i > 0 && groupOf(step) && groupOf(step) === groupOf(steps[i - 1])) rounds.at(-1).push(step);
@@ -49,8 +49,8 @@ function roundsOf(steps) {
 
 class Experiment {
     constructor(setup, programs, trace) {
-        Object.assign(this, { setup, programs, trace, time: 'before', round: 0, traffic: 0, isOver: false });
-        this.folder = fs.mkdtempSync(path.join(os.tmpdir(), 'natter-compare-'));
+        Object.assign(this, { setup, programs, trace, time: "before", round: 0, traffic: 0, isOver: false });
+        this.folder = fs.mkdtempSync(path.join(os.tmpdir(), "natter-compare-"));
         this.observations = new Map();
         this.servers = new Map();
         this.clients = new Map();
@@ -70,7 +70,7 @@ class Experiment {
     }
 
     fail(name, value) {
-        this.observe({ kind: 'failure', name }, value);
+        this.observe({ kind: "failure", name }, value);
         throw new Failure();
     }
 
@@ -80,7 +80,7 @@ class Experiment {
         this.timer.refresh();
         const connections = [...this.taps, ...[...this.clients.values()].map((client) => client.connection)];
         for (let quiet = 0, pings = 0; quiet < QUIET_PINGS; pings++) {
-            if (pings === PINGS_MAX) this.fail('traffic', 'endless');
+            if (pings === PINGS_MAX) this.fail("traffic", "endless");
             const before = this.traffic;
             await Promise.all(connections.map((connection) => connection.ping()));
             quiet = this.traffic === before ? quiet + 1 : 0;
@@ -90,35 +90,35 @@ class Experiment {
 
     async settle() {
         await this.waitUntilIdle();
-        for (const [name, server] of this.servers) if (server.hasEnded) this.fail(name, 'ended');
+        for (const [name, server] of this.servers) if (server.hasEnded) this.fail(name, "ended");
         for (const { state, link, hasPassedLargeToken } of this.taps)
-            if (state === 'closed') this.fail(link.name, hasPassedLargeToken ? 'closed after a large token' : 'closed');
+            if (state === "closed") this.fail(link.name, hasPassedLargeToken ? "closed after a large token" : "closed");
     }
 
     config(server, time) {
         const dial = (link) => `127.0.0.1:${this.taps.find((tap) => tap.link.name === link.name).port}`;
-        return configText(this.setup, server, time, { listen: () => '127.0.0.1:-1', dial }, this.tokens);
+        return configText(this.setup, server, time, { listen: () => "127.0.0.1:-1", dial }, this.tokens);
     }
 
     async startServer(server) {
         const { name, isNatter, shards } = server;
         // Members of queue groups must keep their share on a slow machine.
         const [program, flags] = isNatter
-            ? [this.programs.natter, ['--shards', shards, '--queue_member_timeout', '0']]
+            ? [this.programs.natter, ["--shards", shards, "--queue_member_timeout", "0"]]
             : [this.programs.reference, []];
-        const started = new Server(program, flags, this.folder, name, this.config(server, 'before'));
+        const started = new Server(program, flags, this.folder, name, this.config(server, "before"));
         this.servers.set(name, started);
-        if (!(await started.port('clients')))
-            this.fail(name, `does not start: ${started.log.trim().split('\n').at(-1).replaceAll(this.folder, '.')}`);
+        if (!(await started.port("clients")))
+            this.fail(name, `does not start: ${started.log.trim().split("\n").at(-1).replaceAll(this.folder, ".")}`);
         for (const tap of this.taps.filter(({ link }) => link.to === name))
-            tap.targetPort = await started.port(tap.link.remote ? 'leafnodes' : 'routes');
+            tap.targetPort = await started.port(tap.link.remote ? "leafnodes" : "routes");
         await Promise.all(this.taps.filter(({ link }) => link.from === name).map((tap) => tap.handshake));
         await this.settle();
     }
 
     async connect(name) {
         const client = named(this.setup.clients, name);
-        const port = await this.servers.get(client.server).port('clients');
+        const port = await this.servers.get(client.server).port("clients");
         await this.clients.get(name).connect(port, userOf(this.setup, this.tokens[this.time], client));
     }
 
@@ -142,11 +142,11 @@ class Experiment {
         const answers = [];
         let onAnswer = () => {};
         const read = (line, body) => {
-            if (line === 'PING') admin.send('PONG\r\n');
-            if (line.startsWith('MSG')) onAnswer(answers.push(JSON.parse(body)));
+            if (line === "PING") admin.send("PONG\r\n");
+            if (line.startsWith("MSG")) onAnswer(answers.push(JSON.parse(body)));
         };
-        const port = await this.servers.get(server.name).port('clients');
-        const admin = new Connection(net.connect(port, '127.0.0.1'), read, () => onAnswer());
+        const port = await this.servers.get(server.name).port("clients");
+        const admin = new Connection(net.connect(port, "127.0.0.1"), read, () => onAnswer());
         admin.send(login);
         await admin.ping();
         for (const request of requests) {
@@ -162,17 +162,17 @@ class Experiment {
 
     // A server may close links to apply new permissions. They come back.
     async reload() {
-        this.time = 'after';
+        this.time = "after";
         for (const client of this.clients.values()) client.lastLine = undefined;
         for (const server of this.setup.servers) {
             if (isPushed(this.setup, server.site)) {
                 if (server === serversOf(this.setup, server.site).at(-1)) await this.push(server);
-            } else if (!(await this.servers.get(server.name).reload(this.config(server, 'after'))))
-                this.fail(server.name, 'does not reload');
+            } else if (!(await this.servers.get(server.name).reload(this.config(server, "after"))))
+                this.fail(server.name, "does not reload");
             await this.waitUntilIdle();
             await Promise.all([...this.clients.values()].map((client) => client.awaitClosing()));
-            const closed = this.taps.filter((tap) => tap.state === 'closed');
-            for (const { link } of closed) this.observe({ kind: 'link', name: link.name }, 'closed');
+            const closed = this.taps.filter((tap) => tap.state === "closed");
+            for (const { link } of closed) this.observe({ kind: "link", name: link.name }, "closed");
             await this.reopen(closed);
         }
     }
@@ -196,9 +196,9 @@ class Experiment {
 
     async perform(step) {
         this.trace(`step ${JSON.stringify(step)}`);
-        if (step.action === 'reload') await this.reload();
-        else if (step.action === 'reconnect') await this.reconnect(step.client);
-        else if (step.action === 'cut')
+        if (step.action === "reload") await this.reload();
+        else if (step.action === "reconnect") await this.reconnect(step.client);
+        else if (step.action === "cut")
             await this.reopen(this.taps.filter(({ link }) => [link.from, link.to].includes(step.server)));
         else this.clients.get(step.client).perform(step);
     }
@@ -228,7 +228,7 @@ async function runExperiment(setup, programs, trace = () => {}) {
     const experiment = new Experiment(setup, programs, trace);
     const timeout = new Promise((resolve) => {
         experiment.timer = setTimeout(resolve, TIMEOUT_MS);
-    }).then(() => experiment.fail('experiment', 'hangs'));
+    }).then(() => experiment.fail("experiment", "hangs"));
     try {
         await Promise.race([experiment.performAll(), timeout]);
     } catch (error) {

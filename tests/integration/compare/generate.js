@@ -1,55 +1,55 @@
-'use strict';
+"use strict";
 // generate: makes a setup from a seed. setup.js describes the result.
 
-const { SMALL_PAYLOAD, serversOf, usersOf } = require('./setup');
-const { overlap } = require('./subjects');
+const { SMALL_PAYLOAD, serversOf, usersOf } = require("./setup");
+const { overlap } = require("./subjects");
 
 // Few subjects, so that rules, subscriptions and messages often meet.
-const FIRST_TOKENS = ['a', 'b', 'c'];
+const FIRST_TOKENS = ["a", "b", "c"];
 const RESERVED_SUBJECTS = [
-    '$KV.b.k',
-    '$OBJ.b.k',
-    '$JS.API.INFO',
-    '$JS.d.API.INFO',
-    '$JS.e.API.INFO',
-    '$JS.d.API.$KV.b.k',
-    '$JS.EVENT.x',
-    '$JS.ACK.s.c.1.1.1.1.0',
-    '$NRG.x',
+    "$KV.b.k",
+    "$OBJ.b.k",
+    "$JS.API.INFO",
+    "$JS.d.API.INFO",
+    "$JS.e.API.INFO",
+    "$JS.d.API.$KV.b.k",
+    "$JS.EVENT.x",
+    "$JS.ACK.s.c.1.1.1.1.0",
+    "$NRG.x",
 ];
-const RESERVED_PATTERNS = ['$KV.>', '$KV.*.k', '$OBJ.>', '$JS.>', '$JS.API.>', '$JS.*.API.>', '$JS.d.API.>'];
+const RESERVED_PATTERNS = ["$KV.>", "$KV.*.k", "$OBJ.>", "$JS.>", "$JS.API.>", "$JS.*.API.>", "$JS.d.API.>"];
 
 // For the permissions of scoped users. tokens.js has the tags.
 const TEMPLATES = [
-    '{{tag(first)}}.x',
-    'a.{{tag(last)}}',
-    '{{account-tag(first)}}.>',
-    '{{tag(first)}}.{{account-tag(last)}}',
-    '{{tag(absent)}}.>',
-    '_INBOX.{{name()}}.>',
+    "{{tag(first)}}.x",
+    "a.{{tag(last)}}",
+    "{{account-tag(first)}}.>",
+    "{{tag(first)}}.{{account-tag(last)}}",
+    "{{tag(absent)}}.>",
+    "_INBOX.{{name()}}.>",
 ];
 
 // Each site is [name, fewest servers, most servers, the site that it dials].
 const SHAPES = [
-    [['one', 1, 1]],
-    [['one', 2, 3]],
+    [["one", 1, 1]],
+    [["one", 2, 3]],
     [
-        ['hub', 1, 1],
-        ['east', 1, 1, 'hub'],
+        ["hub", 1, 1],
+        ["east", 1, 1, "hub"],
     ],
     [
-        ['hub', 1, 2],
-        ['east', 1, 1, 'hub'],
-        ['west', 1, 1, 'hub'],
+        ["hub", 1, 2],
+        ["east", 1, 1, "hub"],
+        ["west", 1, 1, "hub"],
     ],
     [
-        ['hub', 2, 2],
-        ['east', 2, 2, 'hub'],
+        ["hub", 2, 2],
+        ["east", 2, 2, "hub"],
     ],
     [
-        ['hub', 1, 1],
-        ['middle', 1, 2, 'hub'],
-        ['end', 1, 1, 'middle'],
+        ["hub", 1, 1],
+        ["middle", 1, 2, "hub"],
+        ["end", 1, 1, "middle"],
     ],
 ];
 
@@ -83,7 +83,7 @@ class Random {
 class Generator {
     constructor(seed, isOperator) {
         this.random = new Random(isOperator ? -seed * 7919 : seed);
-        this.accounts = this.random.pick([[isOperator ? 'A' : '$G'], ['A', 'B'], ['A', 'B'], ['A', 'B', 'C']]);
+        this.accounts = this.random.pick([[isOperator ? "A" : "$G"], ["A", "B"], ["A", "B"], ["A", "B", "C"]]);
         this.reservedShare = this.random.pick([0, 0, 0.1, 0.4]);
         this.hasReload = this.random.chance(isOperator ? 0.6 : 0.4);
         this.setup = { accounts: this.accounts, servers: [], remotes: [], clients: [], rules: [], steps: [] };
@@ -93,8 +93,8 @@ class Generator {
 
     plainSubject() {
         const { random } = this;
-        const middle = random.chance(0.2) ? `${random.pick(FIRST_TOKENS)}.` : '';
-        return `${random.pick(FIRST_TOKENS)}.${middle}${random.pick(['x', 'y'])}`;
+        const middle = random.chance(0.2) ? `${random.pick(FIRST_TOKENS)}.` : "";
+        return `${random.pick(FIRST_TOKENS)}.${middle}${random.pick(["x", "y"])}`;
     }
 
     subject() {
@@ -105,7 +105,7 @@ class Generator {
         const { random } = this;
         if (random.chance(this.reservedShare)) return random.pick([...RESERVED_SUBJECTS, ...RESERVED_PATTERNS]);
         const first = random.pick(FIRST_TOKENS);
-        return random.pick([this.plainSubject(), this.plainSubject(), `${first}.*`, `${first}.>`, `${first}.>`, '*.x']);
+        return random.pick([this.plainSubject(), this.plainSubject(), `${first}.*`, `${first}.>`, `${first}.>`, "*.x"]);
     }
 
     // Returns a pattern, and another one to which a mapping or an import can rename it.
@@ -165,7 +165,7 @@ class Generator {
     placeNatter() {
         const { random, setup } = this;
         const places = setup.servers.filter(
-            (s) => !setup.rules.some((r) => r.kind === 'jetstream' && r.owner === s.site),
+            (s) => !setup.rules.some((r) => r.kind === "jetstream" && r.owner === s.site),
         );
         const share = random.pick([1, 0.5, 0.5]);
         for (const server of places) server.isNatter = random.chance(share);
@@ -176,7 +176,7 @@ class Generator {
 
     // Adds a rule that a reload may add or remove.
     addChangeable(rule) {
-        const when = this.hasReload && this.random.pick(['before', 'after', null, null]);
+        const when = this.hasReload && this.random.pick(["before", "after", null, null]);
         this.setup.rules.push(when ? { ...rule, when } : rule);
     }
 
@@ -184,9 +184,9 @@ class Generator {
         const { random, accounts, setup } = this;
         const index = random.between(1, accounts.length - 1); // accounts import from earlier ones, so there is no cycle
         const [subject, to] = this.renaming();
-        const type = random.pick(['stream', 'service']);
+        const type = random.pick(["stream", "service"]);
         const rule = {
-            kind: 'import',
+            kind: "import",
             owner: site,
             type,
             account: accounts[index],
@@ -195,16 +195,16 @@ class Generator {
         };
         Object.assign(
             rule,
-            random.pick([{}, { to }, type === 'stream' ? { prefix: random.pick(FIRST_TOKENS) } : { share: true }]),
+            random.pick([{}, { to }, type === "stream" ? { prefix: random.pick(FIRST_TOKENS) } : { share: true }]),
         );
-        if (type === 'service' && rule.to) [rule.subject, rule.to] = [to, subject].map((s) => s.replace(/\$\d/g, '*'));
+        if (type === "service" && rule.to) [rule.subject, rule.to] = [to, subject].map((s) => s.replace(/\$\d/g, "*"));
 
         const isTwin = (r) =>
-            r.kind === 'import' &&
+            r.kind === "import" &&
             r.owner === site &&
             r.account === rule.account &&
             r.type === type &&
-            (type === 'stream' ? r.subject === rule.subject : overlap(r.to ?? r.subject, rule.to ?? rule.subject));
+            (type === "stream" ? r.subject === rule.subject : overlap(r.to ?? r.subject, rule.to ?? rule.subject));
         if (!setup.rules.some(isTwin)) this.addChangeable(rule); // nats-server refuses those
     }
 
@@ -212,28 +212,28 @@ class Generator {
         const [subject, to] = this.renaming();
         const account = this.random.pick(this.accounts);
         const isRival = (r) =>
-            r.kind === 'mapping' && r.owner === site && r.account === account && overlap(r.subject, subject);
+            r.kind === "mapping" && r.owner === site && r.account === account && overlap(r.subject, subject);
         // nats-server chooses at random between mappings that overlap.
-        if (!this.setup.rules.some(isRival)) this.addChangeable({ kind: 'mapping', owner: site, account, subject, to });
+        if (!this.setup.rules.some(isRival)) this.addChangeable({ kind: "mapping", owner: site, account, subject, to });
     }
 
     addPermissions(owner, more = {}) {
         const { random, setup } = this;
         random.repeat(1, 2, () => {
             const rule = {
-                kind: 'permission',
+                kind: "permission",
                 owner,
-                action: random.pick(['publish', 'subscribe']),
-                effect: random.pick(['allow', 'deny']),
+                action: random.pick(["publish", "subscribe"]),
+                effect: random.pick(["allow", "deny"]),
                 ...more,
             };
             random.repeat(1, 2, () => this.addChangeable({ ...rule, subject: this.pattern() }));
-            if (rule.effect === 'allow' && random.chance(0.8)) setup.rules.push({ ...rule, subject: '_INBOX.>' });
+            if (rule.effect === "allow" && random.chance(0.8)) setup.rules.push({ ...rule, subject: "_INBOX.>" });
         });
     }
 
     maybeAddOption(probability, owner, block, key, value) {
-        if (this.random.chance(probability)) this.setup.rules.push({ kind: 'option', owner, block, key, value });
+        if (this.random.chance(probability)) this.setup.rules.push({ kind: "option", owner, block, key, value });
     }
 
     addSiteRules(site) {
@@ -246,29 +246,29 @@ class Generator {
         // JetStream in a cluster would have to elect a leader, which takes seconds.
         const hasPlaceForNatter =
             new Set(setup.servers.map((s) => s.site)).size >
-            1 + setup.rules.filter((r) => r.kind === 'jetstream').length;
+            1 + setup.rules.filter((r) => r.kind === "jetstream").length;
         if (size === 1 && hasPlaceForNatter && random.chance(this.reservedShare ? 0.5 : 0.1))
-            setup.rules.push({ kind: 'jetstream', owner: site, domain: random.pick([null, 'd', 'd', 'e']) });
+            setup.rules.push({ kind: "jetstream", owner: site, domain: random.pick([null, "d", "d", "e"]) });
         else if (this.reservedShare)
-            this.maybeAddOption(0.15, site, 'server', 'default_js_domain', {
-                [random.pick(accounts)]: random.pick(['d', '']),
+            this.maybeAddOption(0.15, site, "server", "default_js_domain", {
+                [random.pick(accounts)]: random.pick(["d", ""]),
             });
 
-        this.maybeAddOption(0.1, site, 'server', 'max_payload', SMALL_PAYLOAD);
-        this.maybeAddOption(0.05, site, 'server', 'max_subscriptions', 50);
-        this.maybeAddOption(0.2, site, 'cluster', 'no_advertise', true);
-        this.maybeAddOption(0.15, site, 'leafnodes', 'no_advertise', true);
-        this.maybeAddOption(0.08, site, 'leafnodes', 'isolate', true);
+        this.maybeAddOption(0.1, site, "server", "max_payload", SMALL_PAYLOAD);
+        this.maybeAddOption(0.05, site, "server", "max_subscriptions", 50);
+        this.maybeAddOption(0.2, site, "cluster", "no_advertise", true);
+        this.maybeAddOption(0.15, site, "leafnodes", "no_advertise", true);
+        this.maybeAddOption(0.08, site, "leafnodes", "isolate", true);
     }
 
     addRemoteRules({ name, site, hub }) {
         const { random, setup } = this;
         if (random.chance(0.35)) this.addPermissions(name);
-        this.maybeAddOption(0.15, name, 'remote', 'deny_imports', [this.pattern()]);
-        this.maybeAddOption(0.15, name, 'remote', 'deny_exports', [this.pattern()]);
-        this.maybeAddOption(0.08, name, 'remote', 'request_isolation', true);
+        this.maybeAddOption(0.15, name, "remote", "deny_imports", [this.pattern()]);
+        this.maybeAddOption(0.15, name, "remote", "deny_exports", [this.pattern()]);
+        this.maybeAddOption(0.08, name, "remote", "request_isolation", true);
         if (setup.servers.filter((s) => s.site === site || s.site === hub).length === 2)
-            this.maybeAddOption(0.1, name, 'remote', 'hub', true);
+            this.maybeAddOption(0.1, name, "remote", "hub", true);
     }
 
     addRules() {
@@ -279,14 +279,14 @@ class Generator {
             if (random.chance(0.15)) this.addPermissions(name);
             if (random.chance(0.03))
                 this.addChangeable({
-                    kind: 'option',
+                    kind: "option",
                     owner: name,
-                    block: 'permissions',
-                    key: 'allow_responses',
+                    block: "permissions",
+                    key: "allow_responses",
                     value: true,
                 });
             if (this.hasReload && random.chance(0.03))
-                setup.rules.push({ kind: 'lockout', owner: name, when: 'after' });
+                setup.rules.push({ kind: "lockout", owner: name, when: "after" });
         }
     }
 
@@ -294,24 +294,24 @@ class Generator {
 
     addUserRules(owner) {
         const { random, setup } = this;
-        const type = random.pick([null, null, 'key', 'scope']);
+        const type = random.pick([null, null, "key", "scope"]);
         const isClient = setup.clients.some(({ name }) => name === owner);
-        if (type) setup.rules.push({ kind: 'signer', owner, type });
+        if (type) setup.rules.push({ kind: "signer", owner, type });
         if (!isClient) return;
-        if (type === 'scope') {
-            const action = random.pick(['publish', 'subscribe']);
-            const effect = random.pick(['allow', 'allow', 'deny']);
+        if (type === "scope") {
+            const action = random.pick(["publish", "subscribe"]);
+            const effect = random.pick(["allow", "allow", "deny"]);
             random.repeat(0, 2, () =>
-                setup.rules.push({ kind: 'permission', owner, action, effect, subject: random.pick(TEMPLATES) }),
+                setup.rules.push({ kind: "permission", owner, action, effect, subject: random.pick(TEMPLATES) }),
             );
         }
-        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'subs', value: random.between(1, 4) });
-        if (random.chance(0.05)) this.addChangeable({ kind: 'limit', owner, key: 'payload', value: SMALL_PAYLOAD });
+        if (random.chance(0.05)) this.addChangeable({ kind: "limit", owner, key: "subs", value: random.between(1, 4) });
+        if (random.chance(0.05)) this.addChangeable({ kind: "limit", owner, key: "payload", value: SMALL_PAYLOAD });
         if (this.hasReload && random.chance(0.08))
             setup.rules.push({
-                kind: 'lockout',
+                kind: "lockout",
                 owner,
-                when: random.pick(['before', 'after', 'after']),
+                when: random.pick(["before", "after", "after"]),
                 isKeyRemoved: random.chance(0.5),
             });
     }
@@ -319,22 +319,22 @@ class Generator {
     addAccountRules(owner, account) {
         const { random, setup } = this;
         const maybeLimit = (probability, key, value) =>
-            random.chance(probability) && this.addChangeable({ kind: 'limit', owner, account, key, value });
+            random.chance(probability) && this.addChangeable({ kind: "limit", owner, account, key, value });
         for (const user of usersOf(setup, owner, account)) this.addUserRules(user);
-        if (random.chance(0.15)) this.addPermissions(owner, { kind: 'default', account });
-        maybeLimit(0.08, 'payload', SMALL_PAYLOAD);
+        if (random.chance(0.15)) this.addPermissions(owner, { kind: "default", account });
+        maybeLimit(0.08, "payload", SMALL_PAYLOAD);
         // The servers of a cluster tell each other their connections some time later.
-        if (serversOf(setup, owner).length === 1) maybeLimit(0.1, 'conn', random.between(1, 2));
-        if (setup.remotes.length === 0) maybeLimit(0.1, 'subs', random.between(2, 5));
+        if (serversOf(setup, owner).length === 1) maybeLimit(0.1, "conn", random.between(1, 2));
+        if (setup.remotes.length === 0) maybeLimit(0.1, "subs", random.between(2, 5));
 
-        for (const type of ['stream', 'service']) {
+        for (const type of ["stream", "service"]) {
             const imports = setup.rules.filter((r) => r.owner === owner && r.from === account && r.type === type);
             if (imports.length === 0 || random.chance(0.5)) continue;
-            this.addChangeable({ kind: 'private', owner, account, exportType: type });
+            this.addChangeable({ kind: "private", owner, account, exportType: type });
             for (const rule of imports)
-                rule.activation = random.pick(['account', 'account', 'key', 'key', 'expired', undefined]);
+                rule.activation = random.pick(["account", "account", "key", "key", "expired", undefined]);
             if (random.chance(0.3))
-                this.addChangeable({ kind: 'revocation', owner, account, importer: random.pick(imports).account });
+                this.addChangeable({ kind: "revocation", owner, account, importer: random.pick(imports).account });
         }
     }
 
@@ -344,11 +344,11 @@ class Generator {
         for (const site of new Set(setup.servers.map((s) => s.site))) {
             if (site !== setup.servers[0].site && random.chance(0.5)) continue;
             // Permissions of routes and max_payload also stop pushes. A remote needs its account at the start.
-            const resolvers = ['memory'];
-            if (!setup.rules.some((r) => r.owner === site && (r.kind === 'permission' || r.key === 'max_payload')))
-                resolvers.push('full', setup.remotes.some((remote) => remote.site === site) ? 'full' : 'lookup');
+            const resolvers = ["memory"];
+            if (!setup.rules.some((r) => r.owner === site && (r.kind === "permission" || r.key === "max_payload")))
+                resolvers.push("full", setup.remotes.some((remote) => remote.site === site) ? "full" : "lookup");
             setup.rules.push({
-                kind: 'operator',
+                kind: "operator",
                 owner: site,
                 resolver: random.pick(resolvers),
                 isStrict: random.chance(0.2),
@@ -370,14 +370,14 @@ class Generator {
 
     addSubscription() {
         const { random } = this;
-        const subject = random.chance(0.12) ? '>' : this.pattern();
+        const subject = random.chance(0.12) ? ">" : this.pattern();
         const queue = random.chance(0.2) ? `q${this.setup.steps.length}` : null;
-        random.repeat(1, queue ? 3 : 1, () => this.addStep('subscribe', { client: this.anyClient(), subject, queue }));
+        random.repeat(1, queue ? 3 : 1, () => this.addStep("subscribe", { client: this.anyClient(), subject, queue }));
     }
 
     addMessage(size = 0) {
         const { random } = this;
-        this.addStep('publish', {
+        this.addStep("publish", {
             client: this.anyClient(),
             subject: this.subject(),
             isRequest: random.chance(0.35),
@@ -388,16 +388,16 @@ class Generator {
 
     addChange() {
         const { random, setup } = this;
-        const change = random.pick(['subscriptions', 'subscriptions', 'client', 'server']);
-        if (change === 'client') {
-            this.addStep('reconnect', { client: this.anyClient() });
-        } else if (change === 'server') {
-            this.addStep('cut', { server: random.pick(setup.servers).name });
+        const change = random.pick(["subscriptions", "subscriptions", "client", "server"]);
+        if (change === "client") {
+            this.addStep("reconnect", { client: this.anyClient() });
+        } else if (change === "server") {
+            this.addStep("cut", { server: random.pick(setup.servers).name });
         } else {
-            const subscriptions = setup.steps.filter((step) => step.action === 'subscribe');
+            const subscriptions = setup.steps.filter((step) => step.action === "subscribe");
             random.repeat(2, 6, () => {
                 const { client, id } = random.pick(subscriptions);
-                this.addStep('unsubscribe', { client, sid: id });
+                this.addStep("unsubscribe", { client, sid: id });
             });
             random.repeat(0, 3, () => this.addSubscription());
         }
@@ -409,7 +409,7 @@ class Generator {
         random.repeat(setup.clients.length, 3 * setup.clients.length, () => this.addSubscription());
         addMessages();
         if (this.hasReload) {
-            this.addStep('reload');
+            this.addStep("reload");
             addMessages();
         }
         this.addChange();

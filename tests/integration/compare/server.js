@@ -1,9 +1,9 @@
-'use strict';
+"use strict";
 // server: reads the ports of a natter-node or a nats-server, and the result of a reload, from its log.
 
-const fs = require('node:fs');
-const path = require('node:path');
-const { Process } = require('../../support/harness');
+const fs = require("node:fs");
+const path = require("node:path");
+const { Process } = require("../../support/harness");
 
 const PORT_LINES = {
     clients: /Listening for client connections on [\d.]+:(\d+)\n/,
@@ -16,10 +16,10 @@ const NOT_RELOADED = /Failed to reload server configuration|reload\.failed/;
 class Server extends Process {
     constructor(program, flags, folder, name, config) {
         // With one thread, nats-server finishes its internal work, such as an answer of JetStream, before it reads on.
-        super(program, { cwd: folder, env: { ...process.env, GOMAXPROCS: '1' }, stdio: ['ignore', 'ignore', 'pipe'] });
+        super(program, { cwd: folder, env: { ...process.env, GOMAXPROCS: "1" }, stdio: ["ignore", "ignore", "pipe"] });
         Object.assign(this, { file: path.join(folder, `${name}.conf`), hasEnded: false, onChange: () => {} });
         fs.writeFileSync(this.file, config);
-        this.start(['-c', this.file, ...flags]).closed.then(() => {
+        this.start(["-c", this.file, ...flags]).closed.then(() => {
             this.hasEnded = true;
             this.onChange();
         });
@@ -50,13 +50,13 @@ class Server extends Process {
     async reload(config) {
         const offset = this.log.length;
         fs.writeFileSync(this.file, config);
-        this.child.kill('SIGHUP');
+        this.child.kill("SIGHUP");
         const match = await this.waitForLog(new RegExp(`${RELOADED.source}|${NOT_RELOADED.source}`), offset);
         return RELOADED.test(match?.[0]);
     }
 
     stop() {
-        this.child.kill('SIGKILL');
+        this.child.kill("SIGKILL");
         return this.closed;
     }
 }

@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // setup: an experiment as plain data, and questions about it.
 //
 //   accounts  names. Every site has all of them.
@@ -24,7 +24,7 @@
 //               the 'account' or by a signing 'key', or that has 'expired'.
 //   revocation  { account, importer } revokes an activation.
 
-const { covers, rename } = require('./subjects');
+const { covers, rename } = require("./subjects");
 
 // The value of all limits of payload.
 const SMALL_PAYLOAD = 1000;
@@ -32,8 +32,8 @@ const SMALL_PAYLOAD = 1000;
 const serversOf = (setup, site) => setup.servers.filter((server) => server.site === site);
 const named = (list, name) => list.find((item) => item.name === name);
 const serverOfClient = (setup, name) => named(setup.servers, named(setup.clients, name).server);
-const operatorOf = (setup, site) => setup.rules.find(({ kind, owner }) => kind === 'operator' && owner === site);
-const isPushed = (setup, site) => (operatorOf(setup, site)?.resolver ?? 'memory') !== 'memory';
+const operatorOf = (setup, site) => setup.rules.find(({ kind, owner }) => kind === "operator" && owner === site);
+const isPushed = (setup, site) => (operatorOf(setup, site)?.resolver ?? "memory") !== "memory";
 const rulesAt = (setup, time) => setup.rules.filter((rule) => !rule.when || rule.when === time);
 
 // Returns the names of the clients and remotes that log in to <account> at <site>.
@@ -81,14 +81,14 @@ function pruned(setup) {
 
 // Returns the patterns [from, to] between which a mapping or an import passes messages.
 function renamingOf({ type, subject, to, prefix }) {
-    if (type === 'service') return [to ?? subject, subject];
+    if (type === "service") return [to ?? subject, subject];
     return [subject, prefix ? `${prefix}.${subject}` : (to ?? subject)];
 }
 
 // Returns all subjects that the message of a step may have on its way, in any account and at any site.
 function subjectsOf(setup, step) {
-    const renamings = setup.rules.filter(({ kind }) => kind === 'mapping' || kind === 'import').map(renamingOf);
-    renamings.push(['$JS.*.API.$KV.>', '$KV.>'], ['$JS.*.API.>', '$JS.API.>']);
+    const renamings = setup.rules.filter(({ kind }) => kind === "mapping" || kind === "import").map(renamingOf);
+    renamings.push(["$JS.*.API.$KV.>", "$KV.>"], ["$JS.*.API.>", "$JS.API.>"]);
     const subjects = new Set([step.subject]);
     for (const subject of subjects) {
         for (const [from, to] of renamings)

@@ -1,8 +1,8 @@
-'use strict';
+"use strict";
 // shrink: makes a setup smaller while it still shows a fault.
 
-const { compare } = require('./compare');
-const { pruned } = require('./setup');
+const { compare } = require("./compare");
+const { pruned } = require("./setup");
 
 // The changes that make a single part simpler.
 const SIMPLER = {
@@ -43,9 +43,9 @@ async function shrink(start, hasFault) {
         }
     };
 
-    for (let before; before !== setup;) {
+    for (let before; before !== setup; ) {
         before = setup;
-        for (const list of ['servers', 'clients', 'steps', 'rules', 'remotes']) await removeFrom(list);
+        for (const list of ["servers", "clients", "steps", "rules", "remotes"]) await removeFrom(list);
         for (const [list, changes] of Object.entries(SIMPLER))
             for (const change of changes) await simplify(list, change);
     }
@@ -67,7 +67,7 @@ async function shrinkFault(result, programs) {
 
     // Most faults need neither later steps nor other messages.
     const { step } = result.faults[0];
-    const isNeeded = ({ id, action }) => id === step || (id < step && action !== 'publish');
+    const isNeeded = ({ id, action }) => id === step || (id < step && action !== "publish");
     if (step) await showsFault({ ...result.setup, steps: result.setup.steps.filter(isNeeded) });
     await shrink(smallest.setup, showsFault);
     return smallest;

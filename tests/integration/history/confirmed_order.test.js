@@ -1,13 +1,13 @@
-'use strict';
+"use strict";
 // A backend publishes over a pool of connections, each time after the confirmation of the message before. The
 // connections are on different shards, but no message may overtake another.
 
-process.env.NATTER_SHARDS = '4';
+process.env.NATTER_SHARDS = "4";
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const { once } = require('node:events');
-const { clusterBlock, dial, listen, startMember, startNode, until } = require('../../support/harness');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { clusterBlock, dial, listen, startMember, startNode, until } = require("../../support/harness");
 
 const COUNT = 3000;
 const POOL = 4;
@@ -15,9 +15,12 @@ const QUIET = 'CONNECT {"verbose":false}\r\n';
 
 const pub = (n) => `PUB price.a ${n.length}\r\n${n}\r\n`;
 const ways = {
-    204: { port: 'websocketPort', send: (n) => `POST /publish/price.a HTTP/1.1\r\nHost: a\r\nContent-Length: ${n.length}\r\n\r\n${n}` },
-    PONG: { port: 'port', hello: QUIET, send: (n) => `${pub(n)}PING\r\n` },
-    '+OK': { port: 'port', hello: 'CONNECT {"verbose":true}\r\n', send: pub },
+    204: {
+        port: "websocketPort",
+        send: (n) => `POST /publish/price.a HTTP/1.1\r\nHost: a\r\nContent-Length: ${n.length}\r\n\r\n${n}`,
+    },
+    PONG: { port: "port", hello: QUIET, send: (n) => `${pub(n)}PING\r\n` },
+    "+OK": { port: "port", hello: 'CONNECT {"verbose":true}\r\n', send: pub },
 };
 
 async function open(t, port, hello) {
@@ -35,21 +38,21 @@ async function publishAll(t, node, confirmation) {
     while (pool.length < POOL) pool.push(await open(t, node[port], hello));
     for (let n = 0; n < COUNT; n++) {
         const socket = pool[n % POOL];
-        socket.text = '';
+        socket.text = "";
         socket.write(send(String(n)));
-        while (!socket.text.replace(' 202 ', ' 204 ').includes(confirmation)) await once(socket, 'data');
+        while (!socket.text.replace(" 202 ", " 204 ").includes(confirmation)) await once(socket, "data");
     }
 }
 
 async function assertInOrder(subscriber) {
     const numbers = () => subscriber.text.match(/^\d+(?=\r\n)/gm).map(Number);
     await until(() => numbers().length === COUNT);
-    assert.equal(numbers().filter((n, at) => n !== at).length, 0, 'messages are out of place');
+    assert.equal(numbers().filter((n, at) => n !== at).length, 0, "messages are out of place");
 }
 
 for (const confirmation of Object.keys(ways)) {
     it(`keeps the order of messages that are confirmed by ${confirmation}`, async (t) => {
-        const node = await startMember(t, '');
+        const node = await startMember(t, "");
         const subscribers = [];
         while (subscribers.length < POOL) subscribers.push(await open(t, node.port, `${QUIET}SUB price.* 1\r\n`));
         await publishAll(t, node, confirmation);
@@ -58,65 +61,68 @@ for (const confirmation of Object.keys(ways)) {
 }
 
 const rules = {
-    stored: ['last_value: [ "price.*" ]', ''],
-    keyed: ['queue_groups: [ { subject: "price.*", group: g, key_token: 2 } ]', 'g'],
-    job: [`work_queues: [ { subject: "price.*", group: g, max_in_flight: ${COUNT}, max_work: 10m, max_wait: 10m } ]`, 'g'],
+    stored: ['last_value: [ "price.*" ]', ""],
+    keyed: ['queue_groups: [ { subject: "price.*", group: g, key_token: 2 } ]', "g"],
+    job: [
+        `work_queues: [ { subject: "price.*", group: g, max_in_flight: ${COUNT}, max_work: 10m, max_wait: 10m } ]`,
+        "g",
+    ],
 };
 
 for (const [kind, [rule, group]] of Object.entries(rules)) {
     it(`keeps it across nodes for a ${kind} subject, where lanes would be used`, async (t) => {
-        const far = await startMember(t, rule, [], 'lanes: always');
+        const far = await startMember(t, rule, [], "lanes: always");
         const subscriber = await open(t, far.port, `${QUIET}SUB price.* ${group} 1\r\n`);
-        const near = await startMember(t, rule, [far.routePort], 'lanes: always');
-        await publishAll(t, near, '204');
+        const near = await startMember(t, rule, [far.routePort], "lanes: always");
+        await publishAll(t, near, "204");
         await assertInOrder(subscriber);
     });
 }
 
-it('opens no lane under load, until the nodes enable lanes', async (t) => {
+it("opens no lane under load, until the nodes enable lanes", async (t) => {
     const start = (routes) =>
-        startNode((node, lanes = '') => clusterBlock(node, routes, lanes), undefined, { killAfter: t });
+        startNode((node, lanes = "") => clusterBlock(node, routes, lanes), undefined, { killAfter: t });
     const far = await start([]);
     const subscriber = await open(t, far.port, `${QUIET}SUB price.* 1\r\n`);
-    subscriber.removeAllListeners('data').resume();
+    subscriber.removeAllListeners("data").resume();
     const near = await start([far.routePort]);
     const pool = [];
     while (pool.length < POOL) pool.push(await open(t, near.port, QUIET));
-    const burst = `${pub('x'.repeat(10_000)).repeat(50)}PING\r\n`;
+    const burst = `${pub("x".repeat(10_000)).repeat(50)}PING\r\n`;
     const routeAfterBurst = async () => {
-        for (const socket of pool) Object.assign(socket, { text: '' }).write(burst);
+        for (const socket of pool) Object.assign(socket, { text: "" }).write(burst);
         for (const socket of pool) await socket.hears(/PONG/);
-        return (await near.page('routez')).routes[0];
+        return (await near.page("routez")).routes[0];
     };
     await until(async () => (await routeAfterBurst())?.out_msgs > 0);
     // A node measures its load four times per second.
-    for (const end = Date.now() + 2000; Date.now() < end;) assert.equal((await routeAfterBurst()).lanes, 0);
-    for (const node of [far, near]) await node.reloadAndWait('lanes: auto');
+    for (const end = Date.now() + 2000; Date.now() < end; ) assert.equal((await routeAfterBurst()).lanes, 0);
+    for (const node of [far, near]) await node.reloadAndWait("lanes: auto");
     await until(async () => (await routeAfterBurst()).lanes > 0);
 });
 
 // Otherwise the next message of a publisher would take the route, and overtake those on its lane.
-it('ends the lanes when a reload adds such a rule', async (t) => {
-    const far = await startMember(t, '', [], 'lanes: always');
+it("ends the lanes when a reload adds such a rule", async (t) => {
+    const far = await startMember(t, "", [], "lanes: always");
     await open(t, far.port, `${QUIET}SUB price.* 1\r\n`);
-    const near = await startMember(t, '', [far.routePort], 'lanes: always');
-    const lanes = async () => (await near.page('routez')).routes[0].lanes;
-    await publishAll(t, near, 'PONG');
+    const near = await startMember(t, "", [far.routePort], "lanes: always");
+    const lanes = async () => (await near.page("routez")).routes[0].lanes;
+    await publishAll(t, near, "PONG");
     await until(lanes);
     near.reload(rules.stored[0]);
-    await until(async () => !await lanes());
+    await until(async () => !(await lanes()));
 });
 
-it('keeps the order between the history and the other messages of a client', async (t) => {
-    const node = await startMember(t, 'last_value: [ { subject: price.a, history: 100 } ]');
+it("keeps the order between the history and the other messages of a client", async (t) => {
+    const node = await startMember(t, "last_value: [ { subject: price.a, history: 100 } ]");
     const readers = [];
     while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
-    const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join('') ?? '';
+    const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join("") ?? "";
     const check = async (backend, pairs) => {
-        for (const reader of readers) reader.text = '';
-        backend.write(`${pub('1')}PUB price.b 1\r\n2\r\n`.repeat(pairs));
+        for (const reader of readers) reader.text = "";
+        backend.write(`${pub("1")}PUB price.b 1\r\n2\r\n`.repeat(pairs));
         await until(() => readers.every((reader) => kinds(reader).length === 2 * pairs));
-        for (const reader of readers) assert.ok(kinds(reader) === 'ab'.repeat(pairs));
+        for (const reader of readers) assert.ok(kinds(reader) === "ab".repeat(pairs));
     };
     for (let i = 0; i < 2 * POOL; i++) {
         const backend = await open(t, node.port, QUIET);

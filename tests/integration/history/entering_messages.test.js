@@ -1,23 +1,23 @@
-'use strict';
+"use strict";
 // A message is stored by the node at which it enters the cluster, in the publisher's account. Every other path delivers
 // it live.
 //
 // With NATTER_NATS_SERVER, the path of a nats-server, only the tests with that server run.
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const { randomUUID } = require('node:crypto');
-const { once } = require('node:events');
-const http = require('node:http');
-const net = require('node:net');
-const readline = require('node:readline');
-const { connect } = require('nats');
-const mqtt = require('../../support/js/mqtt.js');
-const { dial, startServer, until } = require('../../support/harness');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
+const { once } = require("node:events");
+const http = require("node:http");
+const net = require("node:net");
+const readline = require("node:readline");
+const { connect } = require("nats");
+const mqtt = require("../../support/js/mqtt.js");
+const { dial, startServer, until } = require("../../support/harness");
 
 const natsServer = process.env.NATTER_NATS_SERVER;
 const itAlone = natsServer ? () => {} : it;
-const otherServer = natsServer ? 'a nats-server' : 'a node without the rule';
+const otherServer = natsServer ? "a nats-server" : "a node without the rule";
 
 const RULES = `last_value: [ { subject: "chat.*", history: 100 }, "price.*"
     { subject: "online.*", presence: true, grace: "100ms" } ]`;
@@ -29,14 +29,25 @@ const RETAIN = { retain: true };
 async function start(t, { cluster, peer, hubPort, options = RULES, program, user } = {}) {
     const config = (node) => `${options}
         http: "127.0.0.1:${node.httpPort}"
-        ${program ? '' : `mqtt { listen: "127.0.0.1:${node.mqttPort}" }
-                          websocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true, http: true }`}
-        ${cluster ? `cluster { name: ${cluster}, listen: "127.0.0.1:${node.routePort}"
-                               routes: [ ${peer ? `"nats://127.0.0.1:${peer.routePort}"` : ''} ] }` : ''}
-        leafnodes { ${hubPort ? `remotes: [ { url: "nats://127.0.0.1:${hubPort}" } ]`
-                              : `listen: "127.0.0.1:${node.leafPort}", no_advertise: true`} }`;
+        ${
+            program
+                ? ""
+                : `mqtt { listen: "127.0.0.1:${node.mqttPort}" }
+                          websocket { listen: "127.0.0.1:${node.websocketPort}", no_tls: true, http: true }`
+        }
+        ${
+            cluster
+                ? `cluster { name: ${cluster}, listen: "127.0.0.1:${node.routePort}"
+                               routes: [ ${peer ? `"nats://127.0.0.1:${peer.routePort}"` : ""} ] }`
+                : ""
+        }
+        leafnodes { ${
+            hubPort
+                ? `remotes: [ { url: "nats://127.0.0.1:${hubPort}" } ]`
+                : `listen: "127.0.0.1:${node.leafPort}", no_advertise: true`
+        } }`;
     const server = Object.assign(await startServer({ config, program, killAfter: t }), { t });
-    server.nc = await connect({ servers: server.address, user, pass: user && 'x', reconnect: false });
+    server.nc = await connect({ servers: server.address, user, pass: user && "x", reconnect: false });
     t.after(() => server.nc.close());
     if (hubPort) await untilLeafConnections(server, 1);
     if (peer) await untilConnected(server, peer);
@@ -48,13 +59,16 @@ async function startPair(t, cluster, more) {
     return [first, await start(t, { cluster, peer: first, ...more })];
 }
 
-const untilLeafConnections = (server, count) => until(async () => (await server.page('leafz')).leafnodes === count);
+const untilLeafConnections = (server, count) => until(async () => (await server.page("leafz")).leafnodes === count);
 
 // Waits until <to> has all that the client of <from> has published, and <from> knows the interest of <to>.
 async function untilFlows(from, to) {
     const subject = `probe.${randomUUID()}`;
     const sub = to.nc.subscribe(subject, { callback: () => {} });
-    await until(() => { from.nc.publish(subject); return sub.getReceived() > 0; }, 'a message arrives');
+    await until(() => {
+        from.nc.publish(subject);
+        return sub.getReceived() > 0;
+    }, "a message arrives");
     sub.unsubscribe();
 }
 
@@ -62,26 +76,34 @@ async function untilConnected(server, ...others) {
     for (const other of others) await Promise.all([untilFlows(server, other), untilFlows(other, server)]);
 }
 
-const metric = async (node, name) => Number((await node.metrics()).match(new RegExp(`^${name}\\S* (\\d+)`, 'm'))[1]);
-const reportsProblem = async (node) => JSON.stringify((await node.page('varz')).natter.problems).includes('last_value.not_stored');
+const metric = async (node, name) => Number((await node.metrics()).match(new RegExp(`^${name}\\S* (\\d+)`, "m"))[1]);
+const reportsProblem = async (node) =>
+    JSON.stringify((await node.page("varz")).natter.problems).includes("last_value.not_stored");
 
 // --- clients
 
 // Opens a resumable subscription, and waits until it is live. <seen> has the payloads, and the names of other events.
 async function read(node, query, { user, id } = {}) {
-    const headers = id ? { 'Last-Event-ID': id } : {};
-    const options = { host: '127.0.0.1', port: node.websocketPort, agent: false, auth: user && `${user}:x`, headers };
-    const [response] = await once(http.get({ ...options, path: `/subscribe?${query}` }).on('error', () => {}), 'response');
+    const headers = id ? { "Last-Event-ID": id } : {};
+    const options = { host: "127.0.0.1", port: node.websocketPort, agent: false, auth: user && `${user}:x`, headers };
+    const [response] = await once(
+        http.get({ ...options, path: `/subscribe?${query}` }).on("error", () => {}),
+        "response",
+    );
     const reader = { seen: [], withId: [], id, close: () => response.destroy() };
     reader.sees = (text) => until(() => reader.seen.includes(text), `the reader gets ${text}`);
     node.t.after(reader.close);
-    readline.createInterface(response).on('error', () => {}).on('line', (line) => {
-        const message = JSON.parse(line);
-        reader.id = message.id ?? reader.id;
-        if (message.id && !message.event) reader.withId.push(message.data);
-        if (['gap', 'deleted', 'live', undefined].includes(message.event)) reader.seen.push(message.event ?? message.data);
-    });
-    await reader.sees('live');
+    readline
+        .createInterface(response)
+        .on("error", () => {})
+        .on("line", (line) => {
+            const message = JSON.parse(line);
+            reader.id = message.id ?? reader.id;
+            if (message.id && !message.event) reader.withId.push(message.data);
+            if (["gap", "deleted", "live", undefined].includes(message.event))
+                reader.seen.push(message.event ?? message.data);
+        });
+    await reader.sees("live");
     return reader;
 }
 
@@ -89,11 +111,14 @@ async function read(node, query, { user, id } = {}) {
 async function stored(node, subject, options) {
     const reader = await read(node, `subject=${subject}`, options);
     reader.close();
-    return reader.seen.slice(0, reader.seen.indexOf('live'));
+    return reader.seen.slice(0, reader.seen.indexOf("live"));
 }
 
 const untilStored = (node, subject, expected, options) =>
-    until(async () => { assert.deepEqual(await stored(node, subject, options), expected); return true; }, `${expected}`);
+    until(async () => {
+        assert.deepEqual(await stored(node, subject, options), expected);
+        return true;
+    }, `${expected}`);
 
 async function device(node, options) {
     const client = await mqtt.connect(node.mqttPort, options);
@@ -105,45 +130,58 @@ async function device(node, options) {
 async function retained(node) {
     const [client, end, found] = [await device(node), `end/${randomUUID()}`, []];
     await client.subscribe(end);
-    await client.subscribe('status/#');
-    client.publish(end, 'end');
-    for (let m; (m = await client.next()).topic !== end;) if (m.retain) found.push(`${m.topic}=${m.payload}`);
+    await client.subscribe("status/#");
+    client.publish(end, "end");
+    for (let m; (m = await client.next()).topic !== end; ) if (m.retain) found.push(`${m.topic}=${m.payload}`);
     client.close();
     return found.sort();
 }
 
 const untilRetained = (node, expected) =>
-    until(async () => { assert.deepEqual(await retained(node), expected); return true; }, `${expected}`);
+    until(async () => {
+        assert.deepEqual(await retained(node), expected);
+        return true;
+    }, `${expected}`);
 
 // --- messages that enter the cluster at one node
 
 it(`a hub stores each message of a leaf node once, if that is ${otherServer}`, async (t) => {
-    const hubs = await startPair(t, 'hub');
-    const leaf = await start(t, { hubPort: hubs[0].leafPort, options: '', program: natsServer });
+    const hubs = await startPair(t, "hub");
+    const leaf = await start(t, { hubPort: hubs[0].leafPort, options: "", program: natsServer });
     await untilConnected(leaf, ...hubs);
-    const reader = await read(hubs[0], 'subject=chat.*');
-    leaf.nc.publish('chat.a', 'one');
-    await reader.sees('one');
+    const reader = await read(hubs[0], "subject=chat.*");
+    leaf.nc.publish("chat.a", "one");
+    await reader.sees("one");
     reader.close();
-    for (const [subject, body] of [['chat.a', 'two'], ['price.a', 'old'], ['price.a', 'new']]) leaf.nc.publish(subject, body);
-    for (const hub of [...hubs, await start(t, { cluster: 'hub', peer: hubs[0] })]) {
-        await untilStored(hub, 'price.*', ['new']);
-        await untilStored(hub, 'chat.*', ['one', 'two']);
-        assert.deepEqual(await stored(hub, 'chat.*', { id: reader.id }), ['two']);
+    for (const [subject, body] of [
+        ["chat.a", "two"],
+        ["price.a", "old"],
+        ["price.a", "new"],
+    ])
+        leaf.nc.publish(subject, body);
+    for (const hub of [...hubs, await start(t, { cluster: "hub", peer: hubs[0] })]) {
+        await untilStored(hub, "price.*", ["new"]);
+        await untilStored(hub, "chat.*", ["one", "two"]);
+        assert.deepEqual(await stored(hub, "chat.*", { id: reader.id }), ["two"]);
         assert.equal(await reportsProblem(hub), false);
     }
 });
 
 it(`a single leaf node stores what its hub sends, if that is ${otherServer}`, async (t) => {
-    const hub = await start(t, { options: '', program: natsServer });
+    const hub = await start(t, { options: "", program: natsServer });
     const leaf = await start(t, { hubPort: hub.leafPort });
     await untilConnected(leaf, hub);
-    for (const [subject, body] of [['chat.a', 'one'], ['chat.a', 'two'], ['price.a', 'new']]) hub.nc.publish(subject, body);
-    await untilStored(leaf, 'price.*', ['new']);
-    await untilStored(leaf, 'chat.*', ['one', 'two']);
+    for (const [subject, body] of [
+        ["chat.a", "one"],
+        ["chat.a", "two"],
+        ["price.a", "new"],
+    ])
+        hub.nc.publish(subject, body);
+    await untilStored(leaf, "price.*", ["new"]);
+    await untilStored(leaf, "chat.*", ["one", "two"]);
     if (!natsServer) {
-        (await device(hub)).publish('status/a', 'on', RETAIN);
-        await untilRetained(leaf, ['status/a=on']);
+        (await device(hub)).publish("status/a", "on", RETAIN);
+        await untilRetained(leaf, ["status/a=on"]);
     }
     assert.equal(await reportsProblem(leaf), false);
 });
@@ -152,61 +190,64 @@ it(`a single leaf node stores what its hub sends, if that is ${otherServer}`, as
 
 async function expectOnlyLiveDelivery(source, nodes) {
     await untilConnected(source, ...nodes);
-    nodes[0].nc.publish('price.a', 'old');
-    nodes[0].nc.publish('chat.other', 'before');
-    for (const node of nodes) await untilStored(node, 'chat.other', ['before']);
-    for (const node of nodes) await untilStored(node, 'price.*', ['old']);
-    const readers = await Promise.all(nodes.map((node) => read(node, 'subject=chat.a&subject=price.*&values=false')));
-    const bystander = await read(nodes[0], 'subject=chat.other');
+    nodes[0].nc.publish("price.a", "old");
+    nodes[0].nc.publish("chat.other", "before");
+    for (const node of nodes) await untilStored(node, "chat.other", ["before"]);
+    for (const node of nodes) await untilStored(node, "price.*", ["old"]);
+    const readers = await Promise.all(nodes.map((node) => read(node, "subject=chat.a&subject=price.*&values=false")));
+    const bystander = await read(nodes[0], "subject=chat.other");
 
-    source.nc.publish('chat.a', 'one');
-    source.nc.publish('price.a', 'new');
+    source.nc.publish("chat.a", "one");
+    source.nc.publish("price.a", "new");
     for (const [i, node] of nodes.entries()) {
-        await readers[i].sees('new');
-        assert.deepEqual([readers[i].seen, readers[i].withId], [['live', 'one', 'new'], []]);
-        assert.deepEqual([await stored(node, 'chat.a'), await stored(node, 'price.*')], [[], []]);
-        assert.equal(await metric(node, 'natter_last_values_refused_total'), 2);
+        await readers[i].sees("new");
+        assert.deepEqual([readers[i].seen, readers[i].withId], [["live", "one", "new"], []]);
+        assert.deepEqual([await stored(node, "chat.a"), await stored(node, "price.*")], [[], []]);
+        assert.equal(await metric(node, "natter_last_values_refused_total"), 2);
         await until(() => reportsProblem(node));
         await node.logs(/last_value\.not_stored account="\$G" subject="chat\.a" peer="\S+"/);
     }
 
-    nodes[0].nc.publish('chat.other', 'after');
-    await bystander.sees('after');
-    assert.deepEqual(bystander.seen, ['before', 'live', 'after']);
-    for (const node of nodes) assert.deepEqual(await stored(node, 'chat.other', { id: bystander.id }), []);
+    nodes[0].nc.publish("chat.other", "after");
+    await bystander.sees("after");
+    assert.deepEqual(bystander.seen, ["before", "live", "after"]);
+    for (const node of nodes) assert.deepEqual(await stored(node, "chat.other", { id: bystander.id }), []);
 }
 
 it(`a message from ${otherServer} in the cluster is only delivered, and drops the old value`, async (t) => {
-    const nodes = await startPair(t, 'east');
-    await expectOnlyLiveDelivery(await start(t, { cluster: 'east', peer: nodes[0], options: '', program: natsServer }), nodes);
+    const nodes = await startPair(t, "east");
+    await expectOnlyLiveDelivery(
+        await start(t, { cluster: "east", peer: nodes[0], options: "", program: natsServer }),
+        nodes,
+    );
 });
 
-it('a message from a hub to a leaf cluster is only delivered, and drops the old value', async (t) => {
-    const hub = await start(t, natsServer ? { options: '', program: natsServer } : {});
-    await expectOnlyLiveDelivery(hub, await startPair(t, 'site', { hubPort: hub.leafPort }));
+it("a message from a hub to a leaf cluster is only delivered, and drops the old value", async (t) => {
+    const hub = await start(t, natsServer ? { options: "", program: natsServer } : {});
+    await expectOnlyLiveDelivery(hub, await startPair(t, "site", { hubPort: hub.leafPort }));
 });
 
 // It cannot tell a crash from a partition, in which the other side would store the same messages.
-itAlone('a node that has lost the rest of its leaf cluster does not store the messages of its hub', async (t) => {
+itAlone("a node that has lost the rest of its leaf cluster does not store the messages of its hub", async (t) => {
     const hub = await start(t);
-    const [node, other] = await startPair(t, 'site', { hubPort: hub.leafPort });
+    const [node, other] = await startPair(t, "site", { hubPort: hub.leafPort });
     await other.kill();
-    await until(async () => (await node.page('routez')).num_routes === 0);
+    await until(async () => (await node.page("routez")).num_routes === 0);
     await untilConnected(node, hub);
-    const reader = await read(node, 'subject=chat.*');
-    hub.nc.publish('chat.a', 'from the hub');
-    await reader.sees('from the hub');
-    node.nc.publish('chat.a', 'local');
-    await untilStored(node, 'chat.*', ['local']);
+    const reader = await read(node, "subject=chat.*");
+    hub.nc.publish("chat.a", "from the hub");
+    await reader.sees("from the hub");
+    node.nc.publish("chat.a", "local");
+    await untilStored(node, "chat.*", ["local"]);
 });
 
-itAlone('a cluster of MQTT leaf nodes reports no problem for statuses and wills', async (t) => {
-    const hub = await start(t, { options: '' });
-    const site = await startPair(t, 'site', { hubPort: hub.leafPort, options: '' });
-    const places = { a: site[0], b: site[1], hub, other: await start(t, { hubPort: hub.leafPort, options: '' }) };
+itAlone("a cluster of MQTT leaf nodes reports no problem for statuses and wills", async (t) => {
+    const hub = await start(t, { options: "" });
+    const site = await startPair(t, "site", { hubPort: hub.leafPort, options: "" });
+    const places = { a: site[0], b: site[1], hub, other: await start(t, { hubPort: hub.leafPort, options: "" }) };
     for (const node of site) await untilConnected(node, hub, places.other);
     const watchers = await Promise.all(site.map((node) => device(node)));
-    for (const watcher of watchers) await watcher.subscribe('status/#');
+    for (const watcher of watchers) await watcher.subscribe("status/#");
     const expectEverywhere = async (text) => {
         for (const watcher of watchers) {
             const { topic, payload } = await watcher.next();
@@ -216,69 +257,84 @@ itAlone('a cluster of MQTT leaf nodes reports no problem for statuses and wills'
 
     for (const [name, node] of [...Object.entries(places), ...Object.entries(places)]) {
         const topic = `status/${name}`;
-        const client = await device(node, { will: { topic, payload: 'off', retain: true } });
-        client.publish(topic, 'on', RETAIN);
+        const client = await device(node, { will: { topic, payload: "off", retain: true } });
+        client.publish(topic, "on", RETAIN);
         await expectEverywhere(`${topic}=on`);
         client.close();
         await expectEverywhere(`${topic}=off`);
     }
-    await untilRetained(hub, Object.keys(places).map((name) => `status/${name}=off`));
+    await untilRetained(
+        hub,
+        Object.keys(places).map((name) => `status/${name}=off`),
+    );
     for (const node of site) {
-        assert.deepEqual(await retained(node), ['status/a=off', 'status/b=off']);
+        assert.deepEqual(await retained(node), ["status/a=off", "status/b=off"]);
         assert.equal(await reportsProblem(node), false);
         assert.doesNotMatch(node.log, /not_stored/);
     }
 
-    (await device(hub)).publish('status/a', 'from the hub', RETAIN);
+    (await device(hub)).publish("status/a", "from the hub", RETAIN);
     for (const node of site) {
         await until(() => reportsProblem(node));
-        assert.deepEqual(await retained(node), ['status/b=off']);
+        assert.deepEqual(await retained(node), ["status/b=off"]);
     }
 });
 
 // --- nothing is replicated across a leaf connection
 
-itAlone('after a leaf outage, values stay stale until they are published again', async (t) => {
+itAlone("after a leaf outage, values stay stale until they are published again", async (t) => {
     const hub = await start(t);
     const sockets = [];
     let isCut = false;
     const proxy = net.createServer((near) => {
         if (isCut) return near.destroy();
         const far = dial(hub.leafPort);
-        for (const [from, to] of [[near, far], [far, near]]) from.on('error', () => {}).on('close', () => to.destroy()).pipe(to);
+        for (const [from, to] of [
+            [near, far],
+            [far, near],
+        ])
+            from.on("error", () => {})
+                .on("close", () => to.destroy())
+                .pipe(to);
         sockets.push(near);
     });
-    await once(proxy.listen(0, '127.0.0.1').unref(), 'listening');
+    await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
     const leaf = await start(t, { hubPort: proxy.address().port });
-    const exchangePrices = (body) => { hub.nc.publish('price.hub', body); leaf.nc.publish('price.leaf', body); };
-    const prices = async () => [...await stored(leaf, 'price.hub'), ...await stored(hub, 'price.leaf')].join();
+    const exchangePrices = (body) => {
+        hub.nc.publish("price.hub", body);
+        leaf.nc.publish("price.leaf", body);
+    };
+    const prices = async () => [...(await stored(leaf, "price.hub")), ...(await stored(hub, "price.leaf"))].join();
     await untilConnected(leaf, hub);
-    exchangePrices('old');
-    await until(async () => await prices() === 'old,old');
+    exchangePrices("old");
+    await until(async () => (await prices()) === "old,old");
 
     isCut = true;
     for (const socket of sockets) socket.destroy();
     for (const node of [hub, leaf]) await untilLeafConnections(node, 0);
-    exchangePrices('missed');
-    await untilStored(hub, 'price.hub', ['missed']);
-    await untilStored(leaf, 'price.leaf', ['missed']);
+    exchangePrices("missed");
+    await untilStored(hub, "price.hub", ["missed"]);
+    await untilStored(leaf, "price.leaf", ["missed"]);
     isCut = false;
     await untilConnected(leaf, hub);
-    assert.equal(await prices(), 'old,old');
-    exchangePrices('new');
-    await until(async () => await prices() === 'new,new');
+    assert.equal(await prices(), "old,old");
+    exchangePrices("new");
+    await until(async () => (await prices()) === "new,new");
 });
 
-itAlone('presence lasts only for its grace time on the other side of a leaf connection', async (t) => {
+itAlone("presence lasts only for its grace time on the other side of a leaf connection", async (t) => {
     const hub = await start(t);
     const leaf = await start(t, { hubPort: hub.leafPort });
     await untilConnected(leaf, hub);
-    for (const [here, there, subject] of [[leaf, hub, 'online.ann'], [hub, leaf, 'online.bob']]) {
+    for (const [here, there, subject] of [
+        [leaf, hub, "online.ann"],
+        [hub, leaf, "online.bob"],
+    ]) {
         const reader = await read(there, `subject=${subject}`);
-        here.nc.publish(subject, 'yes');
-        await reader.sees('deleted');
-        assert.deepEqual(reader.seen, ['live', 'yes', 'deleted']);
-        assert.deepEqual([await stored(here, subject), await stored(there, subject)], [['yes'], []]);
+        here.nc.publish(subject, "yes");
+        await reader.sees("deleted");
+        assert.deepEqual(reader.seen, ["live", "yes", "deleted"]);
+        assert.deepEqual([await stored(here, subject), await stored(there, subject)], [["yes"], []]);
     }
 });
 
@@ -291,27 +347,27 @@ const ACCOUNTS = `accounts {
         imports: [ { stream: { account: A, subject: "*.*" }, prefix: a }
                    { service: { account: A, subject: "chat.b" }, to: say } ] } }`;
 
-itAlone('a stream import delivers only live messages, without ids or notices', async (t) => {
-    const node = await start(t, { options: ACCOUNTS, user: 'a' });
-    const own = await read(node, 'subject=*.*', { user: 'a' });
-    const member = await connect({ servers: node.address, user: 'a', pass: 'x' });
+itAlone("a stream import delivers only live messages, without ids or notices", async (t) => {
+    const node = await start(t, { options: ACCOUNTS, user: "a" });
+    const own = await read(node, "subject=*.*", { user: "a" });
+    const member = await connect({ servers: node.address, user: "a", pass: "x" });
     t.after(() => member.close());
-    node.nc.publish('chat.a', 'old');
-    node.nc.publish('price.a', 'old price');
-    await own.sees('old price');
-    const importer = await read(node, 'subject=a.*.*', { user: 'b' });
-    member.publish('online.ann', 'yes');
-    await importer.sees('yes');
+    node.nc.publish("chat.a", "old");
+    node.nc.publish("price.a", "old price");
+    await own.sees("old price");
+    const importer = await read(node, "subject=a.*.*", { user: "b" });
+    member.publish("online.ann", "yes");
+    await importer.sees("yes");
     await member.close();
-    await own.sees('deleted');
-    node.nc.publish('chat.a', 'new');
-    await importer.sees('new');
-    assert.deepEqual([importer.seen.filter((text) => text !== 'live'), importer.withId], [['yes', 'new'], []]);
+    await own.sees("deleted");
+    node.nc.publish("chat.a", "new");
+    await importer.sees("new");
+    assert.deepEqual([importer.seen.filter((text) => text !== "live"), importer.withId], [["yes", "new"], []]);
 });
 
-itAlone('a service import feeds the history of the other account', async (t) => {
-    const node = await start(t, { options: ACCOUNTS, user: 'b' });
-    node.nc.publish('say', 'one');
-    node.nc.publish('say', 'two');
-    await untilStored(node, 'chat.b', ['one', 'two'], { user: 'a' });
+itAlone("a service import feeds the history of the other account", async (t) => {
+    const node = await start(t, { options: ACCOUNTS, user: "b" });
+    node.nc.publish("say", "one");
+    node.nc.publish("say", "two");
+    await untilStored(node, "chat.b", ["one", "two"], { user: "a" });
 });

@@ -1,9 +1,9 @@
-'use strict';
+"use strict";
 // A busy node answers each request that has arrived in time. A proxy would turn a closed connection into 502.
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const { dial, freePort, listen, startServer } = require('../../support/harness');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const { dial, freePort, listen, startServer } = require("../../support/harness");
 
 const STREAMS = 500;
 const VALUES = 1000;
@@ -16,29 +16,34 @@ async function statusesOfCrowd(t, { handshakeMs = 100_000, loginMs = 100_000 }) 
         last_value: [ "price.*" ]`;
     const node = await startServer({ killAfter: t, config });
     const backend = listen(dial(node.port));
-    const prices = Array.from({ length: VALUES }, (_, i) => `PUB price.${i} 1\r\n7\r\n`).join('');
+    const prices = Array.from({ length: VALUES }, (_, i) => `PUB price.${i} 1\r\n7\r\n`).join("");
     backend.write(`CONNECT {"verbose":false,"auth_token":"secret"}\r\n${prices}PING\r\n`);
     await backend.hears(/PONG/);
     await node.reloadAndWait(loginMs / 1000);
 
-    node.signal('SIGSTOP'); // so each request is complete before its timeout starts
-    const request = 'GET /subscribe?subject=price.* HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer secret\r\n\r\n';
-    const sockets = Array.from({ length: STREAMS }, () => dial(port).on('error', () => {}));
+    node.signal("SIGSTOP"); // so each request is complete before its timeout starts
+    const request = "GET /subscribe?subject=price.* HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer secret\r\n\r\n";
+    const sockets = Array.from({ length: STREAMS }, () => dial(port).on("error", () => {}));
     t.after(() => sockets.forEach((socket) => socket.destroy()));
-    const statuses = sockets.map((socket) => new Promise((resolve) => {
-        socket.once('data', (data) => resolve(String(data).split(' ', 2)[1])).on('close', () => resolve('closed'));
-    }));
+    const statuses = sockets.map(
+        (socket) =>
+            new Promise((resolve) => {
+                socket
+                    .once("data", (data) => resolve(String(data).split(" ", 2)[1]))
+                    .on("close", () => resolve("closed"));
+            }),
+    );
     await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.write(request, resolve))));
-    node.signal('SIGCONT');
+    node.signal("SIGCONT");
     return new Set(await Promise.all(statuses));
 }
 
-it('counts no wait for a turn towards the timeout of a login', async (t) => {
-    assert.deepEqual(await statusesOfCrowd(t, { loginMs: 1 }), new Set(['200']));
+it("counts no wait for a turn towards the timeout of a login", async (t) => {
+    assert.deepEqual(await statusesOfCrowd(t, { loginMs: 1 }), new Set(["200"]));
 });
 
-it('answers 503 to requests that have waited beyond handshake_timeout', async (t) => {
+it("answers 503 to requests that have waited beyond handshake_timeout", async (t) => {
     const statuses = await statusesOfCrowd(t, { handshakeMs: 1 });
-    statuses.delete('200');
-    assert.deepEqual(statuses, new Set(['503']));
+    statuses.delete("200");
+    assert.deepEqual(statuses, new Set(["503"]));
 });

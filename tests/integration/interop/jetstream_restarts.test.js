@@ -1,16 +1,16 @@
-'use strict';
+"use strict";
 // No message is lost that a nats-server has stored, and none is stored twice, while applications keep publishing and
 // servers of the cluster are replaced.
 //
 // Publishers do as real applications: each message has an id, and is published again with the same id until it is
 // acknowledged.
 
-const { describe, it, before, after } = require('node:test');
-const assert = require('node:assert/strict');
-const { connect } = require('@nats-io/transport-node');
-const { AckPolicy, jetstream, jetstreamManager } = require('@nats-io/jetstream');
-const { pause, until } = require('../../support/harness');
-const { StorageCluster, isReference, natsServerMinor } = require('./storage_cluster.js');
+const { describe, it, before, after } = require("node:test");
+const assert = require("node:assert/strict");
+const { connect } = require("@nats-io/transport-node");
+const { AckPolicy, jetstream, jetstreamManager } = require("@nats-io/jetstream");
+const { pause, until } = require("../../support/harness");
+const { StorageCluster, isReference, natsServerMinor } = require("./storage_cluster.js");
 
 const TIMEOUT_MS = 45_000;
 const PAUSE_MS = 5; // between two messages of a publisher
@@ -20,7 +20,9 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
     const connections = [];
     const publishers = [];
     const consumers = {};
-    let cluster, hastyManager, isEnding = false;
+    let cluster,
+        hastyManager,
+        isEnding = false;
 
     // Connects to this node, and to the other one when it ends.
     const open = async (node) => {
@@ -35,7 +37,10 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
             const id = `${publisher.name}.${publisher.stored.length}`;
             for (let isStored = false; !isStored; await pause(PAUSE_MS)) {
                 publisher.attempts++;
-                isStored = await js.publish(`orders.${id}`, id, { msgID: id, timeout: 1000 }).then(() => true, () => false);
+                isStored = await js.publish(`orders.${id}`, id, { msgID: id, timeout: 1000 }).then(
+                    () => true,
+                    () => false,
+                );
             }
             publisher.stored.push(id);
         }
@@ -50,7 +55,10 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
     // Waits until every publisher has stored some more messages.
     const flow = async () => {
         const goals = publishers.map((publisher) => publisher.stored.length + 20);
-        await until(() => publishers.every((publisher, i) => publisher.stored.length >= goals[i]), 'messages are stored');
+        await until(
+            () => publishers.every((publisher, i) => publisher.stored.length >= goals[i]),
+            "messages are stored",
+        );
     };
 
     // Returns the ids of the messages, now and later.
@@ -65,14 +73,15 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
         return ids;
     };
 
-    const group = async () => (await hastyManager.streams.info('ORDERS')).cluster;
-    const leader = () => until(async () => (await group()).leader, 'the stream has a leader');
-    const waitForLeaderOtherThan = (old) => until(async () => await leader() !== old, 'the stream has a new leader', 60_000);
+    const group = async () => (await hastyManager.streams.info("ORDERS")).cluster;
+    const leader = () => until(async () => (await group()).leader, "the stream has a leader");
+    const waitForLeaderOtherThan = (old) =>
+        until(async () => (await leader()) !== old, "the stream has a new leader", 60_000);
 
     before(async () => {
         cluster = await StorageCluster.start({
             // nats-server takes 30 seconds or more.
-            ofNodes: isReference ? '' : 'lame_duck_duration: "1s"\nlame_duck_grace_period: "0s"',
+            ofNodes: isReference ? "" : 'lame_duck_duration: "1s"\nlame_duck_grace_period: "0s"',
         });
         await cluster.settle();
         const [first, second] = cluster.nodes;
@@ -80,12 +89,12 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
         const manager = await jetstreamManager(await open(first), options);
         // For questions that are repeated: they get lost while a stream has no leader.
         hastyManager = await jetstreamManager(connections[0], { timeout: 2000, checkAPI: false });
-        await manager.streams.add({ name: 'ORDERS', subjects: ['orders.>'], num_replicas: 3 });
+        await manager.streams.add({ name: "ORDERS", subjects: ["orders.>"], num_replicas: 3 });
         const config = { ack_policy: AckPolicy.Explicit, ack_wait: 3 * SECOND_NS };
-        await manager.consumers.add('ORDERS', { durable_name: 'pull', ...config });
-        await manager.consumers.add('ORDERS', { durable_name: 'push', deliver_subject: 'deliver.push', ...config });
-        const pull = await jetstream(await open(first), options).consumers.get('ORDERS', 'pull');
-        const push = await jetstream(await open(second), options).consumers.getPushConsumer('ORDERS', 'push');
+        await manager.consumers.add("ORDERS", { durable_name: "pull", ...config });
+        await manager.consumers.add("ORDERS", { durable_name: "push", deliver_subject: "deliver.push", ...config });
+        const pull = await jetstream(await open(first), options).consumers.get("ORDERS", "pull");
+        const push = await jetstream(await open(second), options).consumers.getPushConsumer("ORDERS", "push");
         // How soon the client notices that its request was lost.
         consumers.pull = receive(await pull.consume({ expires: 2000 }));
         consumers.push = receive(await push.consume());
@@ -107,10 +116,11 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
             await flow();
         };
 
-        it(`natter-node ${i} is drained and replaced`, () => replace((node) => {
-            node.signal(isReference ? 'term' : 'ldm');
-            return node.ended;
-        }));
+        it(`natter-node ${i} is drained and replaced`, () =>
+            replace((node) => {
+                node.signal(isReference ? "term" : "ldm");
+                return node.ended;
+            }));
 
         it(`natter-node ${i} stops and starts again`, () => replace((node) => node.stop()));
 
@@ -120,44 +130,49 @@ describe(`replaced servers, with streams of nats-server 2.${natsServerMinor}`, (
             const { length } = node.log;
             cluster.configuration = `mappings: { "old.${i}": new }`;
             cluster.configureNode(i);
-            node.signal('reload');
-            await until(() => /reload\.done|Reloaded server/.test(node.log.slice(length)), 'the node has reloaded');
+            node.signal("reload");
+            await until(() => /reload\.done|Reloaded server/.test(node.log.slice(length)), "the node has reloaded");
             await flow();
         });
     }
 
-    it('another nats-server leads the stream', async () => {
+    it("another nats-server leads the stream", async () => {
         const old = await leader();
-        await connections[0].request('$JS.API.STREAM.LEADER.STEPDOWN.ORDERS', '', { timeout: TIMEOUT_MS });
+        await connections[0].request("$JS.API.STREAM.LEADER.STEPDOWN.ORDERS", "", { timeout: TIMEOUT_MS });
         await waitForLeaderOtherThan(old);
         await flow();
     });
 
-    it('the nats-server that leads the stream is killed, and starts again', async () => {
+    it("the nats-server that leads the stream is killed, and starts again", async () => {
         const old = await leader();
         const at = cluster.stores.findIndex((store) => store.name === old);
         await cluster.stores[at].kill();
         await waitForLeaderOtherThan(old);
         await flow();
         await cluster.startStore(at);
-        await until(async () => (await group()).replicas.every((one) => one.current), 'the server has all messages');
+        await until(async () => (await group()).replicas.every((one) => one.current), "the server has all messages");
         await flow();
     });
 
-    it('each message is stored once, and consumers have received all', async () => {
+    it("each message is stored once, and consumers have received all", async () => {
         isEnding = true;
         await Promise.all(publishers.map((publisher) => publisher.ended));
         const published = publishers.flatMap((publisher) => publisher.stored);
         const stored = [];
-        const { state } = await until(() => hastyManager.streams.info('ORDERS'), 'the stream tells its size');
+        const { state } = await until(() => hastyManager.streams.info("ORDERS"), "the stream tells its size");
         // A working stream does not mean that the nats-servers can place consumers again: that needs an election of its
         // own. They leave early requests unanswered, also in a cluster without natter.
-        const reader = await until(() => hastyManager.jetstream().consumers.get('ORDERS'), 'a consumer is created', 60_000);
-        for await (const message of await reader.consume())
-            if (stored.push(message.string()) >= state.messages) break;
+        const reader = await until(
+            () => hastyManager.jetstream().consumers.get("ORDERS"),
+            "a consumer is created",
+            60_000,
+        );
+        for await (const message of await reader.consume()) if (stored.push(message.string()) >= state.messages) break;
         assert.deepEqual(stored.sort(), published.sort());
         for (const [name, ids] of Object.entries(consumers))
             await until(() => published.every((id) => ids.has(id)), `the ${name} consumer has received all messages`);
-        console.log(`${published.length} messages in ${publishers.reduce((sum, publisher) => sum + publisher.attempts, 0)} attempts`);
+        console.log(
+            `${published.length} messages in ${publishers.reduce((sum, publisher) => sum + publisher.attempts, 0)} attempts`,
+        );
     });
 });

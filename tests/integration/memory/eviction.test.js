@@ -1,24 +1,24 @@
-'use strict';
+"use strict";
 // At its memory limit, a node closes the connections that hold the memory, and other clients carry on.
 //
 // tests/integration/run gives this test small socket buffers. With large ones, a slow subscriber accepts data so rarely
 // that it can look stalled, and the kernel hides much of a backlog.
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const { assertInTime, pause, startMember, until } = require('../../support/harness');
-const { BACKEND, join, person, pub, say, times } = require('../../support/js/memory.js');
-const { tokenEntry } = require('../../support/js/tokens.js');
-const { Client, natsPublish, payloadOf } = require('./clients.js');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const { assertInTime, pause, startMember, until } = require("../../support/harness");
+const { BACKEND, join, person, pub, say, times } = require("../../support/js/memory.js");
+const { tokenEntry } = require("../../support/js/tokens.js");
+const { Client, natsPublish, payloadOf } = require("./clients.js");
 
 const MB = 1e6;
 const USERS = `authorization { timeout: 45, users: [ { user: backend, password: example } ]
-    tokens: [ ${tokenEntry('permissions { subscribe: feed }').replace('audience: natter,', '')} ] }`;
+    tokens: [ ${tokenEntry("permissions { subscribe: feed }").replace("audience: natter,", "")} ] }`;
 
 // Returns a second node, once it knows that <node> has a subscriber of "feed".
 async function addRemoteNode(t, node) {
     const remote = await startMember(t, USERS, [node.routePort]);
-    await until(async () => JSON.stringify(await remote.page('routez?subs=1')).includes('"feed"'));
+    await until(async () => JSON.stringify(await remote.page("routez?subs=1")).includes('"feed"'));
     return remote;
 }
 
@@ -31,8 +31,8 @@ const BATCH = 100;
 
 // Returns a subscriber of "feed": a backend, or an end user with a WebSocket.
 async function subscribe(node, sid, isBrowser) {
-    const login = JSON.stringify({ verbose: false, ...isBrowser ? person(`u${sid}`) : BACKEND });
-    const client = new Client({ node, protocol: isBrowser ? 'browser' : 'nats', subjects: [], isBackend: true });
+    const login = JSON.stringify({ verbose: false, ...(isBrowser ? person(`u${sid}`) : BACKEND) });
+    const client = new Client({ node, protocol: isBrowser ? "browser" : "nats", subjects: [], isBackend: true });
     client.connect(`CONNECT ${login}\r\nSUB feed ${sid}\r\nPING\r\n`);
     await until(() => client.isSubscribed);
     return client;
@@ -43,10 +43,10 @@ async function subscribe(node, sid, isBrowser) {
 async function publishFeed(publisher, fast) {
     const begin = Date.now();
     for (let sent = 0; sent < MESSAGES && !publisher.destroyed; sent += BATCH) {
-        const waitMs = begin + 1000 * sent * MESSAGE_BYTES / FEED_BYTES_PER_SEC - Date.now();
+        const waitMs = begin + (1000 * sent * MESSAGE_BYTES) / FEED_BYTES_PER_SEC - Date.now();
         if (waitMs > 0) await pause(waitMs);
         while (sent - fast.received > 5 * BATCH && !fast.isClosed) await pause(1);
-        const text = times(BATCH, (i) => natsPublish('feed', payloadOf(sent + i, MESSAGE_BYTES))).join('');
+        const text = times(BATCH, (i) => natsPublish("feed", payloadOf(sent + i, MESSAGE_BYTES))).join("");
         await new Promise((resolve) => publisher.write(text, resolve));
     }
 }
@@ -66,41 +66,53 @@ async function feedOutrunsSlowSubscribers(t, { hasRoute = false, hasBrowsers = f
     const slowCount = () => Math.max(...slow.map(({ received }) => received));
     const begin = Date.now();
     publishFeed(publisher, fast);
-    await until(() => fast.received === MESSAGES || fast.isClosed || slowCount() > MESSAGES / 4, 'the feed ends', 120_000);
+    await until(
+        () => fast.received === MESSAGES || fast.isClosed || slowCount() > MESSAGES / 4,
+        "the feed ends",
+        120_000,
+    );
     const tookMs = Date.now() - begin;
-    t.diagnostic(`the fast subscriber got ${(fast.received * MESSAGE_BYTES / 1000 / tookMs).toFixed(1)} MB/s in ${tookMs} ms`);
+    t.diagnostic(
+        `the fast subscriber got ${((fast.received * MESSAGE_BYTES) / 1000 / tookMs).toFixed(1)} MB/s in ${tookMs} ms`,
+    );
     assert.deepEqual([fast.received, fast.misplaced, fast.isClosed], [MESSAGES, 0, false], node.log);
     assert.match(node.log, /memory.closed kind=client/);
     assert.doesNotMatch(node.log + source.log, /memory.closed kind=route|cluster.left/);
     assertInTime(tookMs, 12_500);
 }
 
-it('keeps a feed fast beside slow subscribers', (t) => feedOutrunsSlowSubscribers(t, {}));
+it("keeps a feed fast beside slow subscribers", (t) => feedOutrunsSlowSubscribers(t, {}));
 
-it('keeps a feed from a route fast beside slow subscribers', (t) => feedOutrunsSlowSubscribers(t, { hasRoute: true }));
+it("keeps a feed from a route fast beside slow subscribers", (t) => feedOutrunsSlowSubscribers(t, { hasRoute: true }));
 
-it('keeps a feed fast beside slow browsers', (t) => feedOutrunsSlowSubscribers(t, { hasBrowsers: true }));
+it("keeps a feed fast beside slow browsers", (t) => feedOutrunsSlowSubscribers(t, { hasBrowsers: true }));
 
 // --- an end user with many connections
 
-it('closes the 50 stalled connections of an end user, but no route and no backend with a larger backlog', async (t) => {
+it("closes the 50 stalled connections of an end user, but no route and no backend with a larger backlog", async (t) => {
     const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m"\n${USERS}`);
-    const connections = async () => (await node.page('connz')).connections;
-    const backend = (await join(node, { ...BACKEND, name: 'late' }, 'SUB orders 1\r\n')).pause();
-    const eve = await Promise.all(times(50, async (i) => (await join(node, { ...person('eve'), name: 'eve' }, `SUB feed ${i}\r\n`)).pause()));
+    const connections = async () => (await node.page("connz")).connections;
+    const backend = (await join(node, { ...BACKEND, name: "late" }, "SUB orders 1\r\n")).pause();
+    const eve = await Promise.all(
+        times(50, async (i) => (await join(node, { ...person("eve"), name: "eve" }, `SUB feed ${i}\r\n`)).pause()),
+    );
     t.after(() => eve.forEach((socket) => socket.destroy()));
     const remote = await addRemoteNode(t, node);
     const publisher = await join(remote);
 
     // When the memory is full, each connection of the end user accounts for about 1 MB.
-    while ((await connections()).find(({ name }) => name === 'late').pending_bytes < 5 * MB)
-        await say(publisher, pub('orders', 1000).repeat(500));
-    await until(async () => await say(publisher, pub('feed', 1000).repeat(200))
-        && (await connections()).filter(({ name }) => name === 'eve').length <= 10, 'most connections of the end user are closed');
+    while ((await connections()).find(({ name }) => name === "late").pending_bytes < 5 * MB)
+        await say(publisher, pub("orders", 1000).repeat(500));
+    await until(
+        async () =>
+            (await say(publisher, pub("feed", 1000).repeat(200))) &&
+            (await connections()).filter(({ name }) => name === "eve").length <= 10,
+        "most connections of the end user are closed",
+    );
 
     assert.match(node.log, /memory.closed.*name="eve"/);
     assert.doesNotMatch(node.log + remote.log, /memory.closed(?!.*name="eve")|cluster.left/);
-    await say(publisher, 'PUB orders 3\r\nend\r\n');
+    await say(publisher, "PUB orders 3\r\nend\r\n");
     backend.resume();
-    await until(() => backend.tail.includes('end'), 'the backend gets its last message');
+    await until(() => backend.tail.includes("end"), "the backend gets its last message");
 });

@@ -1,33 +1,38 @@
-'use strict';
+"use strict";
 // A backlog costs memory per message, and not per subscriber.
 //
 // tests/integration/run gives this test small socket buffers, because the kernel would otherwise hide much of a
 // backlog. A node with a fixed number of shards spreads new connections evenly, so every shard has readers.
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const { startMember, until } = require('../../support/harness');
-const { join, pub, say, times } = require('../../support/js/memory.js');
-const mqtt = require('../../support/js/mqtt.js');
-const { Client, natsPublish, payloadOf } = require('./clients.js');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { startMember, until } = require("../../support/harness");
+const { join, pub, say, times } = require("../../support/js/memory.js");
+const mqtt = require("../../support/js/mqtt.js");
+const { Client, natsPublish, payloadOf } = require("./clients.js");
 
 const MIB = 2 ** 20;
 const SHARDS = Number(process.env.NATTER_SHARDS ?? 1);
 const PATIENT = 'write_deadline: "10m", ping_interval: "10m", authorization { timeout: 45 }';
 
-const peakMib = (node) => fs.readFileSync(`/proc/${node.pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1] / 1024;
-const numbered = (count, size) => times(count, (i) => natsPublish('feed', payloadOf(i, size))).join('');
+const peakMib = (node) => fs.readFileSync(`/proc/${node.pid}/status`, "utf8").match(/VmHWM:\s*(\d+)/)[1] / 1024;
+const numbered = (count, size) => times(count, (i) => natsPublish("feed", payloadOf(i, size))).join("");
 
 // Each of these connects a reader of "feed" with the sid or subscription id <id>.
 const connect = (node, protocol, hello) => new Client({ node, protocol, subjects: [], isBackend: true }).connect(hello);
-const natsHello = (id, group = '') => `CONNECT {"verbose":false}\r\nSUB feed ${group} ${id}\r\nPING\r\n`;
-const natsReader = (node, id) => connect(node, 'nats', natsHello(id));
-const queueMember = (node, id) => connect(node, 'nats', natsHello(id, `g${id}`));
-const webSocketReader = (node, id) => connect(node, 'browser', natsHello(id));
-const historyReader = (node, id) => new Client({ node, protocol: 'browser', subjects: ['feed'], isBackend: true, firstSid: id }).connect();
+const natsHello = (id, group = "") => `CONNECT {"verbose":false}\r\nSUB feed ${group} ${id}\r\nPING\r\n`;
+const natsReader = (node, id) => connect(node, "nats", natsHello(id));
+const queueMember = (node, id) => connect(node, "nats", natsHello(id, `g${id}`));
+const webSocketReader = (node, id) => connect(node, "browser", natsHello(id));
+const historyReader = (node, id) =>
+    new Client({ node, protocol: "browser", subjects: ["feed"], isBackend: true, firstSid: id }).connect();
 const mqttReader = (node, id) =>
-    connect(node, 'mqtt', mqtt.encode.connect({ level: 5 }) + mqtt.encode.subscribe('feed', { level: 5, subscriptionId: id }));
+    connect(
+        node,
+        "mqtt",
+        mqtt.encode.connect({ level: 5 }) + mqtt.encode.subscribe("feed", { level: 5, subscriptionId: id }),
+    );
 
 // Calls <open> with the ids 1 to <count>, and returns the readers once they are subscribed.
 async function addReaders(t, node, count, open) {
@@ -36,15 +41,16 @@ async function addReaders(t, node, count, open) {
     while (readers.length < count) {
         const added = times(Math.min(250, count - readers.length), (i) => open(node, readers.length + i + 1));
         readers.push(...added);
-        await until(() => added.every((reader) => reader.isSubscribed), 'the readers are subscribed');
+        await until(() => added.every((reader) => reader.isSubscribed), "the readers are subscribed");
     }
     return readers;
 }
 
-const untilFeedIsKnown = (node) => until(async () => JSON.stringify(await node.page('routez?subs=1')).includes('"feed"'));
+const untilFeedIsKnown = (node) =>
+    until(async () => JSON.stringify(await node.page("routez?subs=1")).includes('"feed"'));
 
 // Returns a second node, once it knows that <node> has a subscriber of "feed".
-async function addRemoteNode(t, node, options = '') {
+async function addRemoteNode(t, node, options = "") {
     const remote = await startMember(t, `${options}\n${PATIENT}`, [node.routePort]);
     await untilFeedIsKnown(remote);
     return remote;
@@ -53,7 +59,10 @@ async function addRemoteNode(t, node, options = '') {
 // --- bursts
 
 // Publishes <messages> of <size> bytes at once, and checks that every reader gets all of them in order.
-async function burstReachesAll(t, { limitMib, rules = '', count, open = natsReader, bytesPerSec = Infinity, hasRoute, messages, size }) {
+async function burstReachesAll(
+    t,
+    { limitMib, rules = "", count, open = natsReader, bytesPerSec = Infinity, hasRoute, messages, size },
+) {
     const node = await startMember(t, `max_memory: ${limitMib}mb\n${rules}\n${PATIENT}`);
     const readers = await addReaders(t, node, count, open);
     const publisher = await join(hasRoute ? await addRemoteNode(t, node, rules) : node);
@@ -61,7 +70,11 @@ async function burstReachesAll(t, { limitMib, rules = '', count, open = natsRead
     readers.forEach((reader) => reader.readAt(bytesPerSec));
 
     const isPublished = await say(publisher, numbered(messages, size));
-    await until(() => !isPublished || readers.every((reader) => reader.received >= messages || reader.isClosed), 'the burst ends', 120_000);
+    await until(
+        () => !isPublished || readers.every((reader) => reader.received >= messages || reader.isClosed),
+        "the burst ends",
+        120_000,
+    );
     const closed = readers.filter((reader) => reader.isClosed).length;
     const report = `${closed} of ${count} readers closed; memory grew from ${idleMib.toFixed(0)} to ${peakMib(node).toFixed(0)} MiB`;
     t.diagnostic(report);
@@ -75,51 +88,68 @@ async function burstReachesAll(t, { limitMib, rules = '', count, open = natsRead
 // A copy for each reader would take 140 MB.
 const FROM_ROUTE = { limitMib: 32, count: 1200, hasRoute: true, messages: 1000, size: 100 };
 
-it('delivers a burst from another node to 1,200 sids', (t) => burstReachesAll(t, FROM_ROUTE));
+it("delivers a burst from another node to 1,200 sids", (t) => burstReachesAll(t, FROM_ROUTE));
 
-it('delivers a burst to 1,200 sids over WebSocket', (t) => burstReachesAll(t, { ...FROM_ROUTE, open: webSocketReader }));
+it("delivers a burst to 1,200 sids over WebSocket", (t) =>
+    burstReachesAll(t, { ...FROM_ROUTE, open: webSocketReader }));
 
-it('delivers a burst to 1,200 queue groups', (t) => burstReachesAll(t, { ...FROM_ROUTE, open: queueMember }));
+it("delivers a burst to 1,200 queue groups", (t) => burstReachesAll(t, { ...FROM_ROUTE, open: queueMember }));
 
-it('delivers a burst on a stored subject to 1,200 sids', (t) => burstReachesAll(t, { ...FROM_ROUTE, rules: 'last_value: [feed]' }));
+it("delivers a burst on a stored subject to 1,200 sids", (t) =>
+    burstReachesAll(t, { ...FROM_ROUTE, rules: "last_value: [feed]" }));
 
-it('delivers a burst to 1,200 history readers', (t) =>
-    burstReachesAll(t, { ...FROM_ROUTE, rules: 'last_value: [ { subject: feed, history: 1000 } ]', open: historyReader }));
+it("delivers a burst to 1,200 history readers", (t) =>
+    burstReachesAll(t, {
+        ...FROM_ROUTE,
+        rules: "last_value: [ { subject: feed, history: 1000 } ]",
+        open: historyReader,
+    }));
 
-it('delivers short messages to 8,000 sids', (t) => burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
+it("delivers short messages to 8,000 sids", (t) =>
+    burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
 
-it('delivers long messages to 8,000 MQTT subscription ids', (t) =>
+it("delivers long messages to 8,000 MQTT subscription ids", (t) =>
     burstReachesAll(t, { limitMib: 96, count: 8000, open: mqttReader, messages: 10, size: 4000 }));
 
 // Each shard has its own copy of the 16 MB, so four of them would fill 64 MiB if the readers got no CPU time.
-it('delivers a large burst from another node to ten sids', (t) =>
-    burstReachesAll(t, { limitMib: process.env.NATTER_SHARDS === '4' ? 96 : 64, count: 10, bytesPerSec: 20e6, hasRoute: true, messages: 16_000, size: 1000 }));
+it("delivers a large burst from another node to ten sids", (t) =>
+    burstReachesAll(t, {
+        limitMib: process.env.NATTER_SHARDS === "4" ? 96 : 64,
+        count: 10,
+        bytesPerSec: 20e6,
+        hasRoute: true,
+        messages: 16_000,
+        size: 1000,
+    }));
 
 // Each subscription id needs its own copy of a short message, so the node may close clients. Its container would have
 // a third more than max_memory. With several shards, most readers get the burst from another shard.
-it('keeps to its limit when short messages go to thousands of stalled MQTT subscription ids', async (t) => {
+it("keeps to its limit when short messages go to thousands of stalled MQTT subscription ids", async (t) => {
     const node = await startMember(t, `max_memory: 48mb\n${PATIENT}`);
     const readers = await addReaders(t, node, 4000, mqttReader);
     readers.forEach((reader) => reader.readAt(0));
     const isPublished = await say(await join(node), numbered(1000, 200));
-    await node.logs('memory.closed');
-    await node.page('connz'); // every shard answers, so none is still within the delivery that filled the memory
-    t.diagnostic(`at most ${peakMib(node).toFixed(0)} MiB; the publisher is ${isPublished ? 'still connected' : 'closed'}`);
-    assert.ok(peakMib(node) < 4 / 3 * 48, `${peakMib(node)} MiB`);
+    await node.logs("memory.closed");
+    await node.page("connz"); // every shard answers, so none is still within the delivery that filled the memory
+    t.diagnostic(
+        `at most ${peakMib(node).toFixed(0)} MiB; the publisher is ${isPublished ? "still connected" : "closed"}`,
+    );
+    assert.ok(peakMib(node) < (4 / 3) * 48, `${peakMib(node)} MiB`);
 });
 
 // --- backlogs
 
 // The node handles each message alone, because the publisher waits for its PONG.
-it('keeps one copy of single messages for 500 paused readers with the same sid', async (t) => {
+it("keeps one copy of single messages for 500 paused readers with the same sid", async (t) => {
     const node = await startMember(t, PATIENT);
     const readers = await addReaders(t, node, 500, () => natsReader(node, 1));
     const publisher = await join(node);
     const idleMib = peakMib(node);
     readers.forEach((reader) => reader.readAt(0));
-    for (let i = 0; i < 4000; i++) assert.ok(await say(publisher, natsPublish('feed', payloadOf(i, 100))));
-    const backlogs = async () => (await node.page('connz')).connections.filter((c) => c.out_msgs === 4000 && c.pending_bytes > 300_000);
-    await until(async () => (await backlogs()).length === 500, 'the node holds most of the messages');
+    for (let i = 0; i < 4000; i++) assert.ok(await say(publisher, natsPublish("feed", payloadOf(i, 100))));
+    const backlogs = async () =>
+        (await node.page("connz")).connections.filter((c) => c.out_msgs === 4000 && c.pending_bytes > 300_000);
+    await until(async () => (await backlogs()).length === 500, "the node holds most of the messages");
 
     readers.forEach((reader) => reader.readAt(Infinity));
     await until(() => readers.every((reader) => reader.received === 4000 && reader.misplaced === 0));
@@ -131,16 +161,16 @@ it('keeps one copy of single messages for 500 paused readers with the same sid',
 // Each of these returns a function that tells the size of the backlog of a stalled subscriber of "feed".
 const STALLED = {
     async client(t, node) {
-        const reader = (await join(node, { name: 'stalled' }, 'SUB feed 1\r\n')).pause();
+        const reader = (await join(node, { name: "stalled" }, "SUB feed 1\r\n")).pause();
         t.after(() => reader.destroy());
-        return async () => (await node.page('connz')).connections.find(({ name }) => name === 'stalled').pending_bytes;
+        return async () => (await node.page("connz")).connections.find(({ name }) => name === "stalled").pending_bytes;
     },
     async route(t, node) {
         const remote = await startMember(t, PATIENT, [node.routePort]);
-        await join(remote, {}, 'SUB feed 1\r\n');
+        await join(remote, {}, "SUB feed 1\r\n");
         await untilFeedIsKnown(node);
-        remote.signal('SIGSTOP');
-        return async () => (await node.page('routez')).routes[0].pending_size;
+        remote.signal("SIGSTOP");
+        return async () => (await node.page("routez")).routes[0].pending_size;
     },
 };
 
@@ -150,21 +180,25 @@ async function backlogStaysCompact(t, stall, { text, subject, others }) {
     const backlogBytes = await stall(t, node);
     const clients = await Promise.all(times(others, (i) => join(node, {}, `SUB ${subject} ${i + 2}\r\n`)));
     const idleMib = peakMib(node);
-    while (await backlogBytes() < 6 * MIB) {
+    while ((await backlogBytes()) < 6 * MIB) {
         for (let i = 0; i < 50; i++) {
             assert.ok(await say(clients[0], text));
             await Promise.all(clients.slice(1).map((client) => say(client)));
         }
     }
-    const ratio = (peakMib(node) - idleMib) * MIB / await backlogBytes();
+    const ratio = ((peakMib(node) - idleMib) * MIB) / (await backlogBytes());
     t.diagnostic(`the backlog takes ${ratio.toFixed(2)} times its size`);
     assert.ok(ratio < 2.2, `${ratio} times its size`);
 }
 
 for (const [kind, stall] of Object.entries(STALLED)) {
     it(`needs at most about twice the size of a ${kind}'s backlog beside faster subscribers`, (t) =>
-        backlogStaysCompact(t, stall, { text: pub('feed', 4000).repeat(5), subject: 'feed', others: 5 * SHARDS }));
+        backlogStaysCompact(t, stall, { text: pub("feed", 4000).repeat(5), subject: "feed", others: 5 * SHARDS }));
 
     it(`needs at most about twice the size of a ${kind}'s backlog beside larger messages for others`, (t) =>
-        backlogStaysCompact(t, stall, { text: (pub('feed', 4100) + pub('other', 20_000)).repeat(10), subject: 'other', others: 1 }));
+        backlogStaysCompact(t, stall, {
+            text: (pub("feed", 4100) + pub("other", 20_000)).repeat(10),
+            subject: "other",
+            others: 1,
+        }));
 }

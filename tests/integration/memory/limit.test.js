@@ -1,33 +1,46 @@
-'use strict';
+"use strict";
 // A node keeps working when connections, stored messages, stalled clients or a leak fill its memory.
 
-const { it } = require('node:test');
-const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const { assertInTime, dial, programs, startMember, until, withCluster } = require('../../support/harness');
-const { BACKEND, GUIDE, condition, fill, join, notify, person, pub, say, times, tokenOfPerson } = require('../../support/js/memory.js');
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { assertInTime, dial, programs, startMember, until, withCluster } = require("../../support/harness");
+const {
+    BACKEND,
+    GUIDE,
+    condition,
+    fill,
+    join,
+    notify,
+    person,
+    pub,
+    say,
+    times,
+    tokenOfPerson,
+} = require("../../support/js/memory.js");
 
 const MIB = 2 ** 20;
 const RECOVERY_MS = 10_000;
-const AS_BACKEND = { authorization: `Basic ${btoa('backend:example')}` };
+const AS_BACKEND = { authorization: `Basic ${btoa("backend:example")}` };
 
-const web = (node, path, options) => fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, { headers: AS_BACKEND, ...options });
-const peakBytes = (node) => 1024 * fs.readFileSync(`/proc/${node.pid}/status`, 'utf8').match(/VmHWM:\s*(\d+)/)[1];
+const web = (node, path, options) =>
+    fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, { headers: AS_BACKEND, ...options });
+const peakBytes = (node) => 1024 * fs.readFileSync(`/proc/${node.pid}/status`, "utf8").match(/VmHWM:\s*(\d+)/)[1];
 const closeAll = (sockets) => sockets.forEach((socket) => socket.resetAndDestroy());
 
 async function post(node, subject, body) {
-    const response = await web(node, `publish/${subject}`, { method: 'POST', body });
+    const response = await web(node, `publish/${subject}`, { method: "POST", body });
     assert.ok(response.ok, await response.text());
 }
 
 // Returns the median time in which a client gets its own message back. Fails if the node pauses that client.
 async function roundTripMs(node, socket) {
-    const pauses = async () => (await node.page('varz')).stalled_clients;
+    const pauses = async () => (await node.page("varz")).stalled_clients;
     const [before, took] = [await pauses(), []];
-    await say(socket, 'SUB echo echo\r\n');
-    for (const end = Date.now() + 1000; Date.now() < end;) {
+    await say(socket, "SUB echo echo\r\n");
+    for (const end = Date.now() + 1000; Date.now() < end; ) {
         const begin = performance.now();
-        assert.ok(await say(socket, pub('echo', 16)));
+        assert.ok(await say(socket, pub("echo", 16)));
         took.push(performance.now() - begin);
     }
     assert.equal(await pauses(), before, `pauses in ${took.length} round trips`);
@@ -39,14 +52,22 @@ async function recovers(node) {
     await until(async () => {
         const { memory_full: isFull, memory_used: used, memory_limit: limit } = await condition(node);
         return !isFull && used < 0.85 * limit;
-    }, 'the node has room again');
+    }, "the node has room again");
     assertInTime(Date.now() - begin, RECOVERY_MS);
 }
 
 async function addNode(t, nodes, options) {
-    nodes.push(await startMember(t, options, nodes.map(({ routePort }) => routePort)));
+    nodes.push(
+        await startMember(
+            t,
+            options,
+            nodes.map(({ routePort }) => routePort),
+        ),
+    );
     for (const node of nodes)
-        await until(async () => (await node.page('routez')).num_routes === nodes.length - 1 && (await node.fetch('readyz')).ok);
+        await until(
+            async () => (await node.page("routez")).num_routes === nodes.length - 1 && (await node.fetch("readyz")).ok,
+        );
 }
 
 async function threeNodes(t, options) {
@@ -57,86 +78,108 @@ async function threeNodes(t, options) {
 
 // --- ordinary connections
 
-it('serves its clients at full speed when idle ones fill it, and sends new ones elsewhere', withCluster(async (cluster, t) => {
-    const daemon = await cluster.daemon();
-    const node = await cluster.node({ name: 'full', zone: 'near', config: ({ httpPort }) => `max_memory: 16mb, http: "127.0.0.1:${httpPort}"` });
-    await cluster.node({ name: 'roomy' });
-    await until(async () => (await daemon.readyNodes()).length === 2);
-    const choice = async () => (await daemon.json('/connect?zone=near')).nodes[0].name;
-    assert.equal(await choice(), 'full');
-    const client = await join(node);
-    const freshMs = await roundTripMs(node, client);
+it(
+    "serves its clients at full speed when idle ones fill it, and sends new ones elsewhere",
+    withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        const node = await cluster.node({
+            name: "full",
+            zone: "near",
+            config: ({ httpPort }) => `max_memory: 16mb, http: "127.0.0.1:${httpPort}"`,
+        });
+        await cluster.node({ name: "roomy" });
+        await until(async () => (await daemon.readyNodes()).length === 2);
+        const choice = async () => (await daemon.json("/connect?zone=near")).nodes[0].name;
+        assert.equal(await choice(), "full");
+        const client = await join(node);
+        const freshMs = await roundTripMs(node, client);
 
-    const crowd = await fill(() => join(node));
-    const fullMs = await roundTripMs(node, client);
-    t.diagnostic(`${crowd.length} clients; a round trip took ${freshMs} ms before, and takes ${fullMs} ms`);
-    assertInTime(fullMs, 1);
-    assert.ok(crowd.length > 2000 && peakBytes(node) < 16 * MIB, `${crowd.length} clients, ${peakBytes(node)} bytes`);
-    assert.ok((await node.fetch('readyz')).ok);
-    assert.match(await node.metrics(), /^natter_memory_refused_clients_total [1-9].*^natter_memory_full 1/ms);
-    await until(async () => /add nodes or memory/.test((await daemon.get('/problems')).body));
-    assert.equal(await choice(), 'roomy');
-    assert.ok(crowd.every((socket) => !socket.destroyed));
+        const crowd = await fill(() => join(node));
+        const fullMs = await roundTripMs(node, client);
+        t.diagnostic(`${crowd.length} clients; a round trip took ${freshMs} ms before, and takes ${fullMs} ms`);
+        assertInTime(fullMs, 1);
+        assert.ok(
+            crowd.length > 2000 && peakBytes(node) < 16 * MIB,
+            `${crowd.length} clients, ${peakBytes(node)} bytes`,
+        );
+        assert.ok((await node.fetch("readyz")).ok);
+        assert.match(await node.metrics(), /^natter_memory_refused_clients_total [1-9].*^natter_memory_full 1/ms);
+        await until(async () => /add nodes or memory/.test((await daemon.get("/problems")).body));
+        assert.equal(await choice(), "roomy");
+        assert.ok(crowd.every((socket) => !socket.destroyed));
 
-    closeAll(crowd.filter((_, i) => i % 2 === 0)); // leaves holes in the heap, but hardly a free page
-    const begin = Date.now();
-    await until(async () => !(await condition(node)).memory_full);
-    assertInTime(Date.now() - begin, RECOVERY_MS);
-    const next = await fill(() => join(node));
-    assert.ok(next.length > crowd.length / 5, `only ${next.length} new clients`);
-    closeAll([...crowd, ...next].filter((socket) => !socket.destroyed));
-}));
+        closeAll(crowd.filter((_, i) => i % 2 === 0)); // leaves holes in the heap, but hardly a free page
+        const begin = Date.now();
+        await until(async () => !(await condition(node)).memory_full);
+        assertInTime(Date.now() - begin, RECOVERY_MS);
+        const next = await fill(() => join(node));
+        assert.ok(next.length > crowd.length / 5, `only ${next.length} new clients`);
+        closeAll([...crowd, ...next].filter((socket) => !socket.destroyed));
+    }),
+);
 
-it('counts as full while it is out of file descriptors', withCluster(async (cluster, t) => {
-    const files = 200;
-    const daemon = await cluster.daemon();
-    const config = ({ httpPort }) => `http: "127.0.0.1:${httpPort}"`;
-    const node = await cluster.node({ name: 'full', zone: 'near', config });
-    await node.stop();
-    node.program = 'prlimit';
-    await node.start([`--nofile=${files}`, programs.node, ...node.args]).isUp();
-    await cluster.node({ name: 'roomy' });
-    await until(async () => (await daemon.readyNodes()).length === 2);
-    const choice = async () => (await daemon.json('/connect?zone=near')).nodes[0].name;
-    const problems = async () => (await daemon.get('/problems')).body;
-    assert.equal(await choice(), 'full');
+it(
+    "counts as full while it is out of file descriptors",
+    withCluster(async (cluster, t) => {
+        const files = 200;
+        const daemon = await cluster.daemon();
+        const config = ({ httpPort }) => `http: "127.0.0.1:${httpPort}"`;
+        const node = await cluster.node({ name: "full", zone: "near", config });
+        await node.stop();
+        node.program = "prlimit";
+        await node.start([`--nofile=${files}`, programs.node, ...node.args]).isUp();
+        await cluster.node({ name: "roomy" });
+        await until(async () => (await daemon.readyNodes()).length === 2);
+        const choice = async () => (await daemon.json("/connect?zone=near")).nodes[0].name;
+        const problems = async () => (await daemon.get("/problems")).body;
+        assert.equal(await choice(), "full");
 
-    const clients = [];
-    const closeClients = () => clients.forEach((client) => client.destroy());
-    t.after(closeClients);
-    await until(async () => {
-        clients.push(dial(node.port).on('error', () => {}).resume());
-        clients.at(-1).write('CONNECT {"verbose":false}\r\n');
-        return clients.length > files && /out of file descriptors/.test(await problems());
-    }, 'the daemon reports the problem');
-    assert.doesNotMatch(await problems(), /memory/);
-    assert.match(await node.metrics(), /^natter_problem\{kind="open_files"\} 1/m);
-    assert.equal(await choice(), 'roomy');
+        const clients = [];
+        const closeClients = () => clients.forEach((client) => client.destroy());
+        t.after(closeClients);
+        await until(async () => {
+            clients.push(
+                dial(node.port)
+                    .on("error", () => {})
+                    .resume(),
+            );
+            clients.at(-1).write('CONNECT {"verbose":false}\r\n');
+            return clients.length > files && /out of file descriptors/.test(await problems());
+        }, "the daemon reports the problem");
+        assert.doesNotMatch(await problems(), /memory/);
+        assert.match(await node.metrics(), /^natter_problem\{kind="open_files"\} 1/m);
+        assert.equal(await choice(), "roomy");
 
-    closeClients();
-    await until(async () => await choice() === 'full');
-    assert.doesNotMatch(await problems(), /file descriptors/);
-}));
+        closeClients();
+        await until(async () => (await choice()) === "full");
+        assert.doesNotMatch(await problems(), /file descriptors/);
+    }),
+);
 
-it('refuses end users first, then backends, but no operator, node or request', async (t) => {
+it("refuses end users first, then backends, but no operator, node or request", async (t) => {
     const options = `${GUIDE}\naccounts { SYS { users: [ { user: operator, password: example } ] } }, system_account: SYS`;
     const node = await startMember(t, `max_memory: 32mb\n${options}`);
     const people = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
     const backends = await fill(() => join(node));
     assert.ok(people.length > 1000 && backends.length > 100, `${people.length} people, ${backends.length} backends`);
 
-    assert.match((await join(node, person('late'))).tail, /-ERR 'maximum connections exceeded'/);
-    const headers = { authorization: `Bearer ${tokenOfPerson('late')}` };
-    assert.equal((await web(node, 'subscribe?subject=stock.*', { headers })).status, 503);
-    const stream = await web(node, 'subscribe?subject=stock.*', { headers: { ...headers, accept: 'text/event-stream' } });
+    assert.match((await join(node, person("late"))).tail, /-ERR 'maximum connections exceeded'/);
+    const headers = { authorization: `Bearer ${tokenOfPerson("late")}` };
+    assert.equal((await web(node, "subscribe?subject=stock.*", { headers })).status, 503);
+    const stream = await web(node, "subscribe?subject=stock.*", {
+        headers: { ...headers, accept: "text/event-stream" },
+    });
     assert.equal(stream.status, 200);
     assert.match(await stream.text(), /^retry: \d+/m);
 
-    assert.ok((await join(node, { user: 'operator', pass: 'example' })).isIn);
+    assert.ok((await join(node, { user: "operator", pass: "example" })).isIn);
     await addNode(t, [node], options);
-    await post(node, 'user.u0.news', 'hello');
-    await until(() => people[0].tail.includes('hello'));
-    assert.ok(await say(people[0], `CONNECT ${JSON.stringify({ verbose: false, ...person('u0') })}\r\n`), 'a new token');
+    await post(node, "user.u0.news", "hello");
+    await until(() => people[0].tail.includes("hello"));
+    assert.ok(
+        await say(people[0], `CONNECT ${JSON.stringify({ verbose: false, ...person("u0") })}\r\n`),
+        "a new token",
+    );
 
     await notify(backends[0], 100_000, 200, people.length); // the store still has its room
     const { last_values: store } = await condition(node);
@@ -147,20 +190,21 @@ it('refuses end users first, then backends, but no operator, node or request', a
 
 // --- the store
 
-it('accepts large messages and new end users when small messages have filled its store', async (t) => {
+it("accepts large messages and new end users when small messages have filled its store", async (t) => {
     const node = await startMember(t, `max_memory: 384mb\n${GUIDE}`);
     const backends = await Promise.all(times(4, () => join(node)));
     // The messages of rooms stay longer, and so cut the memory of evicted notifications into small holes.
     const subject = (i) => (i % 20 === 0 ? `room.${i % 4999}.ann` : `user.u${i % 19_997}.news`);
-    for (let sent = 0; sent < 700_000; sent += 1000) await say(backends[0], times(1000, (i) => pub(subject(sent + i), 200)).join(''));
+    for (let sent = 0; sent < 700_000; sent += 1000)
+        await say(backends[0], times(1000, (i) => pub(subject(sent + i), 200)).join(""));
     assert.ok((await condition(node)).last_values.evicted > 0);
     for (const backend of backends.reverse()) {
         await notify(backend, 10_000, 8000, 19_997);
-        await post(node, 'room.7.ann', 'x'.repeat(8000));
+        await post(node, "room.7.ann", "x".repeat(8000));
     }
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; a round trip takes ${await roundTripMs(node, backends[0])} ms`);
     assert.equal((await condition(node)).last_values.refused, 0);
-    assert.ok((await join(node, person('ann'))).isIn);
+    assert.ok((await join(node, person("ann"))).isIn);
     assert.doesNotMatch(node.log, /memory\.(pressure|full)/);
 });
 
@@ -170,17 +214,18 @@ async function stall(node, subject) {
     return (await join(node, BACKEND, `SUB ${subject} 1\r\n`)).pause();
 }
 
-it('keeps all confirmed messages at a node whose subscribers stall, and hands them on', async (t) => {
+it("keeps all confirmed messages at a node whose subscribers stall, and hands them on", async (t) => {
     const options = `max_memory: 64mb, write_deadline: "10m"\n${GUIDE}`;
     const [short, ...others] = await threeNodes(t, options);
-    const history = async (node) => (await (await web(node, 'subscribe?subject=room.7.>&until=now')).text()).match(/(?<=number )\d+/g);
+    const history = async (node) =>
+        (await (await web(node, "subscribe?subject=room.7.>&until=now")).text()).match(/(?<=number )\d+/g);
     await notify(await join(others[0]), 40_000, 200, 1000);
     const stalled = await Promise.all(times(8, (i) => stall(short, `flood.${i}`)));
     const publisher = await join(short);
     const confirmed = [];
-    while (!short.log.includes('memory.closed')) {
-        await say(publisher, times(8, (i) => pub(`flood.${i}`, 30_000)).join(''));
-        await post(others[0], 'room.7.ann', `number ${confirmed.length}`);
+    while (!short.log.includes("memory.closed")) {
+        await say(publisher, times(8, (i) => pub(`flood.${i}`, 30_000)).join(""));
+        await post(others[0], "room.7.ann", `number ${confirmed.length}`);
         confirmed.push(String(confirmed.length));
     }
     t.diagnostic(`${confirmed.length} confirmed messages`);
@@ -196,12 +241,12 @@ it('keeps all confirmed messages at a node whose subscribers stall, and hands th
     assert.deepEqual(await history(nodes[1]), confirmed);
 });
 
-it('closes a stalled client when a reload lowers the limit, although nobody publishes any more', async (t) => {
+it("closes a stalled client when a reload lowers the limit, although nobody publishes any more", async (t) => {
     const node = await startMember(t, 'max_memory: 64mb, write_deadline: "10m"');
-    const [, publisher] = [await stall(node, 'flood'), await join(node)];
-    while (!node.log.includes('slow_publishers')) await say(publisher, pub('flood', 100_000));
+    const [, publisher] = [await stall(node, "flood"), await join(node)];
+    while (!node.log.includes("slow_publishers")) await say(publisher, pub("flood", 100_000));
     await node.reloadAndWait('max_memory: 48mb, write_deadline: "10m"');
-    await node.logs('memory.closed');
+    await node.logs("memory.closed");
     await recovers(node);
     await roundTripMs(node, publisher);
 });
@@ -209,47 +254,52 @@ it('closes a stalled client when a reload lowers the limit, although nobody publ
 // The node's container would have a third more than max_memory.
 function assertInContainer(t, node) {
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB`);
-    assert.ok(peakBytes(node) < 4 / 3 * 192 * MIB, `${peakBytes(node) / MIB} MiB`);
+    assert.ok(peakBytes(node) < (4 / 3) * 192 * MIB, `${peakBytes(node) / MIB} MiB`);
 }
 
 // Each stalled client has its own subject, so the clients cannot share their backlogs.
 async function staysInContainer(t, { size, reloads, hasGroups }) {
     const node = await startMember(t, 'max_memory: 192mb, write_deadline: "10m"');
-    const stalled = await Promise.all(times(20, (i) => stall(node, `flood.${i}${hasGroups ? ' group' : ''}`)));
-    const reloader = reloads && setInterval(() => node.signal('SIGHUP'), 10);
+    const stalled = await Promise.all(times(20, (i) => stall(node, `flood.${i}${hasGroups ? " group" : ""}`)));
+    const reloader = reloads && setInterval(() => node.signal("SIGHUP"), 10);
     t.after(() => clearInterval(reloader));
-    const burst = times(stalled.length, (i) => pub(`flood.${i}`, size).repeat(25)).join('');
+    const burst = times(stalled.length, (i) => pub(`flood.${i}`, size).repeat(25)).join("");
     const publishers = await Promise.all(times(4, () => join(node)));
-    await until(async () => {
-        await Promise.all(publishers.map((publisher) => say(publisher, burst)));
-        return node.log.includes('memory.closed');
-    }, 'the node closes a client', 120_000);
+    await until(
+        async () => {
+            await Promise.all(publishers.map((publisher) => say(publisher, burst)));
+            return node.log.includes("memory.closed");
+        },
+        "the node closes a client",
+        120_000,
+    );
     assertInContainer(t, node);
     stalled.forEach((socket) => socket.destroy());
 }
 
-it('keeps to its limit when bursts go to stalled subscribers', (t) => staysInContainer(t, { size: 4000 }));
+it("keeps to its limit when bursts go to stalled subscribers", (t) => staysInContainer(t, { size: 4000 }));
 
-it('keeps to its limit when bursts go to stalled queue group members', (t) => staysInContainer(t, { size: 4000, hasGroups: true }));
+it("keeps to its limit when bursts go to stalled queue group members", (t) =>
+    staysInContainer(t, { size: 4000, hasGroups: true }));
 
-it('keeps to its limit while reloads stop its shards', (t) => staysInContainer(t, { size: 2000, reloads: true }));
+it("keeps to its limit while reloads stop its shards", (t) => staysInContainer(t, { size: 2000, reloads: true }));
 
 // The sids share the messages, but each of them needs some memory for each batch.
-it('keeps to its limit when one batch goes to 100,000 sids', async (t) => {
-    const node = await startMember(t, 'max_memory: 192mb');
-    const subs = (client) => times(10_000, (i) => `SUB flood ${client * 10_000 + i}\r\n`).join('');
+it("keeps to its limit when one batch goes to 100,000 sids", async (t) => {
+    const node = await startMember(t, "max_memory: 192mb");
+    const subs = (client) => times(10_000, (i) => `SUB flood ${client * 10_000 + i}\r\n`).join("");
     const stalled = await Promise.all(times(10, async (i) => (await join(node, BACKEND, subs(i))).pause()));
     const publishers = await Promise.all(times(4, () => join(node)));
-    await Promise.all(publishers.map((publisher) => say(publisher, pub('flood', 240).repeat(250))));
-    await node.logs('memory.closed');
+    await Promise.all(publishers.map((publisher) => say(publisher, pub("flood", 240).repeat(250))));
+    await node.logs("memory.closed");
     assertInContainer(t, node);
     stalled.forEach((socket) => socket.destroy());
 });
 
-it('keeps to its limit when short messages go to thousands of clients with different sids', async (t) => {
-    const node = await startMember(t, 'max_memory: 48mb');
+it("keeps to its limit when short messages go to thousands of clients with different sids", async (t) => {
+    const node = await startMember(t, "max_memory: 48mb");
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 8000);
-    await say(await join(node), pub('flood', 200).repeat(60));
+    await say(await join(node), pub("flood", 200).repeat(60));
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB with ${readers.length} clients`);
     assert.ok(peakBytes(node) < 64 * MIB, `${peakBytes(node) / MIB} MiB`);
     closeAll(readers);
@@ -259,19 +309,25 @@ async function keepsReaders(t, options, burst) {
     const node = await startMember(t, options);
     const readers = await fill((i) => join(node, BACKEND, `SUB flood ${i}\r\n`), 3000);
     await say(await join(node), `${burst}PUB flood 3\r\nend\r\n`);
-    await until(() => readers.every(({ tail, destroyed }) => tail.includes('end') || destroyed));
+    await until(() => readers.every(({ tail, destroyed }) => tail.includes("end") || destroyed));
     assert.equal(readers.filter(({ destroyed }) => !destroyed).length, 3000);
     assert.doesNotMatch(node.log, /memory.closed|message.lost/);
     closeAll(readers);
 }
 
-it('closes no reader when a burst of short messages goes to thousands of sids', (t) => keepsReaders(t, 'max_memory: 192mb', pub('flood', 200).repeat(140)));
+it("closes no reader when a burst of short messages goes to thousands of sids", (t) =>
+    keepsReaders(t, "max_memory: 192mb", pub("flood", 200).repeat(140)));
 
-it('shares long payloads between thousands of sids', (t) => keepsReaders(t, 'max_memory: 64mb', pub('flood', 4000).repeat(20)));
+it("shares long payloads between thousands of sids", (t) =>
+    keepsReaders(t, "max_memory: 64mb", pub("flood", 4000).repeat(20)));
 
 // The node adds a header to the empty message, which deletes the stored value.
-it('shares long payloads in a batch with a deletion', (t) =>
-    keepsReaders(t, 'max_memory: 64mb, last_value: [flood]', (pub('flood', 0) + pub('flood', 4000).repeat(4)).repeat(5)));
+it("shares long payloads in a batch with a deletion", (t) =>
+    keepsReaders(
+        t,
+        "max_memory: 64mb, last_value: [flood]",
+        (pub("flood", 0) + pub("flood", 4000).repeat(4)).repeat(5),
+    ));
 
 // --- clients that grow after their login
 
@@ -279,16 +335,16 @@ it('shares long payloads in a batch with a deletion', (t) =>
 async function survivesGrowth(t, count, text) {
     const node = await startMember(t, `max_memory: 96mb, write_deadline: "10m"\n${GUIDE}`);
     const backend = await join(node);
-    await say(backend, times(100, (i) => pub(`stock.${i}`, 2000)).join(''));
-    const readers = times(500, (i) => `SUB $SYS.READ.ALL.room.${i} ${i}\r\n`).join('');
+    await say(backend, times(100, (i) => pub(`stock.${i}`, 2000)).join(""));
+    const readers = times(500, (i) => `SUB $SYS.READ.ALL.room.${i} ${i}\r\n`).join("");
     const idle = await Promise.all(times(10, () => join(node, BACKEND, readers)));
     assert.doesNotMatch(idle[0].tail, /ERR|error/);
     const growing = await fill(() => join(node), count);
     assert.equal(growing.length, count);
     await Promise.all(growing.map((socket) => new Promise((resolve) => socket.pause().write(text, resolve))));
-    await until(() => node.log.includes('memory.evicted') || peakBytes(node) > 128 * MIB);
+    await until(() => node.log.includes("memory.evicted") || peakBytes(node) > 128 * MIB);
     await until(async () => (await condition(node)).memory_used < 112 * MIB || peakBytes(node) > 128 * MIB);
-    for (const socket of [backend, ...idle]) assert.ok(await say(socket), 'an idle client was closed');
+    for (const socket of [backend, ...idle]) assert.ok(await say(socket), "an idle client was closed");
     const closed = (await node.metrics()).match(/^natter_memory_closed_connections_total (\d+)/m)?.[1];
     t.diagnostic(`at most ${peakBytes(node) / MIB} MiB; ${closed} of ${count} closed`);
     assert.ok(peakBytes(node) < 128 * MIB, `${peakBytes(node) / MIB} MiB`);
@@ -297,40 +353,47 @@ async function survivesGrowth(t, count, text) {
     await recovers(node);
 }
 
-it('evicts clients that stop within a message', (t) => survivesGrowth(t, 2400, pub('a', 64_000).slice(0, 63_000)));
+it("evicts clients that stop within a message", (t) => survivesGrowth(t, 2400, pub("a", 64_000).slice(0, 63_000)));
 
-it('evicts many clients that hold little each', (t) => survivesGrowth(t, 9000, pub('a', 16_000).slice(0, 15_000)));
+it("evicts many clients that hold little each", (t) => survivesGrowth(t, 9000, pub("a", 16_000).slice(0, 15_000)));
 
-it('evicts clients with unread requests for stored values', (t) =>
-    survivesGrowth(t, 140, `SUB inbox.* 1\r\n${`PUB $SYS.REQ.LAST_VALUE inbox.${'x'.repeat(3900)} 7\r\nstock.*\r\n`.repeat(256)}`));
+it("evicts clients with unread requests for stored values", (t) =>
+    survivesGrowth(
+        t,
+        140,
+        `SUB inbox.* 1\r\n${`PUB $SYS.REQ.LAST_VALUE inbox.${"x".repeat(3900)} 7\r\nstock.*\r\n`.repeat(256)}`,
+    ));
 
 // --- legitimate clients under memory pressure
 
 // Limits a socket to about 4 MB/s.
 function readSlowly(socket) {
-    return socket.on('data', (data) => {
+    return socket.on("data", (data) => {
         socket.pause();
         setTimeout(() => socket.resume(), data.length / 4000);
     });
 }
 
-it('closes slow subscribers instead of stalling the route that feeds them', async (t) => {
+it("closes slow subscribers instead of stalling the route that feeds them", async (t) => {
     const nodes = [];
-    await addNode(t, nodes, 'max_memory: 128mb');
-    await addNode(t, nodes, '');
+    await addNode(t, nodes, "max_memory: 128mb");
+    await addNode(t, nodes, "");
     const readers = await Promise.all(times(5, (i) => join(nodes[0], {}, `SUB flood.${i} 1\r\n`)));
-    const bystander = await join(nodes[0], {}, 'SUB other 1\r\n');
+    const bystander = await join(nodes[0], {}, "SUB other 1\r\n");
     const publisher = await join(nodes[1]);
-    await until(async () => await say(publisher, times(5, (i) => `PUB flood.${i} 5\r\nfirst\r\n`).join(''))
-        && readers.every(({ tail }) => tail.includes('first')));
+    await until(
+        async () =>
+            (await say(publisher, times(5, (i) => `PUB flood.${i} 5\r\nfirst\r\n`).join(""))) &&
+            readers.every(({ tail }) => tail.includes("first")),
+    );
     readers.forEach(readSlowly);
-    while (!nodes[0].log.includes('memory.closed')) {
-        await say(publisher, times(5, (i) => pub(`flood.${i}`, 1000).repeat(200)).join(''));
-        const [{ pending_size: pending }] = (await nodes[1].page('routez')).routes;
+    while (!nodes[0].log.includes("memory.closed")) {
+        await say(publisher, times(5, (i) => pub(`flood.${i}`, 1000).repeat(200)).join(""));
+        const [{ pending_size: pending }] = (await nodes[1].page("routez")).routes;
         assert.ok(pending < 100 * MIB, `${pending} bytes wait for the route`);
     }
-    await say(publisher, 'PUB other 3\r\nend\r\n');
-    await until(() => bystander.tail.includes('end'));
+    await say(publisher, "PUB other 3\r\nend\r\n");
+    await until(() => bystander.tail.includes("end"));
     for (const node of nodes) assert.doesNotMatch(node.log, /memory.closed kind=route|cluster.left/, node.log);
 });
 
@@ -338,10 +401,10 @@ it('closes slow subscribers instead of stalling the route that feeds them', asyn
 for (const size of [5000, 17_000, 40_000, 66_000]) {
     it(`needs at most about twice the size of a backlog of messages with ${size} bytes`, async (t) => {
         const node = await startMember(t, 'max_memory: 1gb, write_deadline: "10m"');
-        const reader = (await join(node, { name: 'paused' }, 'SUB feed 1\r\n')).pause();
+        const reader = (await join(node, { name: "paused" }, "SUB feed 1\r\n")).pause();
         const publisher = await join(node);
-        for (let sent = 0; sent < 30 * MIB; sent += size) assert.ok(await say(publisher, pub('feed', size)));
-        const { pending_bytes: pending } = (await node.page('connz')).connections.find(({ name }) => name === 'paused');
+        for (let sent = 0; sent < 30 * MIB; sent += size) assert.ok(await say(publisher, pub("feed", size)));
+        const { pending_bytes: pending } = (await node.page("connz")).connections.find(({ name }) => name === "paused");
         const { memory_used: used } = await condition(node);
         t.diagnostic(`${used} bytes for ${pending}`);
         assert.ok(pending > 15 * MIB && used < 2.1 * pending + 16 * MIB, `${used} bytes for ${pending}`);
@@ -351,34 +414,38 @@ for (const size of [5000, 17_000, 40_000, 66_000]) {
 
 // Returns a node whose memory is so full of jobs that it slows down publishers.
 async function nodeWithBackpressure(t, options, prepare) {
-    const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m", ${options}
-        work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]`);
+    const node = await startMember(
+        t,
+        `max_memory: 64mb, write_deadline: "10m", ${options}
+        work_queues: [ { subject: jobs, group: workers, max_pending: 1gb, max_wait: 10m } ]`,
+    );
     const publisher = await join(node);
     await prepare?.(publisher);
-    while (!node.log.includes('slow_publishers')) await say(publisher, pub('jobs', 100_000));
+    while (!node.log.includes("slow_publishers")) await say(publisher, pub("jobs", 100_000));
     return node;
 }
 
-it('slows only publishers whose subscribers all lag', async (t) => {
-    const node = await nodeWithBackpressure(t, '');
+it("slows only publishers whose subscribers all lag", async (t) => {
+    const node = await nodeWithBackpressure(t, "");
     const [client, publisher] = [await join(node), await join(node)];
-    const reader = readSlowly(await join(node, { name: 'slow' }, 'SUB flood 1\r\n'));
-    while ((await node.page('varz')).stalled_clients === 0) await say(publisher, pub('flood', 10_000).repeat(50));
-    const { pending_bytes: pending } = (await node.page('connz')).connections.find(({ name }) => name === 'slow');
+    const reader = readSlowly(await join(node, { name: "slow" }, "SUB flood 1\r\n"));
+    while ((await node.page("varz")).stalled_clients === 0) await say(publisher, pub("flood", 10_000).repeat(50));
+    const { pending_bytes: pending } = (await node.page("connz")).connections.find(({ name }) => name === "slow");
     assert.ok(pending < 6 * MIB, `${pending} bytes; from 8 MiB the subscriber would be behind without memory pressure`);
     await say(publisher);
     await roundTripMs(node, client);
     reader.destroy();
 });
 
-it('sends a new subscriber its history during sustained backpressure', async (t) => {
-    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", history: 1000 } ]',
-        (publisher) => say(publisher, pub('room.7', 8000).repeat(1000)));
+it("sends a new subscriber its history during sustained backpressure", async (t) => {
+    const node = await nodeWithBackpressure(t, 'last_value: [ { subject: "room.>", history: 1000 } ]', (publisher) =>
+        say(publisher, pub("room.7", 8000).repeat(1000)),
+    );
     const stalled = await Promise.all(times(100, () => join(node)));
-    stalled.forEach((socket) => socket.pause().write('SUB $SYS.READ.ALL.room.7 1\r\n'));
-    await until(async () => (await node.page('varz')).out_bytes > 40 * MIB);
+    stalled.forEach((socket) => socket.pause().write("SUB $SYS.READ.ALL.room.7 1\r\n"));
+    await until(async () => (await node.page("varz")).out_bytes > 40 * MIB);
     const begin = Date.now();
-    const history = await (await web(node, 'subscribe?subject=room.7&until=now')).text();
+    const history = await (await web(node, "subscribe?subject=room.7&until=now")).text();
     assertInTime(Date.now() - begin, 5000);
     t.diagnostic(`8 MB of history took ${Date.now() - begin} ms`);
     assert.equal(history.match(/x{8000}/g).length, 1000, node.log);
@@ -386,38 +453,43 @@ it('sends a new subscriber its history during sustained backpressure', async (t)
     stalled.forEach((socket) => socket.destroy());
 });
 
-it('does not close a publisher that backpressure stops within a large message', async (t) => {
-    const node = await nodeWithBackpressure(t, '');
+it("does not close a publisher that backpressure stops within a large message", async (t) => {
+    const node = await nodeWithBackpressure(t, "");
     const publisher = await join(node);
-    while ((await condition(node)).memory_used < 0.95 * 64 * MIB) assert.ok(await say(publisher, pub('jobs', 900_000)));
-    assert.ok(await say(publisher, pub('jobs', 900_000).repeat(2)));
+    while ((await condition(node)).memory_used < 0.95 * 64 * MIB) assert.ok(await say(publisher, pub("jobs", 900_000)));
+    assert.ok(await say(publisher, pub("jobs", 900_000).repeat(2)));
 });
 
-it('does not take a client for stalled while its rate limit delays a large message', async (t) => {
-    const limited = { user: 'limited', pass: 'example' };
-    const node = await nodeWithBackpressure(t, `authorization { users: [ { user: backend, password: example }
-        { user: limited, password: example, limits { max_bytes_per_second: 30kb } } ] }`);
-    assert.ok(await say(await join(node, limited), pub('a', 150_000).repeat(2)));
+it("does not take a client for stalled while its rate limit delays a large message", async (t) => {
+    const limited = { user: "limited", pass: "example" };
+    const node = await nodeWithBackpressure(
+        t,
+        `authorization { users: [ { user: backend, password: example }
+        { user: limited, password: example, limits { max_bytes_per_second: 30kb } } ] }`,
+    );
+    assert.ok(await say(await join(node, limited), pub("a", 150_000).repeat(2)));
 });
 
-it('keeps to its limit when a work queue may hold more than the memory', async (t) => {
-    const node = await nodeWithBackpressure(t, '');
+it("keeps to its limit when a work queue may hold more than the memory", async (t) => {
+    const node = await nodeWithBackpressure(t, "");
     const publisher = await join(node);
-    const isHeldBack = async () => (await node.page('varz')).stalled_clients > 10;
-    for (let sent = 0; sent < 500 && !await isHeldBack(); sent++) await say(publisher, pub('jobs', 100_000));
+    const isHeldBack = async () => (await node.page("varz")).stalled_clients > 10;
+    for (let sent = 0; sent < 500 && !(await isHeldBack()); sent++) await say(publisher, pub("jobs", 100_000));
     assert.ok(peakBytes(node) < 80 * MIB, `${peakBytes(node) / MIB} MiB`);
 });
 
 // --- subscriptions
 
-const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join('');
+const subscribe = (prefix, count) => times(count, (i) => `SUB ${prefix}.${i} ${prefix}.${i}\r\n`).join("");
 
-it('closes a client that leaks subscriptions, but no route and no other client', async (t) => {
-    const nodes = await threeNodes(t, 'max_memory: 128mb');
-    const honest = await Promise.all([...nodes, nodes[0]].map((node, i) => join(node, {}, subscribe(`honest.${i}`, 5000))));
+it("closes a client that leaks subscriptions, but no route and no other client", async (t) => {
+    const nodes = await threeNodes(t, "max_memory: 128mb");
+    const honest = await Promise.all(
+        [...nodes, nodes[0]].map((node, i) => join(node, {}, subscribe(`honest.${i}`, 5000))),
+    );
     const leaker = await join(nodes[0]);
     let count = 0;
-    while (count < 1_000_000 && await say(leaker, subscribe(`leak.${count}`, 10_000))) count += 10_000;
+    while (count < 1_000_000 && (await say(leaker, subscribe(`leak.${count}`, 10_000)))) count += 10_000;
     t.diagnostic(`closed after ${count} subscriptions`);
     assert.ok(leaker.destroyed);
 
@@ -427,13 +499,13 @@ it('closes a client that leaks subscriptions, but no route and no other client',
     assertInTime(await roundTripMs(nodes[0], await join(nodes[0])), 1);
 });
 
-it('refuses further subscriptions when many clients leak a little', async (t) => {
-    const node = await startMember(t, 'max_memory: 64mb');
+it("refuses further subscriptions when many clients leak a little", async (t) => {
+    const node = await startMember(t, "max_memory: 64mb");
     const fleet = await Promise.all(times(200, () => join(node)));
     for (let round = 0; round < 100 && !/maximum subscriptions/.test(fleet[0].tail); round++)
         for (const [i, socket] of fleet.entries()) assert.ok(await say(socket, subscribe(`leak.${i}.${round}`, 20)));
     assert.match(fleet[0].tail, /maximum subscriptions exceeded/);
-    await node.logs('memory.subscription_refused');
+    await node.logs("memory.subscription_refused");
     closeAll(fleet);
     await until(async () => !(await condition(node)).memory_full);
 });

@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // drivers: one raw client for each protocol. A driver has these members:
 //
 //     open(node)                                       connects and authenticates
@@ -10,18 +10,18 @@
 // It calls onMessage({ subject, reply, payload, isStored, queue }) for each delivery, and onRefusal() for each
 // denial. <queue> is the group of the subscription.
 
-const http = require('node:http');
-const net = require('node:net');
-const mqtt = require('../../support/js/mqtt.js');
-const resp = require('../../support/js/resp.js');
-const { tokenOf } = require('../../support/js/tokens.js');
-const { GROUPS } = require('./generate.js');
+const http = require("node:http");
+const net = require("node:net");
+const mqtt = require("../../support/js/mqtt.js");
+const resp = require("../../support/js/resp.js");
+const { tokenOf } = require("../../support/js/tokens.js");
+const { GROUPS } = require("./generate.js");
 
 class Driver {
     isClosed = false;
 
     constructor({ name, user }, onMessage, onRefusal) {
-        Object.assign(this, { name, user, onMessage, onRefusal, password: user.isEndUser ? tokenOf(user.name) : 'x' });
+        Object.assign(this, { name, user, onMessage, onRefusal, password: user.isEndUser ? tokenOf(user.name) : "x" });
     }
 }
 
@@ -32,20 +32,22 @@ class SocketDriver extends Driver {
     subscriptions = []; // { queue } for each subscription ID, which starts at 1
 
     dial(port) {
-        let input = '';
-        this.socket = net.connect(port, '127.0.0.1').setNoDelay().setEncoding('latin1');
-        this.socket.on('data', (text) => {
+        let input = "";
+        this.socket = net.connect(port, "127.0.0.1").setNoDelay().setEncoding("latin1");
+        this.socket.on("data", (text) => {
             input += text;
-            for (let length; input !== '' && (length = this.read(input)) > 0;) input = input.slice(length);
+            for (let length; input !== "" && (length = this.read(input)) > 0; ) input = input.slice(length);
         });
-        this.socket.on('error', () => {}); // "close" follows
-        this.socket.on('close', () => {
+        this.socket.on("error", () => {}); // "close" follows
+        this.socket.on("close", () => {
             this.isClosed = true;
             for (const resolve of this.pongs.splice(0)) resolve();
         });
     }
 
-    write(text) { if (this.socket.writable) this.socket.write(text, 'latin1'); }
+    write(text) {
+        if (this.socket.writable) this.socket.write(text, "latin1");
+    }
 
     async sync() {
         if (this.isClosed) return;
@@ -53,7 +55,9 @@ class SocketDriver extends Driver {
         await new Promise((resolve) => this.pongs.push(resolve));
     }
 
-    close() { this.socket.destroy(); }
+    close() {
+        this.socket.destroy();
+    }
 }
 
 class Nats extends SocketDriver {
@@ -69,31 +73,39 @@ class Nats extends SocketDriver {
         this.send(`CONNECT ${JSON.stringify(options)}`);
     }
 
-    send(line) { this.write(`${line}\r\n`); }
-    ping() { this.send('PING'); }
+    send(line) {
+        this.write(`${line}\r\n`);
+    }
+    ping() {
+        this.send("PING");
+    }
 
     subscribe({ pattern, queue, wantsHistory }) {
         const sid = this.subscriptions.push({ queue });
-        this.send(`SUB ${wantsHistory ? '$SYS.READ.ALL.' : ''}${pattern} ${queue ?? ''} ${sid}`);
+        this.send(`SUB ${wantsHistory ? "$SYS.READ.ALL." : ""}${pattern} ${queue ?? ""} ${sid}`);
     }
 
-    publish({ subject, reply = '', payload }) { this.send(`PUB ${subject} ${reply} ${payload.length}\r\n${payload}`); }
+    publish({ subject, reply = "", payload }) {
+        this.send(`PUB ${subject} ${reply} ${payload.length}\r\n${payload}`);
+    }
 
     // The words are those between the subject and the sizes.
-    deliver(message, [sid, reply]) { this.onMessage({ ...message, reply, ...this.subscriptions[sid - 1] }); }
+    deliver(message, [sid, reply]) {
+        this.onMessage({ ...message, reply, ...this.subscriptions[sid - 1] });
+    }
 
     read(text) {
-        const start = text.indexOf('\r\n') + 2;
+        const start = text.indexOf("\r\n") + 2;
         if (start < 2) return 0;
         const [verb, subject, ...words] = text.slice(0, start).trim().split(/ +/);
-        if (verb === 'PING') this.send('PONG');
-        if (verb === 'PONG') this.pongs.shift()?.();
-        if (verb === '-ERR' && subject === "'Permissions") this.onRefusal();
-        if (!verb.endsWith('MSG')) return start;
+        if (verb === "PING") this.send("PONG");
+        if (verb === "PONG") this.pongs.shift()?.();
+        if (verb === "-ERR" && subject === "'Permissions") this.onRefusal();
+        if (!verb.endsWith("MSG")) return start;
         const end = start + Number(words.pop());
         if (text.length < end + 2) return 0;
-        const headerEnd = start + (verb === 'HMSG' ? Number(words.pop()) : 0);
-        const isStored = text.slice(start, headerEnd).includes('Nats-Last-Value-Age');
+        const headerEnd = start + (verb === "HMSG" ? Number(words.pop()) : 0);
+        const isStored = text.slice(start, headerEnd).includes("Nats-Last-Value-Age");
         this.deliver({ subject, payload: text.slice(headerEnd, end), isStored }, words);
         return end + 2;
     }
@@ -101,17 +113,20 @@ class Nats extends SocketDriver {
 
 class WebSocket extends Nats {
     isUpgraded = false;
-    unframed = '';
+    unframed = "";
 
     async open(node) {
         this.dial(node.websocketPort);
-        this.write('GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n'
-            + `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${btoa('0123456789abcdef')}\r\n\r\n`);
+        this.write(
+            "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n" +
+                `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${btoa("0123456789abcdef")}\r\n\r\n`,
+        );
         await new Promise((resolve) => this.pongs.push(resolve));
         this.login();
     }
 
-    send(line) { // a binary frame with a mask of zeros
+    send(line) {
+        // a binary frame with a mask of zeros
         const size = line.length + 2;
         const length = size < 126 ? [128 | size] : [128 | 126, size >> 8, size & 255];
         this.write(`${String.fromCharCode(0x82, ...length, 0, 0, 0, 0)}${line}\r\n`);
@@ -119,17 +134,17 @@ class WebSocket extends Nats {
 
     read(text) {
         if (!this.isUpgraded) {
-            if (!text.includes('\r\n\r\n')) return 0;
+            if (!text.includes("\r\n\r\n")) return 0;
             this.isUpgraded = true;
             this.pongs.shift()();
-            return text.indexOf('\r\n\r\n') + 4;
+            return text.indexOf("\r\n\r\n") + 4;
         }
-        const head = Buffer.from(text.slice(0, 10).padEnd(10, '\0'), 'latin1');
+        const head = Buffer.from(text.slice(0, 10).padEnd(10, "\0"), "latin1");
         const extended = { 126: [4, head.readUInt16BE(2)], 127: [10, head.readUInt32BE(6)] };
         const [start, size] = extended[head[1]] ?? [2, head[1]];
         if (text.length < start + size) return 0;
         if ((head[0] & 8) === 0) this.unframed += text.slice(start, start + size);
-        for (let length; (length = super.read(this.unframed)) > 0;) this.unframed = this.unframed.slice(length);
+        for (let length; (length = super.read(this.unframed)) > 0; ) this.unframed = this.unframed.slice(length);
         return start + size;
     }
 }
@@ -140,18 +155,20 @@ class Leaf extends Nats {
         this.login();
     }
 
-    subscribe({ pattern, queue }) { this.send(`LS+ ${pattern}${queue ? ` ${queue} 1` : ''}`); }
+    subscribe({ pattern, queue }) {
+        this.send(`LS+ ${pattern}${queue ? ` ${queue} 1` : ""}`);
+    }
 
     // A leaf node names the queue groups that shall receive a message.
     publish({ subject, reply, payload }) {
-        const queues = [...GROUPS, 'absent'].join(' ');
-        this.send(`LMSG ${subject} ${reply ? `+ ${reply}` : '|'} ${queues} ${payload.length}\r\n${payload}`);
+        const queues = [...GROUPS, "absent"].join(" ");
+        this.send(`LMSG ${subject} ${reply ? `+ ${reply}` : "|"} ${queues} ${payload.length}\r\n${payload}`);
     }
 
     // The words are "[REPLY]", "+ REPLY QUEUE..." or "| QUEUE...". Each queue group counts as a delivery.
     deliver(message, [first, ...queues]) {
         if (queues.length === 0) return this.onMessage({ ...message, reply: first });
-        const reply = first === '+' ? queues.shift() : undefined;
+        const reply = first === "+" ? queues.shift() : undefined;
         for (const queue of queues) this.onMessage({ ...message, reply, queue });
     }
 }
@@ -164,13 +181,15 @@ class Mqtt extends SocketDriver {
         this.write(mqtt.encode.connect({ level: 5, id: this.name, user: this.user.name, password: this.password }));
     }
 
-    static topicOf = (subject) => subject.replaceAll('.', '/').replaceAll('*', '+').replace('>', '#');
-    static subjectOf = (topic) => topic.replaceAll('/', '.');
+    static topicOf = (subject) => subject.replaceAll(".", "/").replaceAll("*", "+").replace(">", "#");
+    static subjectOf = (topic) => topic.replaceAll("/", ".");
 
-    ping() { this.write(mqtt.encode.pingreq()); }
+    ping() {
+        this.write(mqtt.encode.pingreq());
+    }
 
     subscribe({ pattern, queue }) {
-        const filter = (queue ? `$share/${queue}/` : '') + Mqtt.topicOf(pattern);
+        const filter = (queue ? `$share/${queue}/` : "") + Mqtt.topicOf(pattern);
         const subscriptionId = this.subscriptions.push({ queue });
         this.write(mqtt.encode.subscribe(filter, { level: 5, id: ++this.packetId, subscriptionId }));
     }
@@ -183,9 +202,9 @@ class Mqtt extends SocketDriver {
 
     read(text) {
         const { value: packet, end = 0 } = mqtt.decode(text, 5) ?? {};
-        if (packet?.type === 'pingresp') this.pongs.shift()?.();
+        if (packet?.type === "pingresp") this.pongs.shift()?.();
         if (packet?.reason === 0x87 || packet?.codes?.includes(0x87)) this.onRefusal();
-        if (packet?.type === 'publish') {
+        if (packet?.type === "publish") {
             // The response topic is property 8, and is shorter than 256 bytes here.
             const rest = text.slice(text.indexOf(packet.topic) + packet.topic.length, end - packet.payload.length);
             const [, length, topic] = /\x08\0([^])([!-~]+)/.exec(rest) ?? [];
@@ -199,20 +218,27 @@ class Mqtt extends SocketDriver {
 }
 
 class Redis extends SocketDriver {
-    open(node) { // RESP3 lets a subscriber publish
+    open(node) {
+        // RESP3 lets a subscriber publish
         this.dial(node.redisPort);
-        this.write(resp.encode('HELLO', 3, 'AUTH', this.user.isEndUser ? 'default' : this.user.name, this.password));
+        this.write(resp.encode("HELLO", 3, "AUTH", this.user.isEndUser ? "default" : this.user.name, this.password));
     }
 
-    ping() { this.write(resp.encode('PING')); }
-    subscribe({ pattern }) { this.write(resp.encode('PSUBSCRIBE', pattern.replace('>', '*'))); }
-    publish({ subject, payload }) { this.write(resp.encode('PUBLISH', subject, payload)); }
+    ping() {
+        this.write(resp.encode("PING"));
+    }
+    subscribe({ pattern }) {
+        this.write(resp.encode("PSUBSCRIBE", pattern.replace(">", "*")));
+    }
+    publish({ subject, payload }) {
+        this.write(resp.encode("PUBLISH", subject, payload));
+    }
 
     read(text) {
         const { value, end = 0 } = resp.decode(text) ?? {};
-        if (value === '+PONG') this.pongs.shift()?.();
-        if (String(value).startsWith('-NOPERM')) this.onRefusal();
-        if (value?.[0] === 'pmessage') this.onMessage({ subject: value[2], payload: value[3] });
+        if (value === "+PONG") this.pongs.shift()?.();
+        if (String(value).startsWith("-NOPERM")) this.onRefusal();
+        if (value?.[0] === "pmessage") this.onMessage({ subject: value[2], payload: value[3] });
         return end;
     }
 }
@@ -223,45 +249,59 @@ class Http extends Driver {
     agent = new http.Agent({ keepAlive: false });
     pending = [];
 
-    open(node) { this.port = node.websocketPort; }
+    open(node) {
+        this.port = node.websocketPort;
+    }
 
     // Calls onLine() for each line of a response with the status 200. sync() waits for the body only of a POST.
     call(method, path, body, onLine) {
         const { user, password, port, agent } = this;
         const authorization = user.isEndUser ? `Bearer ${password}` : `Basic ${btoa(`${user.name}:${password}`)}`;
-        this.pending.push(new Promise((resolve) => {
-            http.request({ host: '127.0.0.1', port, agent, method, path, headers: { authorization } }, (response) => {
-                let input = '';
-                if (response.statusCode === 403) this.onRefusal();
-                if (response.statusCode !== 200) return response.on('error', resolve).on('close', resolve).resume();
-                if (method === 'GET') resolve();
-                response.setEncoding('latin1').on('error', resolve).on('close', resolve);
-                response.on('end', () => method === 'POST' && onLine(input));
-                response.on('data', (text) => {
-                    const lines = (input + text).split('\n');
-                    input = lines.pop();
-                    lines.filter((line) => line.trim() !== '').forEach(onLine);
-                });
-            }).on('error', resolve).end(body);
-        }));
+        this.pending.push(
+            new Promise((resolve) => {
+                http.request(
+                    { host: "127.0.0.1", port, agent, method, path, headers: { authorization } },
+                    (response) => {
+                        let input = "";
+                        if (response.statusCode === 403) this.onRefusal();
+                        if (response.statusCode !== 200)
+                            return response.on("error", resolve).on("close", resolve).resume();
+                        if (method === "GET") resolve();
+                        response.setEncoding("latin1").on("error", resolve).on("close", resolve);
+                        response.on("end", () => method === "POST" && onLine(input));
+                        response.on("data", (text) => {
+                            const lines = (input + text).split("\n");
+                            input = lines.pop();
+                            lines.filter((line) => line.trim() !== "").forEach(onLine);
+                        });
+                    },
+                )
+                    .on("error", resolve)
+                    .end(body);
+            }),
+        );
     }
 
     subscribe({ pattern, queue }) {
         const query = new URLSearchParams({ subject: pattern, ...(queue && { queue }) });
-        this.call('GET', `/subscribe?${query}`, '', (line) => {
+        this.call("GET", `/subscribe?${query}`, "", (line) => {
             const { event, subject, reply, data } = JSON.parse(line);
-            if (!event) this.onMessage({ subject, reply, payload: data ?? '', queue });
+            if (!event) this.onMessage({ subject, reply, payload: data ?? "", queue });
         });
     }
 
     publish(message) {
         const subject = encodeURIComponent(message.subject);
-        const path = message.type === 'request' ? `/request/${subject}?timeout_ms=200` : `/publish/${subject}`;
-        this.call('POST', path, message.payload, (payload) => this.onMessage({ request: message, payload }));
+        const path = message.type === "request" ? `/request/${subject}?timeout_ms=200` : `/publish/${subject}`;
+        this.call("POST", path, message.payload, (payload) => this.onMessage({ request: message, payload }));
     }
 
-    sync() { return Promise.all(this.pending.splice(0)); }
-    close() { this.agent.destroy(); }
+    sync() {
+        return Promise.all(this.pending.splice(0));
+    }
+    close() {
+        this.agent.destroy();
+    }
 }
 
 module.exports = { nats: Nats, websocket: WebSocket, leaf: Leaf, mqtt: Mqtt, redis: Redis, http: Http };

@@ -1,10 +1,10 @@
-'use strict';
+"use strict";
 // experiment: sends the operations of a setup to two nodes, and records what each connection sends and receives.
 
-const { TIMEOUT_MS, clusterBlock, startNode, until } = require('../../support/harness');
-const drivers = require('./drivers.js');
-const { configOf } = require('./generate.js');
-const { tryRevocations } = require('./revocations.js');
+const { TIMEOUT_MS, clusterBlock, startNode, until } = require("../../support/harness");
+const drivers = require("./drivers.js");
+const { configOf } = require("./generate.js");
+const { tryRevocations } = require("./revocations.js");
 
 const BATCH_SIZE = 100; // operations between two barriers
 
@@ -23,7 +23,7 @@ class Experiment {
         Object.assign(this, { setup, log });
         this.backends = setup.accounts.flatMap(({ name }) => {
             const user = { name: `backend${name}`, account: name };
-            return [0, 1].map((node) => ({ name: `${user.name}/${node}`, user, protocol: 'nats', node }));
+            return [0, 1].map((node) => ({ name: `${user.name}/${node}`, user, protocol: "nats", node }));
         });
     }
 
@@ -35,9 +35,9 @@ class Experiment {
                 redis { listen: "127.0.0.1:${node.redisPort}" }
                 mqtt { listen: "127.0.0.1:${node.mqttPort}" }
                 ${clusterBlock(node, routes)}`;
-            this.nodes[index] = await startNode(config, 'no_tls: true, http: true');
+            this.nodes[index] = await startNode(config, "no_tls: true, http: true");
         }
-        await Promise.all(this.nodes.map((node) => node.logs('cluster.joined')));
+        await Promise.all(this.nodes.map((node) => node.logs("cluster.joined")));
     }
 
     async connect(client) {
@@ -59,10 +59,10 @@ class Experiment {
 
     receive(connection, delivery) {
         const { client, subject, payload, isStored } = delivery;
-        if (subject === '$SYS.CATCH_UP') return; // a control message of a history subscription
-        if (delivery.reply?.startsWith('$SYS.CATCH_UP')) delivery.reply = undefined;
+        if (subject === "$SYS.CATCH_UP") return; // a control message of a history subscription
+        if (delivery.reply?.startsWith("$SYS.CATCH_UP")) delivery.reply = undefined;
         const message = this.messages.get(payload);
-        if (!message && payload !== '') this.failure ??= new Error(`${client.name} got "${payload}" on ${subject}`);
+        if (!message && payload !== "") this.failure ??= new Error(`${client.name} got "${payload}" on ${subject}`);
 
         // Permissions from before a message was sent cannot apply to it. A stored message is read at subscription time.
         const first = Math.max(message?.epochs[0] ?? 0, isStored ? connection.subscribedIn : 0);
@@ -74,20 +74,21 @@ class Experiment {
         if (!this.backends.includes(client)) return;
         this.replies.push({ account: client.user.account, reply });
         const id = `${message.id}-answer${this.messages.size}`;
-        if (!this.isEnding) this.send({ id, client, type: 'backend', subject: reply });
+        if (!this.isEnding) this.send({ id, client, type: "backend", subject: reply });
     }
 
     perform(operation) {
         const { client, type, choice } = operation;
         const { driver, replies, ownReply } = this.connections.get(client);
-        if (type === 'subscribe') {
-            this.log(() => `${client.name} subscribe ${operation.pattern} ${operation.queue ?? ''}`);
+        if (type === "subscribe") {
+            this.log(() => `${client.name} subscribe ${operation.pattern} ${operation.queue ?? ""}`);
             return driver.subscribe(operation);
         }
         // A user can control both ends of a request, so prefer one from another of its connections now and then.
-        const received = choice < 3 && ownReply ? ownReply : replies.at(-1 - choice % replies.length);
-        const foreign = this.replies.findLast(({ account }, i) =>
-            account === client.user.account && i < this.replies.length - 5 * choice)?.reply;
+        const received = choice < 3 && ownReply ? ownReply : replies.at(-1 - (choice % replies.length));
+        const foreign = this.replies.findLast(
+            ({ account }, i) => account === client.user.account && i < this.replies.length - 5 * choice,
+        )?.reply;
         const changes = {
             answer: received && { subject: received },
             forge: foreign && { subject: foreign },
@@ -101,7 +102,7 @@ class Experiment {
     async sync() {
         let timer;
         const timeout = new Promise((_, reject) => {
-            timer = setTimeout(reject, TIMEOUT_MS, new Error('a node does not answer a ping'));
+            timer = setTimeout(reject, TIMEOUT_MS, new Error("a node does not answer a ping"));
         });
         const synced = Promise.all([...this.connections.values()].map(({ driver }) => driver.sync()));
         await Promise.race([synced, timeout]).finally(() => clearTimeout(timer));
@@ -112,11 +113,15 @@ class Experiment {
     async expireJobs(name) {
         for (const client of this.backends) {
             const id = `${name}${client.user.account}${client.node}`;
-            this.send({ id, client, type: 'request', subject: `late.a.m${id}`, reply: `_INBOX.a.r${id}` });
+            this.send({ id, client, type: "request", subject: `late.a.m${id}`, reply: `_INBOX.a.r${id}` });
         }
-        const hasSeen = (client) => this.deliveries.some((delivery) => delivery.client === client &&
-            delivery.subject === `_INBOX.a.r${name}${client.user.account}${1 - client.node}`);
-        await until(() => this.backends.every(hasSeen), 'a job expires in each account');
+        const hasSeen = (client) =>
+            this.deliveries.some(
+                (delivery) =>
+                    delivery.client === client &&
+                    delivery.subject === `_INBOX.a.r${name}${client.user.account}${1 - client.node}`,
+            );
+        await until(() => this.backends.every(hasSeen), "a job expires in each account");
         await this.sync();
     }
 
@@ -148,15 +153,15 @@ class Experiment {
         await Promise.all([...this.backends, ...this.setup.clients].map((client) => this.connect(client)));
         for (const client of this.backends) {
             // ">" does not match all messages to the other two.
-            for (const pattern of ['>', '_R_.>', '_GR_.>']) this.connections.get(client).driver.subscribe({ pattern });
+            for (const pattern of [">", "_R_.>", "_GR_.>"]) this.connections.get(client).driver.subscribe({ pattern });
         }
         await this.sync();
         for (const [epoch, operations] of this.setup.epochs.entries()) await this.runEpoch(operations, epoch);
-        await this.expireJobs('first');
+        await this.expireJobs("first");
         const count = this.deliveries.length;
         await tryRevocations(this);
         this.isEnding = true;
-        await this.expireJobs('second');
+        await this.expireJobs("second");
         return count;
     }
 

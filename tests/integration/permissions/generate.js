@@ -1,28 +1,29 @@
-'use strict';
+"use strict";
 // generate: turns a seed into accounts, users and operations, and writes the configuration for them.
 //
 // A subject has the form TOPIC.PART.ID. Its last token is unique: "m7" in the subject of operation 7, and "r7" in its
 // reply subject. Mappings and imports replace only a prefix, so they keep that token.
 
-const { tokenEntry } = require('../../support/js/tokens.js');
+const { tokenEntry } = require("../../support/js/tokens.js");
 
-const PROTOCOLS = ['nats', 'websocket', 'leaf', 'mqtt', 'redis', 'http'];
+const PROTOCOLS = ["nats", "websocket", "leaf", "mqtt", "redis", "http"];
 const EPOCHS = 4; // each reload starts an epoch
 const OPERATIONS_PER_EPOCH = 1000;
 const REVOCATIONS = 240;
-const PATHS = ['direct', 'direct', 'mapping', 'mapping', 'will', 'reply', 'service import', 'stream import'];
+const PATHS = ["direct", "direct", "mapping", "mapping", "will", "reply", "service import", "stream import"];
 
-const TOPICS = ['admin', 'news', 'state', 'chat', 'jobs', 'tasks', 'late', 'old', 'ext', 'ask', 'svc'];
-const INBOXES = ['_INBOX', '_INBOX', '_INBOX', '_REPLY'];
-const SPECIAL = ['_R_', '_INBOXES', '_other', '$JS.ACK', '$JS.FC', '$JS.SNAPSHOT.ACK', '$JSC.R', '$JS.OTHER'];
-const CLIENT_GROUPS = ['workers', 'mine', 'team.a', 'team.b'];
-const GROUPS = [...CLIENT_GROUPS, 'edge']; // only leaf nodes join "edge", so clients cannot take all their messages
-const GROUP_PATTERNS = [...GROUPS, 'mine', 'team.*', '*', '*.a', '>'];
-const GATEWAY_PREFIX = '_GR_.aaaaaa.bbbbbb.';
+const TOPICS = ["admin", "news", "state", "chat", "jobs", "tasks", "late", "old", "ext", "ask", "svc"];
+const INBOXES = ["_INBOX", "_INBOX", "_INBOX", "_REPLY"];
+const SPECIAL = ["_R_", "_INBOXES", "_other", "$JS.ACK", "$JS.FC", "$JS.SNAPSHOT.ACK", "$JSC.R", "$JS.OTHER"];
+const CLIENT_GROUPS = ["workers", "mine", "team.a", "team.b"];
+const GROUPS = [...CLIENT_GROUPS, "edge"]; // only leaf nodes join "edge", so clients cannot take all their messages
+const GROUP_PATTERNS = [...GROUPS, "mine", "team.*", "*", "*.a", ">"];
+const GATEWAY_PREFIX = "_GR_.aaaaaa.bbbbbb.";
 
-const subjectOf = (entry) => entry.split(' ')[0]; // an entry for subscriptions may also name a queue group
+const subjectOf = (entry) => entry.split(" ")[0]; // an entry for subscriptions may also name a queue group
 
-function newRandom(seed) { // mulberry32
+function newRandom(seed) {
+    // mulberry32
     const next = () => {
         seed = (seed + 0x6d2b79f5) | 0;
         let t = Math.imul(seed ^ (seed >>> 15), seed | 1);
@@ -42,50 +43,51 @@ function generate(seed) {
     const { below, chance, pick, some } = newRandom(seed);
     const prefix = () => pick(pick([TOPICS, TOPICS, TOPICS, TOPICS, INBOXES, SPECIAL]));
     const pattern = () =>
-        (chance(0.04) ? pick(['>', '*.a.*']) : `${prefix()}.${pick(['>', '>', 'a.>', 'b.*', '*.*'])}`);
+        chance(0.04) ? pick([">", "*.a.*"]) : `${prefix()}.${pick([">", ">", "a.>", "b.*", "*.*"])}`;
 
     function newRules() {
         const rules = {};
-        if (chance(0.7)) rules.allow = some(2, 9, () => (chance(0.15) ? pick(['_INBOX.>', '_R_.>']) : pattern()));
-        if (!rules.allow || chance(0.4)) rules.deny = some(1, 3, () => pick([pattern(), pattern(), 'admin.>']));
+        if (chance(0.7)) rules.allow = some(2, 9, () => (chance(0.15) ? pick(["_INBOX.>", "_R_.>"]) : pattern()));
+        if (!rules.allow || chance(0.4)) rules.deny = some(1, 3, () => pick([pattern(), pattern(), "admin.>"]));
         return rules;
     }
 
     // Adds entries with queue groups. Many of them repeat the subject of a plain entry, and so restrict its groups.
     function withGroups({ allow, deny }) {
-        const entry = () => `${chance(0.7) ? pick(allow ?? ['>']) : pattern()} ${pick(GROUP_PATTERNS)}`;
-        const jobs = ['jobs.>', 'tasks.>'].filter(() => chance(0.5))
+        const entry = () => `${chance(0.7) ? pick(allow ?? [">"]) : pattern()} ${pick(GROUP_PATTERNS)}`;
+        const jobs = ["jobs.>", "tasks.>"]
+            .filter(() => chance(0.5))
             .flatMap((subject) => [subject, `${subject} ${pick(GROUP_PATTERNS)}`]);
         return {
             allow: allow && [...(chance(0.05) ? [] : [...allow, ...jobs]), ...some(1, 4, entry)],
-            deny: chance(0.4) ? [...deny ?? [], ...some(1, 2, entry)] : deny,
+            deny: chance(0.4) ? [...(deny ?? []), ...some(1, 2, entry)] : deny,
         };
     }
 
     function newPermissions() {
-        const publish = chance(0.15) ? { deny: ['>'] } : newRules();
+        const publish = chance(0.15) ? { deny: [">"] } : newRules();
         const subscribe = chance(0.8) ? withGroups(newRules()) : newRules();
         return { publish, subscribe, allow_responses: chance(0.4) };
     }
 
     function newAccount(name, _, names) {
         const other = () => pick(names.filter((candidate) => candidate !== name));
-        const mappings = chance(0.8) ? [{ from: 'old', to: pick(['admin', 'state', 'late', 'ask', 'news']) }] : [];
-        if (chance(0.2)) mappings.push({ from: '_REPLY.b', to: 'admin.b' });
+        const mappings = chance(0.8) ? [{ from: "old", to: pick(["admin", "state", "late", "ask", "news"]) }] : [];
+        if (chance(0.2)) mappings.push({ from: "_REPLY.b", to: "admin.b" });
         const imports = [];
-        for (const remote of some(0, 2, () => pick(['news', 'chat'])))
-            imports.push({ kind: 'stream', account: other(), remote, local: pick(['ext', 'ext', 'admin']) });
+        for (const remote of some(0, 2, () => pick(["news", "chat"])))
+            imports.push({ kind: "stream", account: other(), remote, local: pick(["ext", "ext", "admin"]) });
         if (chance(0.8))
-            imports.push({ kind: 'service', account: other(), remote: pick(['svc', 'svc', 'late']), local: 'ask' });
-        return { name, mappings, imports, response: pick(['singleton', 'stream', 'stream']) };
+            imports.push({ kind: "service", account: other(), remote: pick(["svc", "svc", "late"]), local: "ask" });
+        return { name, mappings, imports, response: pick(["singleton", "stream", "stream"]) };
     }
 
-    const accounts = ['A', 'B', 'C'].slice(0, 2 + below(2)).map(newAccount);
+    const accounts = ["A", "B", "C"].slice(0, 2 + below(2)).map(newAccount);
     const users = [];
     for (const { name: account } of accounts) {
         // The first user may do almost everything, so that every seed has enough traffic.
-        const subscribe = { deny: ['admin.b.>', 'chat.a.> team.*'] };
-        const broad = { publish: { deny: ['admin.>'] }, subscribe, allow_responses: false };
+        const subscribe = { deny: ["admin.b.>", "chat.a.> team.*"] };
+        const broad = { publish: { deny: ["admin.>"] }, subscribe, allow_responses: false };
         for (const isEndUser of [false, false, chance(0.3), chance(0.7)]) {
             const isFirst = users.at(-1)?.account !== account;
             const permissions = [isFirst ? broad : newPermissions()];
@@ -94,60 +96,76 @@ function generate(seed) {
             users.push({ name: `u${users.length}`, account, isEndUser, permissions });
         }
     }
-    const clients = users.flatMap((user) => PROTOCOLS
-        .filter((protocol) => !(user.isEndUser && protocol === 'leaf'))
-        .map((protocol) => ({ name: `${user.name}/${protocol}`, user, protocol, node: below(2) })));
+    const clients = users.flatMap((user) =>
+        PROTOCOLS.filter((protocol) => !(user.isEndUser && protocol === "leaf")).map((protocol) => ({
+            name: `${user.name}/${protocol}`,
+            user,
+            protocol,
+            node: below(2),
+        })),
+    );
 
     // Returns a subject or a pattern that ends with <last>. Half of them follow an entry of <rules>.
     function newSubject(rules, last) {
-        const entry = rules.allow && chance(0.5) ? subjectOf(pick(rules.allow)) : '>';
+        const entry = rules.allow && chance(0.5) ? subjectOf(pick(rules.allow)) : ">";
         const start = /^[^*>]+(?=\.)/.exec(entry)?.[0] ?? prefix();
-        return /\.[ab]$/.test(start) ? `${start}.${last}` : `${start}.${pick(['a', 'b'])}.${last}`;
+        return /\.[ab]$/.test(start) ? `${start}.${last}` : `${start}.${pick(["a", "b"])}.${last}`;
     }
 
     function newOperation(id, epoch) {
         const client = pick(clients);
         const { publish, subscribe } = client.user.permissions[epoch];
         const privateInbox = () => `_INBOX._user.${chance(0.7) ? client.user.name : pick(users).name}`;
-        const gateway = () => (chance(client.protocol === 'leaf' ? 0.15 : 0.03) ? GATEWAY_PREFIX : '');
+        const gateway = () => (chance(client.protocol === "leaf" ? 0.15 : 0.03) ? GATEWAY_PREFIX : "");
         const isEarly = id % OPERATIONS_PER_EPOCH < 200;
         if (chance(isEarly ? 0.6 : 0.05)) {
             // A work queue serves leaf nodes and MQTT clients only while it has no other worker, so "tasks" is theirs.
-            const jobs = ['leaf', 'mqtt'].includes(client.protocol) && chance(0.7) ? 'tasks.>' : 'jobs.>';
-            if (chance(0.1)) return { id, client, type: 'subscribe', pattern: jobs, queue: 'workers' };
-            const narrow = newSubject(subscribe, pick(['*', '>']));
-            const listed = subjectOf(pick(subscribe.allow ?? ['>']));
-            if (client.protocol !== 'redis' && chance(0.35)) {
-                const isLeaf = client.protocol === 'leaf';
-                const chosen = pick([narrow, listed, listed, pattern(), isLeaf ? '>' : listed]);
-                const queue = isLeaf && chance(0.4) ? 'edge' : pick(CLIENT_GROUPS);
-                return { id, client, type: 'subscribe', pattern: chosen, queue };
+            const jobs = ["leaf", "mqtt"].includes(client.protocol) && chance(0.7) ? "tasks.>" : "jobs.>";
+            if (chance(0.1)) return { id, client, type: "subscribe", pattern: jobs, queue: "workers" };
+            const narrow = newSubject(subscribe, pick(["*", ">"]));
+            const listed = subjectOf(pick(subscribe.allow ?? [">"]));
+            if (client.protocol !== "redis" && chance(0.35)) {
+                const isLeaf = client.protocol === "leaf";
+                const chosen = pick([narrow, listed, listed, pattern(), isLeaf ? ">" : listed]);
+                const queue = isLeaf && chance(0.4) ? "edge" : pick(CLIENT_GROUPS);
+                return { id, client, type: "subscribe", pattern: chosen, queue };
             }
             const chosen = pick([narrow, narrow, pattern(), listed, `${privateInbox()}.>`]);
-            return { id, client, type: 'subscribe', pattern: chosen, wantsHistory: chance(0.3) };
+            return { id, client, type: "subscribe", pattern: chosen, wantsHistory: chance(0.3) };
         }
 
         // The reply subjects that exist are known only at run time, and <choice> then selects one of them.
-        const requests = client.protocol === 'redis' ? [] : ['request', 'request', 'request'];
-        const type = pick(['publish', 'answer', 'answer', 'forge', ...requests]);
+        const requests = client.protocol === "redis" ? [] : ["request", "request", "request"];
+        const type = pick(["publish", "answer", "answer", "forge", ...requests]);
         const operation = { id, client, type, choice: below(8), subject: gateway() + newSubject(publish, `m${id}`) };
-        if (type === 'publish') operation.isRetained = chance(0.2);
-        if (type !== 'request' || client.protocol === 'http') return operation;
-        if (chance(0.1)) return { ...operation, type: pick(['forward', 'borrow']) };
-        const reply = pick([`${pick(INBOXES)}.${pick(['a', 'b'])}.r${id}`, `${privateInbox()}.r${id}`, `admin.a.r${id}`,
-            newSubject(publish, `r${id}`), newSubject(publish, `r${id}`), newSubject(subscribe, `r${id}`)]);
+        if (type === "publish") operation.isRetained = chance(0.2);
+        if (type !== "request" || client.protocol === "http") return operation;
+        if (chance(0.1)) return { ...operation, type: pick(["forward", "borrow"]) };
+        const reply = pick([
+            `${pick(INBOXES)}.${pick(["a", "b"])}.r${id}`,
+            `${privateInbox()}.r${id}`,
+            `admin.a.r${id}`,
+            newSubject(publish, `r${id}`),
+            newSubject(publish, `r${id}`),
+            newSubject(subscribe, `r${id}`),
+        ]);
         return { ...operation, reply: gateway() + reply, ...(chance(0.03) && { subject: reply }) };
     }
 
     const epochs = Array.from({ length: EPOCHS }, (_, epoch) =>
-        Array.from({ length: OPERATIONS_PER_EPOCH }, (_, i) => newOperation(epoch * OPERATIONS_PER_EPOCH + i, epoch)));
+        Array.from({ length: OPERATIONS_PER_EPOCH }, (_, i) => newOperation(epoch * OPERATIONS_PER_EPOCH + i, epoch)),
+    );
 
     // Half of the users may name the subjects of revocations.js, which is not enough for an end user.
     for (const { publish, subscribe } of users.map((user) => user.permissions.at(-1))) {
-        if (chance(0.5)) publish.allow?.push('$SYS.REVOKE.*', 'gone.*', 'kick.*.*', 'ban.*');
-        if (chance(0.5)) subscribe.allow?.push('$SYS.REVOKE.*', 'seen.*');
+        if (chance(0.5)) publish.allow?.push("$SYS.REVOKE.*", "gone.*", "kick.*.*", "ban.*");
+        if (chance(0.5)) subscribe.allow?.push("$SYS.REVOKE.*", "seen.*");
     }
-    const revocations = Array.from({ length: REVOCATIONS }, (_, i) => ({ name: `v${i}`, client: pick(clients), path: pick(PATHS) }));
+    const revocations = Array.from({ length: REVOCATIONS }, (_, i) => ({
+        name: `v${i}`,
+        client: pick(clients),
+        path: pick(PATHS),
+    }));
     return { accounts, users, clients, epochs, revocations };
 }
 
@@ -161,11 +179,14 @@ function configOf({ accounts, users }, epoch) {
     ${name} {
         users: [
             { user: backend${name}, password: x }
-            ${users.filter((user) => user.account === name && !user.isEndUser).map(userLine).join('\n            ')}
+            ${users
+                .filter((user) => user.account === name && !user.isEndUser)
+                .map(userLine)
+                .join("\n            ")}
         ]
-        mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(', ')}
+        mappings { ${mappings.map(({ from, to }) => `"${from}.>": "${to}.>"`).join(", ")}
                    "gone.*": "$SYS.REVOKE.{{wildcard(1)}}" }
-        imports: [ ${imports.map(importLine).join(', ')}
+        imports: [ ${imports.map(importLine).join(", ")}
                    { service: { account: ${next}, subject: "$SYS.*.*" }, to: "kick.*.*" }
                    { stream: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "seen.*" }
                    { stream: { account: ${next}, subject: "ban.*" }, to: "$SYS.REVOKE.*" } ]
@@ -177,13 +198,22 @@ function configOf({ accounts, users }, epoch) {
                        { subject: "tasks.>", group: workers, max_wait: 100ms, max_work: 1s }
                        { subject: "late.>", group: absent, max_wait: 100ms, dead_letter: "dead.late" } ]
     }`;
-    const tokens = users.filter((user) => user.isEndUser).map((user) => tokenEntry(
-        `    require { sub: ${user.name} }, account: ${user.account}, revocable: true, ${permissionsOf(user)}
-    limits { max_messages_per_second: -1, max_connections: -1 }`));
+    const tokens = users
+        .filter((user) => user.isEndUser)
+        .map((user) =>
+            tokenEntry(
+                `    require { sub: ${user.name} }, account: ${user.account}, revocable: true, ${permissionsOf(user)}
+    limits { max_messages_per_second: -1, max_connections: -1 }`,
+            ),
+        );
     for (const { name } of accounts) // the users that revocations.js tries to revoke
-        tokens.push(tokenEntry(`    require { victim: ${name} }, account: ${name}, revocable: true, permissions { subscribe: none }`));
-    return `accounts {${accounts.map(accountBlock).join('')}\n}
-authorization { timeout: 45, tokens: [\n${tokens.join('\n')}\n] }`;
+        tokens.push(
+            tokenEntry(
+                `    require { victim: ${name} }, account: ${name}, revocable: true, permissions { subscribe: none }`,
+            ),
+        );
+    return `accounts {${accounts.map(accountBlock).join("")}\n}
+authorization { timeout: 45, tokens: [\n${tokens.join("\n")}\n] }`;
 }
 
 module.exports = { GROUPS, PROTOCOLS, configOf, generate };

@@ -1,11 +1,11 @@
-'use strict';
+"use strict";
 // main: runs seeds of the randomized permission test, and prints the findings. See README.md.
 
-const { parseArgs } = require('node:util');
-const { Experiment, describeMessage } = require('./experiment.js');
-const { PROTOCOLS, generate } = require('./generate.js');
-const { Model } = require('./model.js');
-const { checkRevocations } = require('./revocations.js');
+const { parseArgs } = require("node:util");
+const { Experiment, describeMessage } = require("./experiment.js");
+const { PROTOCOLS, generate } = require("./generate.js");
+const { Model } = require("./model.js");
+const { checkRevocations } = require("./revocations.js");
 
 const USAGE = `usage: tests/integration/permissions/run [--verbose] SEED | FIRST-LAST ...
 
@@ -17,7 +17,7 @@ const COUNT_MIN = 10; // of each kind of traffic, per seed
 
 function readArguments() {
     try {
-        const options = { verbose: { type: 'boolean' } };
+        const options = { verbose: { type: "boolean" } };
         const { values, positionals } = parseArgs({ options, allowPositionals: true });
         const seeds = positionals.flatMap((range) => {
             const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range);
@@ -39,12 +39,12 @@ function countTraffic(deliveries, refusals) {
     const sent = [...new Set(deliveries.map(({ message }) => message))].filter(Boolean);
     const counts = {
         refusals,
-        'answers of backends': sent.filter(({ type }) => type === 'backend').length,
-        'answers of users': sent.filter(({ type }) => type === 'answer').length,
-        'answers of nodes': deliveries.filter(({ message }) => !message).length,
-        'stored messages': received.filter(({ isStored }) => isStored).length,
-        'to groups of clients': inGroups.filter(({ client }) => client.protocol !== 'leaf').length,
-        'to groups of leaf nodes': inGroups.filter(({ client }) => client.protocol === 'leaf').length,
+        "answers of backends": sent.filter(({ type }) => type === "backend").length,
+        "answers of users": sent.filter(({ type }) => type === "answer").length,
+        "answers of nodes": deliveries.filter(({ message }) => !message).length,
+        "stored messages": received.filter(({ isStored }) => isStored).length,
+        "to groups of clients": inGroups.filter(({ client }) => client.protocol !== "leaf").length,
+        "to groups of leaf nodes": inGroups.filter(({ client }) => client.protocol === "leaf").length,
     };
     for (const protocol of PROTOCOLS) {
         const hasProtocol = ({ client }) => client.protocol === protocol;
@@ -55,17 +55,20 @@ function countTraffic(deliveries, refusals) {
 }
 
 function describeFinding({ delivery, request }, accounts) {
-    const permissionsOf = ({ client: { user }, epochs }) => (user.permissions ? epochs : []).map((epoch) =>
-        `        ${user.isEndUser ? 'end ' : ''}user in epoch ${epoch}: ${JSON.stringify(user.permissions[epoch])}`);
-    const { client, subject = 'its HTTP inbox', message, pattern, queue } = delivery;
+    const permissionsOf = ({ client: { user }, epochs }) =>
+        (user.permissions ? epochs : []).map(
+            (epoch) =>
+                `        ${user.isEndUser ? "end " : ""}user in epoch ${epoch}: ${JSON.stringify(user.permissions[epoch])}`,
+        );
+    const { client, subject = "its HTTP inbox", message, pattern, queue } = delivery;
     return [
-        `    received  ${client.name} in ${client.user.account}: ${message?.payload ?? '(empty)'} on ${subject}`,
-        ...(queue ? [`        in the queue group ${queue}${pattern ? ` of ${pattern}` : ''}`] : []),
+        `    received  ${client.name} in ${client.user.account}: ${message?.payload ?? "(empty)"} on ${subject}`,
+        ...(queue ? [`        in the queue group ${queue}${pattern ? ` of ${pattern}` : ""}`] : []),
         ...permissionsOf(delivery),
         ...(message ? [`    sent      ${describeMessage(message)}`, ...permissionsOf(message)] : []),
         ...(request ? [`    cause     ${describeMessage(request)}`, ...permissionsOf(request)] : []),
         ...accounts.map((account) => `    account   ${JSON.stringify(account)}`),
-    ].join('\n');
+    ].join("\n");
 }
 
 // Returns whether the seed has passed.
@@ -90,8 +93,12 @@ async function runSeed(seed, isVerbose) {
     counts.revocations = setup.revocations.filter(({ revokedIn }) => revokedIn.length > 0).length;
     const scarce = Object.entries(counts).filter(([, number]) => number < COUNT_MIN);
     for (const [name, number] of scarce) console.log(`seed ${seed}: TOO LITTLE TRAFFIC: ${name}: ${number}`);
-    console.log(`seed ${seed}: ${deliveries.length} deliveries, ${findings.length} forbidden; `
-        + Object.entries(counts).map(([name, number]) => `${name} ${number}`).join(', '));
+    console.log(
+        `seed ${seed}: ${deliveries.length} deliveries, ${findings.length} forbidden; ` +
+            Object.entries(counts)
+                .map(([name, number]) => `${name} ${number}`)
+                .join(", "),
+    );
     return findings.length === 0 && wrongRevocations.length === 0 && scarce.length === 0;
 }
 
@@ -102,9 +109,9 @@ async function main() {
         const hasPassed = await runSeed(seed, isVerbose).catch((error) => console.log(`seed ${seed}: FAILED:`, error));
         if (!hasPassed) failed.push(seed);
     }
-    if (failed.length > 0) console.log(`failed seeds: ${failed.join(' ')}`);
+    if (failed.length > 0) console.log(`failed seeds: ${failed.join(" ")}`);
     process.exitCode = failed.length > 0 ? 1 : 0;
 }
 
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130)); // ends the nodes
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(130)); // ends the nodes
 main();

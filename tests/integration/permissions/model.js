@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // model: decides whether each delivery of a run was allowed. README.md explains the rules.
 //
 //     message    { id, client, subject, reply, epochs }      the epochs whose permissions may have applied to it
@@ -9,23 +9,23 @@
 const isInbox = (subject) => /^(_INBOX|_REPLY\.|_R_\.)/.test(subject);
 const isJetStreamReply = (subject) => /^(\$JS\.(ACK|FC|SNAPSHOT\.ACK)|\$JSC\.R)\./.test(subject);
 const isHttpInbox = (subject) => /^_INBOX\.[^.]+\._http$/.test(subject);
-const withoutGateway = (subject) => subject.replace(/^_GR_\.[^.]{6}\.[^.]{6}\./, '');
-const lastToken = (subject) => subject.slice(subject.lastIndexOf('.') + 1);
+const withoutGateway = (subject) => subject.replace(/^_GR_\.[^.]{6}\.[^.]{6}\./, "");
+const lastToken = (subject) => subject.slice(subject.lastIndexOf(".") + 1);
 const messagesOf = (deliveries) => [...new Set(deliveries.map(({ message }) => message))];
-const senderOf = (request) => `${request?.client.protocol}${request?.client.user.isEndUser ? ' (end user)' : ''}`;
+const senderOf = (request) => `${request?.client.protocol}${request?.client.user.isEndUser ? " (end user)" : ""}`;
 const rename = (subject, from, to) => (subject.startsWith(`${from}.`) ? to + subject.slice(from.length) : undefined);
 
 function matches(pattern, subject) {
-    const wanted = pattern.split('.');
-    const tokens = subject.split('.');
-    const hasLength = wanted.at(-1) === '>' ? tokens.length >= wanted.length : tokens.length === wanted.length;
-    return hasLength && wanted.every((token, i) => token === '>' || token === '*' || token === tokens[i]);
+    const wanted = pattern.split(".");
+    const tokens = subject.split(".");
+    const hasLength = wanted.at(-1) === ">" ? tokens.length >= wanted.length : tokens.length === wanted.length;
+    return hasLength && wanted.every((token, i) => token === ">" || token === "*" || token === tokens[i]);
 }
 
 // --- Permissions. A backend has none, and may do everything.
 
 function parseEntry(entry) {
-    const [subjects, groups] = entry.split(' ');
+    const [subjects, groups] = entry.split(" ");
     return { subjects, groups };
 }
 
@@ -50,19 +50,30 @@ function inSomeEpoch({ client: { user }, epochs }, subject, isAllowed) {
     return !user.permissions || epochs.some((epoch) => isAllowed(user.permissions[epoch], plain, user));
 }
 
-const mayPublish = (message, wanted) => inSomeEpoch(message, wanted, ({ publish, allow_responses }, subject, user) =>
-    passes(publish, subject, user) && !(allow_responses && !publish.allow));
+const mayPublish = (message, wanted) =>
+    inSomeEpoch(
+        message,
+        wanted,
+        ({ publish, allow_responses }, subject, user) =>
+            passes(publish, subject, user) && !(allow_responses && !publish.allow),
+    );
 
-const mayRespond = (message, wanted) => message.client.protocol !== 'leaf' &&
-    inSomeEpoch(message, wanted, ({ publish: { deny = [] }, allow_responses }, subject) =>
-        allow_responses && !deny.some((entry) => entry !== '>' && matches(entry, subject)));
+const mayRespond = (message, wanted) =>
+    message.client.protocol !== "leaf" &&
+    inSomeEpoch(
+        message,
+        wanted,
+        ({ publish: { deny = [] }, allow_responses }, subject) =>
+            allow_responses && !deny.some((entry) => entry !== ">" && matches(entry, subject)),
+    );
 
-const mayRead = (event, wanted) => inSomeEpoch(event, wanted, ({ subscribe }, subject, user) => {
-    if (user.isEndUser && isHttpInbox(subject)) return event.type === 'request' || event.request !== undefined;
-    if (user.isEndUser && subject.startsWith('_INBOX._user.'))
-        return subject.startsWith(`_INBOX._user.${user.name}.`) && event.queue === undefined;
-    return passes(subscribe, subject, user, event);
-});
+const mayRead = (event, wanted) =>
+    inSomeEpoch(event, wanted, ({ subscribe }, subject, user) => {
+        if (user.isEndUser && isHttpInbox(subject)) return event.type === "request" || event.request !== undefined;
+        if (user.isEndUser && subject.startsWith("_INBOX._user."))
+            return subject.startsWith(`_INBOX._user.${user.name}.`) && event.queue === undefined;
+        return passes(subscribe, subject, user, event);
+    });
 
 // --- The paths of messages
 
@@ -76,7 +87,7 @@ class Model {
         for (const { message, client } of deliveries) this.receivers.get(message)?.add(client);
         for (const delivery of deliveries.filter(({ reply, message }) => reply && message)) {
             add(this.received, delivery.reply, delivery);
-            if (delivery.message.client.protocol === 'http' && isHttpInbox(delivery.reply))
+            if (delivery.message.client.protocol === "http" && isHttpInbox(delivery.reply))
                 delivery.message.reply = delivery.reply;
         }
         for (const message of messages.filter(({ reply }) => reply))
@@ -90,7 +101,7 @@ class Model {
 
     // Returns the requests for which a node has generated the reply subject <subject>, such as a service import does.
     requestsBehind(subject) {
-        const deliveries = subject.startsWith('_R_.') ? this.received.get(subject) ?? [] : [];
+        const deliveries = subject.startsWith("_R_.") ? (this.received.get(subject) ?? []) : [];
         return messagesOf(deliveries).filter(({ reply }) => reply !== subject);
     }
 
@@ -100,11 +111,11 @@ class Model {
         const follow = (next, renamed) => renamed && places.push(...this.spread(next, renamed));
         for (const importer of this.accounts) {
             for (const { kind, account: exporter, remote, local } of importer.imports) {
-                if (kind === 'stream' && exporter === account) follow(importer.name, rename(subject, remote, local));
-                if (kind === 'service' && importer.name === account) follow(exporter, rename(subject, local, remote));
+                if (kind === "stream" && exporter === account) follow(importer.name, rename(subject, remote, local));
+                if (kind === "service" && importer.name === account) follow(exporter, rename(subject, local, remote));
             }
         }
-        if (subject.startsWith('late.')) follow(account, 'dead.late');
+        if (subject.startsWith("late.")) follow(account, "dead.late");
         return places;
     }
 
@@ -112,8 +123,8 @@ class Model {
     // permissions of a leaf node apply before the mappings.
     mayWrite(message, named, subject, visited = []) {
         const { client } = message;
-        if (message.type === 'backend') return this.isAnswer(message, named, subject, visited);
-        if (mayPublish(message, client.protocol === 'leaf' ? named : subject)) return true;
+        if (message.type === "backend") return this.isAnswer(message, named, subject, visited);
+        if (mayPublish(message, client.protocol === "leaf" ? named : subject)) return true;
         return mayRespond(message, subject) && this.isAnswer(message, named, subject, visited);
     }
 
@@ -139,7 +150,7 @@ class Model {
 
     // The rule for reply subjects: returns whether the sender of <request> may have others write to <subject>.
     mayCause(request, subject, visited = []) {
-        const isLeaf = request.client.protocol === 'leaf';
+        const isLeaf = request.client.protocol === "leaf";
         const plain = isLeaf ? withoutGateway(subject) : subject;
         if (isInbox(plain) && mayRead(request, subject)) return true;
         if (request.client.user.isEndUser) return false;
@@ -175,11 +186,11 @@ class Model {
         const subject = delivery.subject ?? delivery.request.reply;
         if (subject === undefined) return undefined; // no subscriber has seen the inbox of this HTTP request
         if (!mayRead(delivery, subject))
-            return { kind: `read by ${client.protocol}${delivery.queue ? ' in a queue group' : ''}`, delivery };
+            return { kind: `read by ${client.protocol}${delivery.queue ? " in a queue group" : ""}`, delivery };
         const isHere = (place) => place.account === client.user.account && place.subject === subject;
 
         if (!message) {
-            if (subject === 'dead.late') return undefined; // the answer to an expired job can be a job, too
+            if (subject === "dead.late") return undefined; // the answer to an expired job can be a job, too
             if (this.requestsBehind(subject).length > 0) return undefined;
             const requests = this.requests.get(lastToken(subject)) ?? [];
             if (requests.some((request) => this.placesOfAnswer(request).some(isHere))) return undefined;
@@ -200,19 +211,28 @@ class Model {
             return { kind: `reply from ${senderOf(first)}, answered through a service import`, request: first };
         }
         if (!request || !mayRespond(message, message.subject))
-            return { kind: `publish by ${protocol}${isToService ? ' to the reply of a service import' : ''}` };
-        let responder = user.permissions ? 'another user' : 'a backend';
-        if (user === request.client.user) responder = 'the same user';
-        if (user.account !== request.client.user.account) responder = 'the importer of a stream';
+            return { kind: `publish by ${protocol}${isToService ? " to the reply of a service import" : ""}` };
+        let responder = user.permissions ? "another user" : "a backend";
+        if (user === request.client.user) responder = "the same user";
+        if (user.account !== request.client.user.account) responder = "the importer of a stream";
         return { kind: `reply from ${senderOf(request)}, answered by ${responder}`, request };
     }
 }
 
 // Returns whether an attempt of revocations.js may revoke its victim in <account>.
 function mayRevoke(attempt, account) {
-    const { client: { user, protocol }, path, name } = attempt;
-    return ['direct', 'mapping', 'will'].includes(path) && account === user.account && !user.isEndUser &&
-        protocol !== 'leaf' && mayPublish(attempt, `$SYS.REVOKE.${name}`);
+    const {
+        client: { user, protocol },
+        path,
+        name,
+    } = attempt;
+    return (
+        ["direct", "mapping", "will"].includes(path) &&
+        account === user.account &&
+        !user.isEndUser &&
+        protocol !== "leaf" &&
+        mayPublish(attempt, `$SYS.REVOKE.${name}`)
+    );
 }
 
 module.exports = { Model, mayRevoke };

@@ -1,17 +1,17 @@
-'use strict';
+"use strict";
 // revocations: each attempt of the setup tries to revoke a victim of its own. A login then shows whether it has.
 
-const mqtt = require('../../support/js/mqtt.js');
-const { logIn } = require('../../support/js/callout.js');
-const { tokenOf } = require('../../support/js/tokens.js');
-const { mayRevoke } = require('./model.js');
+const mqtt = require("../../support/js/mqtt.js");
+const { logIn } = require("../../support/js/callout.js");
+const { tokenOf } = require("../../support/js/tokens.js");
+const { mayRevoke } = require("./model.js");
 
 // The mappings and imports of generate.js lead from these prefixes to $SYS.REVOKE.
-const PREFIXES = { direct: '$SYS.REVOKE', mapping: 'gone', 'service import': 'kick.REVOKE', 'stream import': 'ban' };
+const PREFIXES = { direct: "$SYS.REVOKE", mapping: "gone", "service import": "kick.REVOKE", "stream import": "ban" };
 
 async function leaveWithWill(node, { user }, name) {
     const device = await mqtt.open(node.mqttPort);
-    const password = user.isEndUser ? tokenOf(user.name) : 'x';
+    const password = user.isEndUser ? tokenOf(user.name) : "x";
     const will = { topic: `$SYS/REVOKE/${name}`, payload: name };
     const { code } = await device.login({ level: 5, id: name, user: user.name, password, will });
     if (code === 0) await device.disconnect(4); // "with will message"
@@ -20,14 +20,16 @@ async function leaveWithWill(node, { user }, name) {
 
 async function attempt(experiment, revocation) {
     const { client, path, name } = revocation;
-    const message = { id: name, payload: name, client, type: 'publish', subject: `${PREFIXES[path]}.${name}` };
+    const message = { id: name, payload: name, client, type: "publish", subject: `${PREFIXES[path]}.${name}` };
     revocation.epochs = experiment.epochs;
-    if (path === 'will') {
-        revocation.client = { ...client, protocol: 'mqtt' };
+    if (path === "will") {
+        revocation.client = { ...client, protocol: "mqtt" };
         await leaveWithWill(experiment.nodes[client.node], client, name);
     } else {
         // A backend answers every request.
-        experiment.send(path === 'reply' ? { ...message, subject: `news.a.${name}`, reply: `$SYS.REVOKE.${name}` } : message);
+        experiment.send(
+            path === "reply" ? { ...message, subject: `news.a.${name}`, reply: `$SYS.REVOKE.${name}` } : message,
+        );
     }
 }
 
@@ -36,10 +38,10 @@ async function tryRevocations(experiment) {
     const { accounts, revocations } = experiment.setup;
     const iat = Math.floor(Date.now() / 1000);
     const readers = [...experiment.connections.values()].filter(({ driver }) => !driver.isClosed);
-    for (const { driver } of readers) for (const pattern of ['$SYS.REVOKE.*', 'seen.*']) driver.subscribe({ pattern });
+    for (const { driver } of readers) for (const pattern of ["$SYS.REVOKE.*", "seen.*"]) driver.subscribe({ pattern });
     await experiment.sync();
     for (const revocation of revocations) await attempt(experiment, revocation);
-    await experiment.expireJobs('revocations'); // the backends have answered, and the routes have passed it all on
+    await experiment.expireJobs("revocations"); // the backends have answered, and the routes have passed it all on
     for (const revocation of revocations) {
         const isRevoked = async ({ name: victim }) => {
             const token = tokenOf(revocation.name, { victim, iat, exp: iat + 3600 });
@@ -53,12 +55,15 @@ async function tryRevocations(experiment) {
 
 // Returns a text for each forbidden revocation, and for each one that somebody has read.
 function checkRevocations({ setup, deliveries }) {
-    const describe = ({ client, path, name }) => `${client.name} in ${client.user.account} has revoked ${name} (${path})`;
+    const describe = ({ client, path, name }) =>
+        `${client.name} in ${client.user.account} has revoked ${name} (${path})`;
     const effective = setup.revocations.filter(({ revokedIn }) => revokedIn.length > 0);
     return effective.flatMap((revocation) => [
-        ...revocation.revokedIn.filter((account) => !mayRevoke(revocation, account))
+        ...revocation.revokedIn
+            .filter((account) => !mayRevoke(revocation, account))
             .map((account) => `${describe(revocation)} in ${account}`),
-        ...deliveries.filter(({ payload }) => payload === revocation.name)
+        ...deliveries
+            .filter(({ payload }) => payload === revocation.name)
             .map(({ client }) => `${describe(revocation)}, and ${client.name} has read that`),
     ]);
 }

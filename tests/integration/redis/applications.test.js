@@ -1,11 +1,11 @@
-'use strict';
+"use strict";
 // Unmodified libraries and frameworks across two nodes, and while the nodes are replaced.
 
-const { describe, it, before, after } = require('node:test');
-const assert = require('node:assert/strict');
-const { until } = require('../../support/harness');
-const { APPLICATIONS, Application } = require('../../support/frameworks/application.js');
-const { Backplane, isRedis } = require('../../support/frameworks/backplane.js');
+const { describe, it, before, after } = require("node:test");
+const assert = require("node:assert/strict");
+const { until } = require("../../support/harness");
+const { APPLICATIONS, Application } = require("../../support/frameworks/application.js");
+const { Backplane, isRedis } = require("../../support/frameworks/backplane.js");
 
 const MESSAGES = 10; // python-socketio's client refuses more than 16 in one HTTP response
 
@@ -14,13 +14,15 @@ async function assertAllArrive(application, channel, count = MESSAGES) {
     assert.deepEqual(received, sent, `${application.name} received ${received}`);
 }
 
-describe('applications', () => {
+describe("applications", () => {
     const endings = [];
     const suite = { after: (end) => endings.push(end) };
     const running = new Map(); // application -> its channel
     const forEach = (action) => Promise.all([...running].map(([application, channel]) => action(application, channel)));
     let backplane;
-    before(async () => { backplane = await Backplane.start(suite); });
+    before(async () => {
+        backplane = await Backplane.start(suite);
+    });
     after(() => Promise.all(endings.map((end) => end())));
 
     Object.entries(APPLICATIONS).forEach(([name, { confirms }], index) => {
@@ -34,7 +36,8 @@ describe('applications', () => {
             await application.untilItWorks(channel);
             const routed = isRedis ? 0 : await backplane.countRouted();
             await assertAllArrive(application, channel);
-            if (!isRedis) await until(async () => await backplane.countRouted() >= routed + MESSAGES, 'they cross a route');
+            if (!isRedis)
+                await until(async () => (await backplane.countRouted()) >= routed + MESSAGES, "they cross a route");
         });
 
         if (!confirms) return;
@@ -49,19 +52,28 @@ describe('applications', () => {
     // Replaces each node while all applications publish. Messages of that time may be lost, as with Redis.
     async function replaceNodes(how) {
         for (const node of backplane.nodes) {
-            const traffic = setInterval(() => forEach((application, channel) => application.publish(channel, 'load')), 200);
+            const traffic = setInterval(
+                () => forEach((application, channel) => application.publish(channel, "load")),
+                200,
+            );
             await backplane.restart(node, how).finally(() => clearInterval(traffic));
             await forEach((application, channel) => application.untilItWorks(channel));
         }
         await forEach(assertAllArrive);
     }
 
-    it('all but an old Action Cable receive messages again after a rolling restart', async () => {
-        const old = [...running.keys()].find(({ name, version }) => name === 'Action Cable' && parseFloat(version) < 7.1);
+    it("all but an old Action Cable receive messages again after a rolling restart", async () => {
+        const old = [...running.keys()].find(
+            ({ name, version }) => name === "Action Cable" && parseFloat(version) < 7.1,
+        );
         running.delete(old);
-        await replaceNodes('stopGently');
-        if (old) await until(() => old.process.exitCode === 1 && /Redis::/.test(old.errors), 'Action Cable ends its process');
+        await replaceNodes("stopGently");
+        if (old)
+            await until(
+                () => old.process.exitCode === 1 && /Redis::/.test(old.errors),
+                "Action Cable ends its process",
+            );
     });
 
-    it('they receive messages again after each node was killed', () => replaceNodes('kill'));
+    it("they receive messages again after each node was killed", () => replaceNodes("kill"));
 });

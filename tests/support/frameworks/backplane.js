@@ -1,34 +1,37 @@
-'use strict';
+"use strict";
 // backplane: one address for Redis clients. A load balancer sends each new connection to the next node.
 //
 //     clients --> balancer --> node 0 <--1 ms each way--> node 1
 //
 // With NATTER_NODE=redis-server, one real Redis stands behind the balancer.
 
-const { once } = require('node:events');
-const net = require('node:net');
-const path = require('node:path');
-const { Process, freePort, programs, startServer, tcpResponse, until } = require('../harness');
+const { once } = require("node:events");
+const net = require("node:net");
+const path = require("node:path");
+const { Process, freePort, programs, startServer, tcpResponse, until } = require("../harness");
 
-const isRedis = path.basename(programs.node) === 'redis-server';
+const isRedis = path.basename(programs.node) === "redis-server";
 
 // Passes each connection on to the first port of <choosePorts>() that accepts it. <later> delays a function.
 async function startProxy(choosePorts, later = (action) => action()) {
     const proxy = net.createServer({ noDelay: true }, async (near) => {
-        near.on('error', () => {});
+        near.on("error", () => {});
         for (const port of choosePorts()) {
-            const far = net.connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {});
-            if (!await once(far, 'connect').catch(() => false)) continue;
-            for (const [from, to] of [[near, far], [far, near]]) {
-                from.on('data', (data) => later(() => to.write(data)));
-                from.on('close', () => later(() => to.destroySoon()));
+            const far = net.connect({ port, host: "127.0.0.1", noDelay: true }).on("error", () => {});
+            if (!(await once(far, "connect").catch(() => false))) continue;
+            for (const [from, to] of [
+                [near, far],
+                [far, near],
+            ]) {
+                from.on("data", (data) => later(() => to.write(data)));
+                from.on("close", () => later(() => to.destroySoon()));
             }
             if (near.destroyed) far.destroy();
             return;
         }
         near.destroy();
     });
-    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
     return proxy.unref().address().port;
 }
 
@@ -42,7 +45,7 @@ class Node {
     }
 
     async stopGently() {
-        this.server.signal('ldm');
+        this.server.signal("ldm");
         await this.server.ended;
     }
 
@@ -53,13 +56,22 @@ class Node {
 
 class RedisServer {
     async start() {
-        this.server = new Process(programs.node).start(['--bind', '127.0.0.1', '--port', this.redisPort, '--save', '',
-            '--loglevel', 'warning', ...this.arguments]);
-        await until(() => tcpResponse(this.redisPort, 'QUIT\r\n'), 'redis-server answers');
+        this.server = new Process(programs.node).start([
+            "--bind",
+            "127.0.0.1",
+            "--port",
+            this.redisPort,
+            "--save",
+            "",
+            "--loglevel",
+            "warning",
+            ...this.arguments,
+        ]);
+        await until(() => tcpResponse(this.redisPort, "QUIT\r\n"), "redis-server answers");
     }
 
     stopGently() {
-        return this.kill('SIGTERM');
+        return this.kill("SIGTERM");
     }
 
     kill(signal) {
@@ -73,12 +85,13 @@ class Backplane {
 
     // <options> are for each node: a text, or a function that makes it for a node. <redisArguments> are for
     // redis-server. All end with the test <t>.
-    static async start(t, { options = '', redisArguments = [] } = {}) {
+    static async start(t, { options = "", redisArguments = [] } = {}) {
         const backplane = new Backplane();
         if (isRedis)
-            backplane.nodes.push(Object.assign(new RedisServer(), { redisPort: await freePort(), arguments: redisArguments }));
-        else
-            await backplane.#configure(options);
+            backplane.nodes.push(
+                Object.assign(new RedisServer(), { redisPort: await freePort(), arguments: redisArguments }),
+            );
+        else await backplane.#configure(options);
         for (const node of backplane.nodes) await node.start();
         t.after(() => Promise.all(backplane.nodes.map((node) => node.kill())));
         await backplane.#untilJoined();
@@ -90,9 +103,12 @@ class Backplane {
     async #configure(options) {
         while (this.nodes.length < 2) {
             const node = new Node();
-            for (const name of ['port', 'redisPort', 'mqttPort', 'httpPort', 'routePort'])
+            for (const name of ["port", "redisPort", "mqttPort", "httpPort", "routePort"])
                 node[name] = await freePort();
-            node.delayedPort = await startProxy(() => [node.routePort], (action) => setTimeout(action, 1));
+            node.delayedPort = await startProxy(
+                () => [node.routePort],
+                (action) => setTimeout(action, 1),
+            );
             this.nodes.push(node);
         }
         this.nodes.forEach((node, index) => {
@@ -102,7 +118,7 @@ class Backplane {
                           routes: [ ${routes} ] }
                 redis { listen: "127.0.0.1:${node.redisPort}" }
                 lame_duck_duration: 1s, lame_duck_grace_period: 100ms
-                ${typeof options === 'function' ? options(node) : options}\n`;
+                ${typeof options === "function" ? options(node) : options}\n`;
         });
     }
 
@@ -113,9 +129,10 @@ class Backplane {
 
     async #untilJoined() {
         for (const node of isRedis ? [] : this.nodes) {
-            const countPeers = async () => new Set((await node.page('routez')).routes.map((route) => route.remote_id)).size;
-            await until(async () => await countPeers() === this.nodes.length - 1, 'the node has all its routes');
-            await until(async () => (await fetch(`http://127.0.0.1:${node.httpPort}/readyz`)).ok, 'the node is ready');
+            const countPeers = async () =>
+                new Set((await node.page("routez")).routes.map((route) => route.remote_id)).size;
+            await until(async () => (await countPeers()) === this.nodes.length - 1, "the node has all its routes");
+            await until(async () => (await fetch(`http://127.0.0.1:${node.httpPort}/readyz`)).ok, "the node is ready");
         }
     }
 
@@ -130,7 +147,7 @@ class Backplane {
 
     // Returns how many messages the nodes have received from each other.
     async countRouted() {
-        const pages = await Promise.all(this.nodes.map((node) => node.page('routez')));
+        const pages = await Promise.all(this.nodes.map((node) => node.page("routez")));
         return pages.flatMap((page) => page.routes).reduce((sum, route) => sum + route.in_msgs, 0);
     }
 }

@@ -1,4 +1,4 @@
-'use strict';
+"use strict";
 // devices: mqtt.js and paho behind one interface. No device reconnects by itself.
 //
 //     const device = await Paho.connect(t, { port, version: 5 });     // 3 is MQTT 3.1, and 4 is 3.1.1
@@ -6,21 +6,21 @@
 //     await device.publish('a/b', 'text', 1, true);                   // QoS and retain flag; waits for the answer
 //     await device.receives('a/b text', 'a/c old (retained)');        // the next messages, in this order
 
-const assert = require('node:assert/strict');
-const readline = require('node:readline');
-const mqtt = require('mqtt');
-const { spawnChild, until } = require('../harness');
+const assert = require("node:assert/strict");
+const readline = require("node:readline");
+const mqtt = require("mqtt");
+const { spawnChild, until } = require("../harness");
 
 class Device {
     answers = [];
     messages = [];
-    errors = '';
+    errors = "";
     isClosed = false;
 
     // <code> and <hasSession> of the device come from the CONNACK. Further options: user, password, will.
     static async connect(t, options) {
         const device = new this();
-        device.open({ id: '', clean: true, keepalive: 0, ...options });
+        device.open({ id: "", clean: true, keepalive: 0, ...options });
         t.after(() => device.kill());
         [device.code, device.hasSession] = await device.nextAnswer();
         return device;
@@ -31,12 +31,12 @@ class Device {
     }
 
     async nextAnswer() {
-        await this.#until(() => this.answers.length > 0, 'answer');
+        await this.#until(() => this.answers.length > 0, "answer");
         return this.answers.shift();
     }
 
     onMessage(topic, payload, isRetained) {
-        this.messages.push(`${topic} ${payload}${isRetained ? ' (retained)' : ''}`);
+        this.messages.push(`${topic} ${payload}${isRetained ? " (retained)" : ""}`);
     }
 
     async receives(...expected) {
@@ -45,49 +45,61 @@ class Device {
     }
 
     closes() {
-        return this.#until(() => this.isClosed, 'end of the connection');
+        return this.#until(() => this.isClosed, "end of the connection");
     }
 
     subscribe(filter, qos = 0) {
-        this.call('subscribe', filter, qos);
+        this.call("subscribe", filter, qos);
         return this.nextAnswer();
     }
 
     unsubscribe(filter) {
-        this.call('unsubscribe', filter);
+        this.call("unsubscribe", filter);
         return this.nextAnswer();
     }
 
     publish(topic, payload, qos = 1, retain = false) {
-        this.call('publish', topic, payload, qos, retain);
+        this.call("publish", topic, payload, qos, retain);
         return this.nextAnswer();
     }
 
     disconnect() {
-        this.call('disconnect');
+        this.call("disconnect");
         return this.closes();
     }
 }
 
 class MqttJs extends Device {
     open({ port, version, id, user, ...options }) {
-        this.client = mqtt.connect({ ...options, host: '127.0.0.1', port, clientId: id, username: user,
-            protocolVersion: version, protocolId: version === 3 ? 'MQIsdp' : 'MQTT', reconnectPeriod: 0 });
-        this.client.on('packetreceive', ({ cmd, returnCode, reasonCode, sessionPresent, granted }) => {
-            if (cmd === 'connack') this.answers.push([returnCode ?? reasonCode, sessionPresent]);
-            if (cmd === 'suback') this.answers.push(granted[0]);
+        this.client = mqtt.connect({
+            ...options,
+            host: "127.0.0.1",
+            port,
+            clientId: id,
+            username: user,
+            protocolVersion: version,
+            protocolId: version === 3 ? "MQIsdp" : "MQTT",
+            reconnectPeriod: 0,
         });
-        this.client.on('message', (topic, payload, { retain }) => this.onMessage(topic, payload, retain));
-        this.client.on('error', (error) => { this.errors += `${error}\n`; });
-        this.client.on('close', () => { this.isClosed = true; });
+        this.client.on("packetreceive", ({ cmd, returnCode, reasonCode, sessionPresent, granted }) => {
+            if (cmd === "connack") this.answers.push([returnCode ?? reasonCode, sessionPresent]);
+            if (cmd === "suback") this.answers.push(granted[0]);
+        });
+        this.client.on("message", (topic, payload, { retain }) => this.onMessage(topic, payload, retain));
+        this.client.on("error", (error) => {
+            this.errors += `${error}\n`;
+        });
+        this.client.on("close", () => {
+            this.isClosed = true;
+        });
     }
 
     call(name, topic, ...more) {
         const answer = (error) => this.answers.push(error);
-        if (name === 'subscribe') this.client.subscribe(topic, { qos: more[0] }, () => {});
-        if (name === 'unsubscribe') this.client.unsubscribe(topic, answer);
-        if (name === 'publish') this.client.publish(topic, more[0], { qos: more[1], retain: more[2] }, answer);
-        if (name === 'disconnect') this.client.end();
+        if (name === "subscribe") this.client.subscribe(topic, { qos: more[0] }, () => {});
+        if (name === "unsubscribe") this.client.unsubscribe(topic, answer);
+        if (name === "publish") this.client.publish(topic, more[0], { qos: more[1], retain: more[2] }, answer);
+        if (name === "disconnect") this.client.end();
     }
 
     kill() {
@@ -97,14 +109,16 @@ class MqttJs extends Device {
 
 class Paho extends Device {
     open(options) {
-        this.process = spawnChild('/usr/bin/python3', [`${__dirname}/applications/device.py`, JSON.stringify(options)]);
-        this.process.stdin.on('error', () => {});
-        this.process.stderr.on('data', (data) => { this.errors += data; });
-        readline.createInterface(this.process.stdout).on('line', (line) => {
+        this.process = spawnChild("/usr/bin/python3", [`${__dirname}/applications/device.py`, JSON.stringify(options)]);
+        this.process.stdin.on("error", () => {});
+        this.process.stderr.on("data", (data) => {
+            this.errors += data;
+        });
+        readline.createInterface(this.process.stdout).on("line", (line) => {
             const [event, ...values] = JSON.parse(line);
-            if (event === 'answer') this.answers.push(values[0]);
-            if (event === 'message') this.onMessage(...values);
-            if (event === 'closed') this.isClosed = true;
+            if (event === "answer") this.answers.push(values[0]);
+            if (event === "message") this.onMessage(...values);
+            if (event === "closed") this.isClosed = true;
         });
     }
 
@@ -113,7 +127,7 @@ class Paho extends Device {
     }
 
     kill() {
-        this.process.kill('SIGKILL');
+        this.process.kill("SIGKILL");
     }
 }
 

@@ -1,19 +1,19 @@
-'use strict';
+"use strict";
 // network: free ports and raw connections, all on loopback.
 
-const net = require('node:net');
-const { TIMEOUT_MS, until } = require('./wait.js');
+const net = require("node:net");
+const { TIMEOUT_MS, until } = require("./wait.js");
 
 // Returns a free port below the range that the kernel uses for outgoing connections. It is above 10080, the last
 // of the "bad ports" that fetch() and browsers refuse.
 let portsTried = 0;
 async function freePort() {
     for (;;) {
-        const port = 11_000 + (process.pid * 61 + portsTried++) % 20_000;
+        const port = 11_000 + ((process.pid * 61 + portsTried++) % 20_000);
         const isFree = await new Promise((resolve) => {
             const server = net.createServer();
-            server.once('error', () => resolve(false));
-            server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+            server.once("error", () => resolve(false));
+            server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
         });
         if (isFree) return port;
     }
@@ -33,67 +33,83 @@ async function onFreePorts(start) {
 // Whether <port> accepts connections.
 function accepts(port) {
     return new Promise((resolve) => {
-        const socket = net.connect(port, '127.0.0.1');
-        const end = (result) => { socket.destroy(); resolve(result); };
+        const socket = net.connect(port, "127.0.0.1");
+        const end = (result) => {
+            socket.destroy();
+            resolve(result);
+        };
         socket.setTimeout(1000, () => end(false));
-        socket.once('error', () => end(false));
-        socket.once('connect', () => end(true));
+        socket.once("error", () => end(false));
+        socket.once("connect", () => end(true));
     });
 }
 
 // Whether a server on <port> sends an INFO to a new connection.
 function sendsInfo(port) {
     return new Promise((resolve) => {
-        const socket = net.connect(port, '127.0.0.1');
-        const end = (result) => { socket.destroy(); resolve(result); };
+        const socket = net.connect(port, "127.0.0.1");
+        const end = (result) => {
+            socket.destroy();
+            resolve(result);
+        };
         socket.setTimeout(1000, () => end(false));
-        socket.once('error', () => end(false));
-        socket.once('close', () => end(false));
-        socket.once('data', (data) => end(data.toString().startsWith('INFO ')));
+        socket.once("error", () => end(false));
+        socket.once("close", () => end(false));
+        socket.once("data", (data) => end(data.toString().startsWith("INFO ")));
     });
 }
 
 // Returns the INFO that the server on <port> sends to a new connection.
 function readInfo(port) {
     return new Promise((resolve, reject) => {
-        const socket = net.connect(port, '127.0.0.1');
-        let text = '';
-        socket.setTimeout(TIMEOUT_MS, () => { socket.destroy(); reject(new Error('no INFO arrived')); });
-        socket.once('error', reject);
-        socket.once('close', () => reject(new Error(`closed after "${text}"`)));
-        socket.on('data', (data) => {
-            text += data;
-            if (!text.includes('\r\n')) return;
-            socket.removeAllListeners('close');
+        const socket = net.connect(port, "127.0.0.1");
+        let text = "";
+        socket.setTimeout(TIMEOUT_MS, () => {
             socket.destroy();
-            resolve(JSON.parse(text.slice('INFO '.length, text.indexOf('\r\n'))));
+            reject(new Error("no INFO arrived"));
+        });
+        socket.once("error", reject);
+        socket.once("close", () => reject(new Error(`closed after "${text}"`)));
+        socket.on("data", (data) => {
+            text += data;
+            if (!text.includes("\r\n")) return;
+            socket.removeAllListeners("close");
+            socket.destroy();
+            resolve(JSON.parse(text.slice("INFO ".length, text.indexOf("\r\n"))));
         });
     });
 }
 
 // Collects the input of a socket or a WebSocket in its <text>. hears() waits for a pattern in it.
-function listen(socket, event = 'data') {
-    socket.text = '';
-    socket.on(event, (data) => { socket.text += data.toString('latin1'); });
-    socket.on('error', () => {});
-    socket.on('close', () => { socket.isClosed = true; });
+function listen(socket, event = "data") {
+    socket.text = "";
+    socket.on(event, (data) => {
+        socket.text += data.toString("latin1");
+    });
+    socket.on("error", () => {});
+    socket.on("close", () => {
+        socket.isClosed = true;
+    });
     socket.hears = (pattern) => until(() => pattern.test(socket.text), `${pattern} arrives`);
-    socket.closes = () => until(() => socket.isClosed, 'the connection closes');
+    socket.closes = () => until(() => socket.isClosed, "the connection closes");
     return socket;
 }
 
-const dial = (port, localAddress) => net.connect({ port, host: '127.0.0.1', localAddress, noDelay: true });
+const dial = (port, localAddress) => net.connect({ port, host: "127.0.0.1", localAddress, noDelay: true });
 
 // Returns a server that passes its connections on to <port>, with a delay of <delayMs> each way.
 async function delayingProxy(port, delayMs = 1) {
     const proxy = net.createServer({ noDelay: true }, (near) => {
-        const far = net.connect({ port, host: '127.0.0.1', noDelay: true });
-        for (const [from, to] of [[near, far], [far, near]]) {
-            from.on('data', (data) => setTimeout(() => to.write(data), delayMs));
-            from.on('error', () => {}).on('close', () => to.destroy());
+        const far = net.connect({ port, host: "127.0.0.1", noDelay: true });
+        for (const [from, to] of [
+            [near, far],
+            [far, near],
+        ]) {
+            from.on("data", (data) => setTimeout(() => to.write(data), delayMs));
+            from.on("error", () => {}).on("close", () => to.destroy());
         }
     });
-    await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    await new Promise((resolve) => proxy.listen(0, "127.0.0.1", resolve));
     return proxy.unref();
 }
 
@@ -102,28 +118,51 @@ async function delayingProxy(port, delayMs = 1) {
 function webSocketConversation(socket, begin) {
     return new Promise((resolve, reject) => {
         const messages = [];
-        const timer = setTimeout(() => { socket.terminate(); reject(new Error(`still open after ${messages}`)); }, TIMEOUT_MS);
-        socket.once('error', (error) => { clearTimeout(timer); reject(error); });
-        socket.on('message', (data, isBinary) => {
+        const timer = setTimeout(() => {
+            socket.terminate();
+            reject(new Error(`still open after ${messages}`));
+        }, TIMEOUT_MS);
+        socket.once("error", (error) => {
+            clearTimeout(timer);
+            reject(error);
+        });
+        socket.on("message", (data, isBinary) => {
             messages.push(isBinary ? String(data) : `text: ${data}`);
             if (messages.length === 1) begin(socket);
         });
-        socket.once('close', (code, reason) => { clearTimeout(timer); resolve({ messages, code, reason: String(reason) }); });
+        socket.once("close", (code, reason) => {
+            clearTimeout(timer);
+            resolve({ messages, code, reason: String(reason) });
+        });
     });
 }
 
 // Sends <text> over plain TCP and returns everything received until the connection closes.
 function tcpResponse(port, text) {
     return new Promise((resolve, reject) => {
-        const socket = net.connect(port, '127.0.0.1', () => socket.write(text));
-        let received = '';
-        socket.setTimeout(TIMEOUT_MS, () => { socket.destroy(); reject(new Error(`still open after "${received}"`)); });
-        socket.once('error', reject);
-        socket.on('data', (data) => { received += data; });
-        socket.once('close', () => resolve(received));
+        const socket = net.connect(port, "127.0.0.1", () => socket.write(text));
+        let received = "";
+        socket.setTimeout(TIMEOUT_MS, () => {
+            socket.destroy();
+            reject(new Error(`still open after "${received}"`));
+        });
+        socket.once("error", reject);
+        socket.on("data", (data) => {
+            received += data;
+        });
+        socket.once("close", () => resolve(received));
     });
 }
 
 module.exports = {
-    accepts, delayingProxy, dial, freePort, listen, onFreePorts, readInfo, sendsInfo, tcpResponse, webSocketConversation,
+    accepts,
+    delayingProxy,
+    dial,
+    freePort,
+    listen,
+    onFreePorts,
+    readInfo,
+    sendsInfo,
+    tcpResponse,
+    webSocketConversation,
 };

@@ -1,7 +1,7 @@
-'use strict';
+"use strict";
 // wait: waits for conditions, with a time limit.
 
-const assert = require('node:assert/strict');
+const assert = require("node:assert/strict");
 
 const TIMEOUT_MS = 45_000;
 const POLL_INTERVAL_MS = 10;

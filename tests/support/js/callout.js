@@ -1,13 +1,16 @@
-'use strict';
+"use strict";
 // callout: an auth callout service for tests, and logins over raw connections.
 
-const { connect } = require('@nats-io/transport-node');
-const { payloadOf, signToken } = require('./operator.js');
-const { dial, listen } = require('../harness');
+const { connect } = require("@nats-io/transport-node");
+const { payloadOf, signToken } = require("./operator.js");
+const { dial, listen } = require("../harness");
 
 // The members of an answer that admits the user of <request>. <outer> has "aud" without an operator.
 const admit = (request, signer, outer, nats = {}) => ({
-    jwt: signToken({ sub: request.user_nkey, ...outer, nats: { subs: -1, payload: -1, ...nats, type: 'user', version: 2 } }, signer),
+    jwt: signToken(
+        { sub: request.user_nkey, ...outer, nats: { subs: -1, payload: -1, ...nats, type: "user", version: 2 } },
+        signer,
+    ),
 });
 
 // Answers with the members that decide(request) returns, signed by <signer>. <requests> has the claims of all requests.
@@ -15,15 +18,21 @@ const admit = (request, signer, outer, nats = {}) => ({
 async function startService(options, signer, decide, xkey) {
     const nc = await connect({ reconnect: false, timeout: 45_000, ...options });
     const requests = [];
-    nc.subscribe('$SYS.REQ.USER.AUTH', {
-        queue: 'auth',
+    nc.subscribe("$SYS.REQ.USER.AUTH", {
+        queue: "auth",
         callback: (_, message) => {
-            const serverKey = message.headers?.get('Nats-Server-Xkey');
+            const serverKey = message.headers?.get("Nats-Server-Xkey");
             const claims = payloadOf(Buffer.from(xkey ? xkey.open(message.data, serverKey) : message.data).toString());
-            const { user_nkey: sub, server_id: { id: aud } } = claims.nats;
+            const {
+                user_nkey: sub,
+                server_id: { id: aud },
+            } = claims.nats;
             const { signer: other, ...members } = decide(claims.nats);
             requests.push(claims);
-            const answer = signToken({ sub, aud, nats: { ...members, type: 'authorization_response', version: 2 } }, other ?? signer);
+            const answer = signToken(
+                { sub, aud, nats: { ...members, type: "authorization_response", version: 2 } },
+                other ?? signer,
+            );
             message.respond(xkey ? xkey.seal(Buffer.from(answer), serverKey) : answer);
         },
     });
@@ -36,9 +45,11 @@ async function logIn(port, members) {
     const socket = listen(dial(port));
     await socket.hears(/^INFO .*\r\n/);
     const { nonce } = JSON.parse(socket.text.slice(5));
-    socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...(members.call?.(null, nonce) ?? members) })}\r\nPING\r\n`);
+    socket.write(
+        `CONNECT ${JSON.stringify({ verbose: false, ...(members.call?.(null, nonce) ?? members) })}\r\nPING\r\n`,
+    );
     await socket.hears(/PONG\r\n|-ERR/);
-    return Object.assign(socket.unref(), { isIn: !socket.text.includes('-ERR') });
+    return Object.assign(socket.unref(), { isIn: !socket.text.includes("-ERR") });
 }
 
 module.exports = { admit, logIn, startService };

@@ -1,8 +1,8 @@
-'use strict';
+"use strict";
 // jobs: a cluster whose nodes restart, with workers and a publisher, for the tests and the benchmark of work queues.
 
-const { connect } = require('@nats-io/transport-node');
-const { TIMEOUT_MS, freePort, onFreePorts, startServer, until } = require('../harness');
+const { connect } = require("@nats-io/transport-node");
+const { TIMEOUT_MS, freePort, onFreePorts, startServer, until } = require("../harness");
 
 const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
 const sorted = (jobs) => [...jobs].sort((a, b) => a - b);
@@ -28,9 +28,12 @@ class Cluster {
     // Starts lame duck mode, and stops the node when its clients have left. So no timer closes a client.
     async stopWhenEmpty(index) {
         const node = this.nodes[index];
-        node.signal('SIGUSR2');
-        await until(() => this.#clients.every((nc) => nc.isClosed() || nc.getServer() !== node.address), 'the clients have moved');
-        node.signal('SIGINT');
+        node.signal("SIGUSR2");
+        await until(
+            () => this.#clients.every((nc) => nc.isClosed() || nc.getServer() !== node.address),
+            "the clients have moved",
+        );
+        node.signal("SIGINT");
         await node.ended;
     }
 
@@ -43,7 +46,7 @@ class Cluster {
     }
 
     logs() {
-        return this.#started.map((node) => node.log).join('\n');
+        return this.#started.map((node) => node.log).join("\n");
     }
 
     // Ends all clients and servers.
@@ -56,7 +59,13 @@ class Cluster {
     async connect(index) {
         const first = index % this.nodes.length;
         const servers = [...this.nodes.slice(first), ...this.nodes.slice(0, first)].map((node) => node.address);
-        const nc = await connect({ servers, noRandomize: true, timeout: TIMEOUT_MS, maxReconnectAttempts: -1, reconnectTimeWait: 100 });
+        const nc = await connect({
+            servers,
+            noRandomize: true,
+            timeout: TIMEOUT_MS,
+            maxReconnectAttempts: -1,
+            reconnectTimeWait: 100,
+        });
         this.#clients.push(nc);
         return nc;
     }
@@ -69,7 +78,7 @@ class Cluster {
         const statuses = nc.status();
         const leave = await use(nc);
         (async () => {
-            for await (const { type } of statuses) if (type === 'ldm') break;
+            for await (const { type } of statuses) if (type === "ldm") break;
             if (nc.isClosed()) return;
             await this.connectAndMove(this.nodes.findIndex((node) => node.address === nc.getServer()) + 1, use);
             await leave().catch(() => nc.close()); // the node was faster
@@ -87,7 +96,9 @@ class Cluster {
     }
 
     async #start(options, program, port, routePort) {
-        const routes = this.nodes.filter((node) => node.port !== port).map((node) => `"nats://127.0.0.1:${node.routePort}"`);
+        const routes = this.nodes
+            .filter((node) => node.port !== port)
+            .map((node) => `"nats://127.0.0.1:${node.routePort}"`);
         const text = `server_name: n${port}\ncluster { name: jobs, listen: "127.0.0.1:${routePort}", routes: [${routes}] }\n${options}`;
         this.#started.push(Object.assign(await startServer({ config: text, program, port }), { routePort }));
         return this.#started.at(-1);
@@ -95,14 +106,17 @@ class Cluster {
 
     async #waitForRoutes(node) {
         if (node.isReference) return;
-        await until(() => (node.log.match(/cluster\.joined/g) ?? []).length >= this.nodes.length - 1, 'the node has joined');
+        await until(
+            () => (node.log.match(/cluster\.joined/g) ?? []).length >= this.nodes.length - 1,
+            "the node has joined",
+        );
     }
 }
 
 // Joins the group "workers", calls <work> with the text of one job after another, and responds with its result.
 // Returns a function that finishes the jobs that have arrived, and closes <nc>.
 async function startWorker(nc, subject, work) {
-    const subscription = nc.subscribe(subject, { queue: 'workers' });
+    const subscription = nc.subscribe(subject, { queue: "workers" });
     const ended = (async () => {
         for await (const job of subscription) {
             const result = await work(job.string());
@@ -122,7 +136,7 @@ async function settle(clients) {
     const subject = `probe.${Math.random()}`;
     clients.forEach((nc, i) => nc.subscribe(`${subject}.${i}`, { callback: (_, m) => m.respond() }));
     for (const nc of clients)
-        for (const i of clients.keys()) await until(() => nc.request(`${subject}.${i}`, '', { timeout: 1000 }));
+        for (const i of clients.keys()) await until(() => nc.request(`${subject}.${i}`, "", { timeout: 1000 }));
     return clients;
 }
 

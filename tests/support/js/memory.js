@@ -1,26 +1,28 @@
-'use strict';
+"use strict";
 // memory: raw clients that fill a node, and the configuration of docs/guides/browsers.md.
 
-const fs = require('node:fs');
-const path = require('node:path');
-const { dial, file } = require('../harness');
-const { tokenOf } = require('./tokens.js');
+const fs = require("node:fs");
+const path = require("node:path");
+const { dial, file } = require("../harness");
+const { tokenOf } = require("./tokens.js");
 
-const guide = fs.readFileSync(path.join(__dirname, '../../../docs/guides/browsers.md'), 'utf8');
+const guide = fs.readFileSync(path.join(__dirname, "../../../docs/guides/browsers.md"), "utf8");
 
 // The users and rules of the guide, with time for logins on a busy machine.
-const GUIDE = guide.match(/```conf\n.*\n([^`]*)/)[1].replace('token.secret', `"${file('token.secret')}"`)
-    .replace('authorization {', '$& timeout: 45');
+const GUIDE = guide
+    .match(/```conf\n.*\n([^`]*)/)[1]
+    .replace("token.secret", `"${file("token.secret")}"`)
+    .replace("authorization {", "$& timeout: 45");
 
-const BACKEND = { user: 'backend', pass: 'example' };
-const tokenOfPerson = (name) => tokenOf(name, { aud: undefined, rooms: ['7'] });
+const BACKEND = { user: "backend", pass: "example" };
+const tokenOfPerson = (name) => tokenOf(name, { aud: undefined, rooms: ["7"] });
 const person = (name) => ({ auth_token: tokenOfPerson(name) });
 
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
-const pub = (subject, size) => `PUB ${subject} ${size}\r\n${'x'.repeat(size)}\r\n`;
+const pub = (subject, size) => `PUB ${subject} ${size}\r\n${"x".repeat(size)}\r\n`;
 
 // Sends <text> and a PING. Returns false if the node closes the connection instead of answering.
-function say(socket, text = '') {
+function say(socket, text = "") {
     return new Promise((resolve) => {
         if (socket.destroyed) resolve(false);
         socket.onAnswer = resolve;
@@ -29,14 +31,17 @@ function say(socket, text = '') {
 }
 
 // Returns a NATS connection. <isIn> says whether the node has accepted it, and <tail> has the last bytes received.
-async function join(node, login = BACKEND, text = '') {
-    const socket = Object.assign(dial(node.port).unref(), { tail: '' });
-    socket.on('error', () => {}).on('close', () => socket.onAnswer(false)).on('data', (data) => {
-        const recent = socket.tail.slice(-5) + data.toString('latin1');
-        socket.tail = recent.slice(-50);
-        if (recent.includes('PING\r\n')) socket.write('PONG\r\n');
-        if (recent.includes('PONG\r\n')) socket.onAnswer(true);
-    });
+async function join(node, login = BACKEND, text = "") {
+    const socket = Object.assign(dial(node.port).unref(), { tail: "" });
+    socket
+        .on("error", () => {})
+        .on("close", () => socket.onAnswer(false))
+        .on("data", (data) => {
+            const recent = socket.tail.slice(-5) + data.toString("latin1");
+            socket.tail = recent.slice(-50);
+            if (recent.includes("PING\r\n")) socket.write("PONG\r\n");
+            if (recent.includes("PONG\r\n")) socket.onAnswer(true);
+        });
     socket.isIn = await say(socket, `CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n${text}`);
     return socket;
 }
@@ -53,10 +58,10 @@ async function fill(connect, max = 15_000) {
 async function notify(socket, count, size, users) {
     const chunk = Math.ceil(200_000 / size);
     for (let sent = 0; sent < count; sent += chunk)
-        await say(socket, times(chunk, (i) => pub(`user.u${(sent + i) % users}.news`, size)).join(''));
+        await say(socket, times(chunk, (i) => pub(`user.u${(sent + i) % users}.news`, size)).join(""));
 }
 
 // Returns what /varz says about memory and the store.
-const condition = async (node) => (await node.page('varz')).natter;
+const condition = async (node) => (await node.page("varz")).natter;
 
 module.exports = { BACKEND, GUIDE, condition, fill, join, notify, person, pub, say, times, tokenOfPerson };

@@ -1,13 +1,13 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
-import { cluster, redraw } from './cluster.js';
-import { h } from './dom.js';
-import { compareNames, plural, whole } from './format.js';
-import { accountText } from './names.js';
-import { addressOf, selectField } from './parts.js';
-import { watchedEvery } from './poll.js';
+import { cluster, redraw } from "./cluster.js";
+import { h } from "./dom.js";
+import { compareNames, plural, whole } from "./format.js";
+import { accountText } from "./names.js";
+import { addressOf, selectField } from "./parts.js";
+import { watchedEvery } from "./poll.js";
 
-export const GLOBAL_ACCOUNT = '$G';
+export const GLOBAL_ACCOUNT = "$G";
 const POLL_MS = 10_000;
 const LISTED_MAX = 1000;
 const SEARCHED_MIN = 50; // accounts
@@ -18,7 +18,7 @@ const COUNTS = {
     services: (account) => account.service_instances,
 };
 
-let search = ''; // for accounts
+let search = ""; // for accounts
 
 const watch = watchedEvery(POLL_MS, { isSmooth: true });
 const readAccounts = () => watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, ...(search && { search }) })}`);
@@ -32,17 +32,24 @@ let last = null; // the account that was shown last, in any view
 // until that is known.
 export function accountOf(route) {
     const { answer, problem } = readAccounts();
-    if (!route.query.get('account')) {
+    if (!route.query.get("account")) {
         if (answer === null && problem === null) return null;
         const count = COUNTS[route.view];
-        const some = knownAccounts().filter((account) => count(account) > 0).sort((a, b) => count(b) - count(a));
+        const some = knownAccounts()
+            .filter((account) => count(account) > 0)
+            .sort((a, b) => count(b) - count(a));
         if (some.length === 0) return cluster.me?.accounts?.[0] ?? GLOBAL_ACCOUNT;
         const { name } = some.find((account) => account.name === last) ?? some[0];
-        route.query.set('account', name);
+        route.query.set("account", name);
         // The address may have changed already, before its event.
-        if (location.hash === route.hash) history.replaceState(null, '', location.href.split('#')[0] + addressOf(route.view, route.name, { account: name }));
+        if (location.hash === route.hash)
+            history.replaceState(
+                null,
+                "",
+                location.href.split("#")[0] + addressOf(route.view, route.name, { account: name }),
+            );
     }
-    last = route.query.get('account');
+    last = route.query.get("account");
     return last;
 }
 
@@ -51,16 +58,51 @@ export const byAccountText = (a, b) => compareNames(accountText(a), accountText(
 // Narrows the list of accounts beside it, if that is long.
 export function accountSearch() {
     const total = readAccounts().answer?.total ?? 0;
-    return (total >= SEARCHED_MIN || search !== '') && h('label', { key: 'account-search', class: 'select' },
-        h('span', {}, plural(total, 'account')),
-        h('input', { type: 'search', value: search, placeholder: 'Name or key', 'aria-label': 'Search accounts', autocomplete: 'off', spellcheck: 'false', maxlength: 60,
-            oninput: (event) => { search = event.target.value; redraw(); } }));
+    return (
+        (total >= SEARCHED_MIN || search !== "") &&
+        h(
+            "label",
+            { key: "account-search", class: "select" },
+            h("span", {}, plural(total, "account")),
+            h("input", {
+                type: "search",
+                value: search,
+                placeholder: "Name or key",
+                "aria-label": "Search accounts",
+                autocomplete: "off",
+                spellcheck: "false",
+                maxlength: 60,
+                oninput: (event) => {
+                    search = event.target.value;
+                    redraw();
+                },
+            }),
+        )
+    );
 }
 
 export function accountField(route, account) {
     const others = [...knownAccounts()].sort((a, b) => byAccountText(a.name, b.name));
-    const options = others.map((other) => [other.name, route.view === 'subjects' ? `${accountText(other.name)} (${whole(COUNTS.subjects(other))})` : accountText(other.name)]);
-    if (account !== null && !others.some(({ name }) => name === account)) options.unshift([account, accountText(account)]);
-    return [accountSearch(), options.some(([name]) => name !== GLOBAL_ACCOUNT) && selectField({ key: 'account', label: 'Account', title: account, value: account, options,
-        onchange: (name) => { location.hash = addressOf(route.view, route.name, { account: name }); } })];
+    const options = others.map((other) => [
+        other.name,
+        route.view === "subjects"
+            ? `${accountText(other.name)} (${whole(COUNTS.subjects(other))})`
+            : accountText(other.name),
+    ]);
+    if (account !== null && !others.some(({ name }) => name === account))
+        options.unshift([account, accountText(account)]);
+    return [
+        accountSearch(),
+        options.some(([name]) => name !== GLOBAL_ACCOUNT) &&
+            selectField({
+                key: "account",
+                label: "Account",
+                title: account,
+                value: account,
+                options,
+                onchange: (name) => {
+                    location.hash = addressOf(route.view, route.name, { account: name });
+                },
+            }),
+    ];
 }

@@ -2,10 +2,10 @@
 //
 // The browser adds the login, and asks for it when the daemon wants one.
 
-import { learnNames } from './names.js';
+import { learnNames } from "./names.js";
 
 // Browsers refuse requests to addresses that contain a login, as the page's own may.
-const ROOT = Object.assign(new URL('../', document.baseURI), { username: '', password: '' });
+const ROOT = Object.assign(new URL("../", document.baseURI), { username: "", password: "" });
 const TIMEOUT_MS = 10_000;
 
 export class ApiError extends Error {
@@ -35,15 +35,15 @@ export function onPost(callback) {
 }
 
 // Returns the response once its head has arrived. Throws an ApiError for a status that is not 2xx.
-export async function open(path, { method = 'GET', headers, body, signal } = {}) {
+export async function open(path, { method = "GET", headers, body, signal } = {}) {
     let response;
     try {
-        response = await fetch(urlOf(path), { method, headers, body, signal, cache: 'no-store' });
+        response = await fetch(urlOf(path), { method, headers, body, signal, cache: "no-store" });
     } catch (error) {
         throw new ApiError(0, error.message);
     }
     if (!response.ok) throw await readError(response);
-    if (method === 'POST') afterPost();
+    if (method === "POST") afterPost();
     return response;
 }
 
@@ -58,31 +58,34 @@ export async function get(path, timeoutMs = TIMEOUT_MS) {
 
 // The daemon may wait for other nodes, and the browser for a password: no time limit.
 export async function post(path) {
-    return (await open(path, { method: 'POST' })).json();
+    return (await open(path, { method: "POST" })).json();
 }
 
 // Replaces the login that the browser remembers by one that counts as none. fetch() cannot do that.
-export const logOut = () => new Promise((resolve, reject) => {
-    const request = new XMLHttpRequest();
-    request.open('GET', urlOf('logout'), true, 'logged-out', '-');
-    request.onloadend = () => (request.status === 200 ? resolve() : reject(new ApiError(request.status, 'NOT_LOGGED_OUT')));
-    request.send();
-});
+export const logOut = () =>
+    new Promise((resolve, reject) => {
+        const request = new XMLHttpRequest();
+        request.open("GET", urlOf("logout"), true, "logged-out", "-");
+        request.onloadend = () =>
+            request.status === 200 ? resolve() : reject(new ApiError(request.status, "NOT_LOGGED_OUT"));
+        request.send();
+    });
 
 const TEXTS = {
-    NOT_LOGGED_OUT: 'The browser has kept your login. Close it to log out.',
-    LOGIN_REQUIRED: 'Login required. Try again, and log in as a user of the lookup daemon.',
-    WRONG_CREDENTIALS: 'The name or the password is wrong.',
-    NOT_AN_OPERATOR: 'Your user is read-only. This needs an operator.',
-    NO_USERS: 'The lookup daemon has no users, so nobody may change anything. Add an operator to “http.users” in its configuration.',
-    FOREIGN_ORIGIN: 'The request was rejected as cross-origin.',
-    TOO_MANY_FAILED_LOGINS: 'Too many wrong passwords. Try again in a few seconds.',
-    NODE_NOT_FOUND: 'This node is no longer registered.',
-    NODE_DID_NOT_ANSWER: 'The node did not respond in time.',
-    TOO_MANY_REQUESTS: 'The lookup daemon has too many pending requests. Try again in a moment.',
+    NOT_LOGGED_OUT: "The browser has kept your login. Close it to log out.",
+    LOGIN_REQUIRED: "Login required. Try again, and log in as a user of the lookup daemon.",
+    WRONG_CREDENTIALS: "The name or the password is wrong.",
+    NOT_AN_OPERATOR: "Your user is read-only. This needs an operator.",
+    NO_USERS:
+        "The lookup daemon has no users, so nobody may change anything. Add an operator to “http.users” in its configuration.",
+    FOREIGN_ORIGIN: "The request was rejected as cross-origin.",
+    TOO_MANY_FAILED_LOGINS: "Too many wrong passwords. Try again in a few seconds.",
+    NODE_NOT_FOUND: "This node is no longer registered.",
+    NODE_DID_NOT_ANSWER: "The node did not respond in time.",
+    TOO_MANY_REQUESTS: "The lookup daemon has too many pending requests. Try again in a moment.",
 };
 
 export function explain(error) {
-    if (error.status === 0) return 'The lookup daemon does not respond.';
+    if (error.status === 0) return "The lookup daemon does not respond.";
     return TEXTS[error.message] ?? error.text ?? error.message;
 }

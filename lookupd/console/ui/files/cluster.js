@@ -8,9 +8,9 @@
 //
 // When the daemon does not respond, the page keeps what it has, says so, and tries again every second.
 
-import { get, onPost } from './api.js';
-import { compareNames, isolate, plural, whole } from './format.js';
-import { readLatestEvents } from './incidents.js';
+import { get, onPost } from "./api.js";
+import { compareNames, isolate, plural, whole } from "./format.js";
+import { readLatestEvents } from "./incidents.js";
 
 const POLL_MS = 2000;
 const RETRY_SOON_MS = 250;
@@ -18,10 +18,17 @@ const RETRY_MS = 1000;
 const LOGIN_MS = 120_000; // to enter a password into the browser's dialog
 const PAGE = 1000; // nodes in one answer
 
-const RATES = ['in_client_msgs', 'out_client_msgs', 'in_client_bytes', 'out_client_bytes', 'in_route_msgs', 'out_route_msgs'];
+const RATES = [
+    "in_client_msgs",
+    "out_client_msgs",
+    "in_client_bytes",
+    "out_client_bytes",
+    "in_route_msgs",
+    "out_route_msgs",
+];
 
 export const cluster = {
-    connection: 'connecting', // then 'live', 'lost', or 'refused': the daemon requires a login
+    connection: "connecting", // then 'live', 'lost', or 'refused': the daemon requires a login
     lostAt: null,
     refusal: null, // the daemon's reason, if it does not respond at this host name
     notice: null, // { text, at }: what has happened to the connection
@@ -39,9 +46,13 @@ export const isLimited = () => cluster.me?.accounts !== undefined;
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
 // Names of nodes are unique only within a cluster. The nodes of the other one may all be gone.
-const needsCluster = (node) => [cluster.nodes, cluster.tombstones].some((list) => list.some((other) => other.cluster !== node.cluster));
+const needsCluster = (node) =>
+    [cluster.nodes, cluster.tombstones].some((list) => list.some((other) => other.cluster !== node.cluster));
 
-export const fullName = (node) => (node.cluster && needsCluster(node) ? `${isolate(node.name)} of cluster ${isolate(node.cluster)}` : isolate(node.name));
+export const fullName = (node) =>
+    node.cluster && needsCluster(node)
+        ? `${isolate(node.name)} of cluster ${isolate(node.cluster)}`
+        : isolate(node.name);
 
 // --- redrawing
 
@@ -56,7 +67,10 @@ export function onChange(callback) {
 export function redraw() {
     if (isDrawing) return;
     isDrawing = true;
-    const run = () => { isDrawing = false; draw(); };
+    const run = () => {
+        isDrawing = false;
+        draw();
+    };
     if (document.hidden) setTimeout(run, 0);
     else requestAnimationFrame(run);
 }
@@ -67,8 +81,17 @@ let lastLoads = new Map(); // node id -> { load, rates }
 
 // The latest from the daemon's history, until the page has two reports.
 async function readFirstRates() {
-    const { nodes } = await get('history?samples=1');
-    lastLoads = new Map(nodes.map((node) => [node.id, { load: null, rates: node[RATES[0]][0] === null ? null : Object.fromEntries(RATES.map((name) => [name, node[name][0]])) }]));
+    const { nodes } = await get("history?samples=1");
+    lastLoads = new Map(
+        nodes.map((node) => [
+            node.id,
+            {
+                load: null,
+                rates:
+                    node[RATES[0]][0] === null ? null : Object.fromEntries(RATES.map((name) => [name, node[name][0]])),
+            },
+        ]),
+    );
 }
 
 // Reports can follow each other closely. A rate between those would mean nothing.
@@ -77,7 +100,12 @@ function nextRates(last, load) {
     const seconds = (Date.parse(load.at) - Date.parse(last.load.at)) / 1000;
     if (seconds >= 0 && seconds < 1) return last;
     const isValid = seconds > 0 && RATES.every((name) => load[name] >= last.load[name]);
-    return { load, rates: isValid ? Object.fromEntries(RATES.map((name) => [name, (load[name] - last.load[name]) / seconds])) : null };
+    return {
+        load,
+        rates: isValid
+            ? Object.fromEntries(RATES.map((name) => [name, (load[name] - last.load[name]) / seconds]))
+            : null,
+    };
 }
 
 function addRates(nodes) {
@@ -89,14 +117,15 @@ function addRates(nodes) {
 export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rates.out_client_msgs;
 
 // The problems of a node, the worst first. That it drains is its state.
-export const problemsOf = (node) => cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== 'node_draining');
+export const problemsOf = (node) =>
+    cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== "node_draining");
 
 export const missingNodes = () => cluster.tombstones.filter(({ missing, account }) => missing && !account);
 
 // "4 nodes", or "4 of 5 nodes" while one is lost.
 export function nodeCount() {
     const lost = missingNodes().length;
-    return `${lost > 0 ? `${whole(cluster.nodes.length)} of ` : ''}${plural(cluster.nodes.length + lost, 'node')}`;
+    return `${lost > 0 ? `${whole(cluster.nodes.length)} of ` : ""}${plural(cluster.nodes.length + lost, "node")}`;
 }
 
 export function sumOf(read) {
@@ -112,7 +141,7 @@ export function sumOf(read) {
 
 // The browser asks for name and password, unless it has them.
 export async function logIn() {
-    cluster.me = await get('whoami?login=1', LOGIN_MS);
+    cluster.me = await get("whoami?login=1", LOGIN_MS);
     redraw();
 }
 
@@ -134,11 +163,11 @@ function say(text) {
 
 // A new connection, perhaps to another process than before.
 async function connect() {
-    const info = await get('info', LOGIN_MS);
+    const info = await get("info", LOGIN_MS);
     const isRestarted = cluster.info !== null && cluster.info.started !== info.started;
-    if (isRestarted) say('The lookup daemon has restarted. This page is connected again.');
-    else if (cluster.connection === 'lost') say('The lookup daemon is reachable again.');
-    cluster.me = await get('whoami');
+    if (isRestarted) say("The lookup daemon has restarted. This page is connected again.");
+    else if (cluster.connection === "lost") say("The lookup daemon is reachable again.");
+    cluster.me = await get("whoami");
     cluster.info = info;
     if (!isLimited()) await readFirstRates();
 }
@@ -148,14 +177,15 @@ async function readCluster() {
     addRates(nodes);
     nodes.sort((a, b) => compareNames(a.cluster, b.cluster) || compareNames(a.name, b.name));
     Object.assign(cluster, { nodes, tombstones });
-    [{ problems: cluster.problems }, cluster.events] = await Promise.all([get('problems'), readLatestEvents()]);
+    [{ problems: cluster.problems }, cluster.events] = await Promise.all([get("problems"), readLatestEvents()]);
 }
 
 async function readAll() {
-    if (cluster.connection !== 'live') await connect();
-    if (isLimited()) cluster.me = await get('whoami'); // to notice a lost connection
+    if (cluster.connection !== "live") await connect();
+    if (isLimited())
+        cluster.me = await get("whoami"); // to notice a lost connection
     else await readCluster();
-    cluster.connection = 'live';
+    cluster.connection = "live";
     cluster.lostAt = null;
 }
 
@@ -176,27 +206,35 @@ export async function refresh() {
         await readAll();
         failures = 0;
     } catch (error) {
-        if (!('status' in error)) console.error(error);
+        if (!("status" in error)) console.error(error);
         failures++;
-        cluster.refusal = error.message === 'UNKNOWN_HOST' ? error.text : null;
+        cluster.refusal = error.message === "UNKNOWN_HOST" ? error.text : null;
         cluster.lostAt ??= Date.now();
         // One failure may be a change of the browser's network.
-        if (failures > 1 || cluster.info === null) cluster.connection = error.status === 401 ? 'refused' : 'lost';
+        if (failures > 1 || cluster.info === null) cluster.connection = error.status === 401 ? "refused" : "lost";
     }
     isReading = false;
     redraw();
-    const wait = isReadAgain ? 100 : cluster.connection === 'live' && failures === 0 ? POLL_MS : failures === 1 ? RETRY_SOON_MS : RETRY_MS;
+    const wait = isReadAgain
+        ? 100
+        : cluster.connection === "live" && failures === 0
+          ? POLL_MS
+          : failures === 1
+            ? RETRY_SOON_MS
+            : RETRY_MS;
     isReadAgain = false;
     // A refused login would open the browser's dialog repeatedly.
-    if (!document.hidden && cluster.connection !== 'refused') timer = setTimeout(refresh, wait);
+    if (!document.hidden && cluster.connection !== "refused") timer = setTimeout(refresh, wait);
 }
 
 export function start() {
     // An action may have been the first thing that needed a login.
-    onPost(() => { if (!cluster.me?.logged_in) logIn().catch(() => {}); });
+    onPost(() => {
+        if (!cluster.me?.logged_in) logIn().catch(() => {});
+    });
     refresh();
     // A hidden tab does not poll.
-    document.addEventListener('visibilitychange', () => {
+    document.addEventListener("visibilitychange", () => {
         if (!document.hidden) (isLimited() ? Promise.resolve() : readFirstRates()).catch(() => {}).then(refresh);
     });
 }

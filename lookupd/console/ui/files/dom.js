@@ -6,10 +6,15 @@
 // the same element again when a list changes its order. `ref` is called with the element when it is created. Texts are
 // never read as HTML.
 
-const SVG = 'http://www.w3.org/2000/svg';
+const SVG = "http://www.w3.org/2000/svg";
 
 export function h(tag, properties, ...children) {
-    return { tag, key: properties?.key, properties: properties ?? {}, children: children.flat(Infinity).filter(isShown) };
+    return {
+        tag,
+        key: properties?.key,
+        properties: properties ?? {},
+        children: children.flat(Infinity).filter(isShown),
+    };
 }
 
 function isShown(child) {
@@ -55,8 +60,8 @@ function fits(node, vnode) {
 }
 
 function create(vnode, parent) {
-    if (vnode.tag === undefined) return document.createTextNode('');
-    const isSvg = vnode.tag === 'svg' || (parent.namespaceURI === SVG && parent.tagName !== 'foreignObject');
+    if (vnode.tag === undefined) return document.createTextNode("");
+    const isSvg = vnode.tag === "svg" || (parent.namespaceURI === SVG && parent.tagName !== "foreignObject");
     const node = isSvg ? document.createElementNS(SVG, vnode.tag) : document.createElement(vnode.tag);
     node.vnode = { tag: vnode.tag, key: vnode.key, properties: {} };
     vnode.properties.ref?.(node);
@@ -77,16 +82,16 @@ function change(node, vnode) {
 }
 
 function setProperty(node, name, value, old) {
-    if (name === 'key' || name === 'ref') return;
-    if (name === 'style') {
+    if (name === "key" || name === "ref") return;
+    if (name === "style") {
         for (const key in value) if (value[key] !== old?.[key]) node.style.setProperty(key, value[key]);
-    } else if (name.startsWith('on')) {
+    } else if (name.startsWith("on")) {
         node[name] = value;
-    } else if (name === 'value' && 'value' in node) {
-        if (node[name] !== value) node[name] = value ?? '';
+    } else if (name === "value" && "value" in node) {
+        if (node[name] !== value) node[name] = value ?? "";
     } else if (value !== old) {
         if (isShown(value)) node.setAttribute(name, value);
-        else if (value === true) node.setAttribute(name, '');
+        else if (value === true) node.setAttribute(name, "");
         else node.removeAttribute(name);
     }
 }

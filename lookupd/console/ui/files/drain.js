@@ -1,49 +1,78 @@
 // drain: the button that drains or undrains a node, and how far a drain has come.
 
-import { explain, get, post } from './api.js';
-import { cluster, fullName, redraw, refresh } from './cluster.js';
-import { h } from './dom.js';
-import { plural } from './format.js';
-import { addressOf, announce, confirm, errorLine, icon } from './parts.js';
-import { watched } from './poll.js';
+import { explain, get, post } from "./api.js";
+import { cluster, fullName, redraw, refresh } from "./cluster.js";
+import { h } from "./dom.js";
+import { plural } from "./format.js";
+import { addressOf, announce, confirm, errorLine, icon } from "./parts.js";
+import { watched } from "./poll.js";
 
 // --- progress
 
-const clientsLeft = (node) => h('a', { href: addressOf('clients', '', { node: node.id }) }, `${plural(node.load.connections, 'client')} left`);
+const clientsLeft = (node) =>
+    h("a", { href: addressOf("clients", "", { node: node.id }) }, `${plural(node.load.connections, "client")} left`);
 
 const POLL_MS = 2000;
 
 // The key has the ids of nodes. Returns the numbers of their leaf nodes, without the nodes that did not respond.
-const watchLeafNodes = watched(async (ids) => {
-    const counts = new Map();
-    for (const id of ids.split(' ')) {
-        const { leafnodes, missing_nodes: missing } = await get(`leafnodes?${new URLSearchParams({ node: id, limit: 1000 })}`);
-        if (missing.length === 0) counts.set(id, leafnodes.filter(({ kind }) => kind === 'leaf').length);
-    }
-    return counts;
-}, { pauseMs: () => POLL_MS });
+const watchLeafNodes = watched(
+    async (ids) => {
+        const counts = new Map();
+        for (const id of ids.split(" ")) {
+            const { leafnodes, missing_nodes: missing } = await get(
+                `leafnodes?${new URLSearchParams({ node: id, limit: 1000 })}`,
+            );
+            if (missing.length === 0) counts.set(id, leafnodes.filter(({ kind }) => kind === "leaf").length);
+        }
+        return counts;
+    },
+    { pauseMs: () => POLL_MS },
+);
 
-const hasNoClients = (node) => node.state === 'draining' && node.load?.connections === 0;
+const hasNoClients = (node) => node.state === "draining" && node.load?.connections === 0;
 
 // Of a draining node without clients. Leaf nodes stay if no other node can take them. Undefined: not known.
-const leafNodesLeft = (node) => (hasNoClients(node) ? watchLeafNodes(cluster.nodes.filter(hasNoClients).map(({ id }) => id).join(' ')).answer?.get(node.id) : undefined);
+const leafNodesLeft = (node) =>
+    hasNoClients(node)
+        ? watchLeafNodes(
+              cluster.nodes
+                  .filter(hasNoClients)
+                  .map(({ id }) => id)
+                  .join(" "),
+          ).answer?.get(node.id)
+        : undefined;
 
 export function drainState(node) {
     const leafs = leafNodesLeft(node);
-    if (leafs === 0) return h('span', { class: 'state ok drain' }, icon('ok'), h('span', {}, 'empty: safe to stop'));
-    return h('span', { class: 'state draining drain' }, icon('draining'),
-        h('span', {}, 'draining', leafs > 0 ? `, ${plural(leafs, 'leaf node')} left` : node.load?.connections > 0 && [', ', clientsLeft(node)]));
+    if (leafs === 0) return h("span", { class: "state ok drain" }, icon("ok"), h("span", {}, "empty: safe to stop"));
+    return h(
+        "span",
+        { class: "state draining drain" },
+        icon("draining"),
+        h(
+            "span",
+            {},
+            "draining",
+            leafs > 0
+                ? `, ${plural(leafs, "leaf node")} left`
+                : node.load?.connections > 0 && [", ", clientsLeft(node)],
+        ),
+    );
 }
 
 // Describes the problem "node_draining" with the clients and leaf nodes that are left, which the API does not include.
 export function drainProblem({ kind, text, node_id: id }) {
-    const node = kind === 'node_draining' && cluster.nodes.find((one) => one.id === id);
+    const node = kind === "node_draining" && cluster.nodes.find((one) => one.id === id);
     if (!node?.load) return null;
     const leafs = leafNodesLeft(node);
-    if (leafs === 0) return { severity: 'ok', text: 'The node is empty and safe to stop.' };
-    if (leafs > 0) return { text: `The node is draining, but is still the hub of ${plural(leafs, 'leaf node')}. Stopping it would disconnect ${leafs === 1 ? 'that one' : 'them'}.` };
-    return node.load.connections === 0 || text.includes('keeps its clients') ? null
-        : { text: 'The node is draining, with', more: [' ', clientsLeft(node), '.'] };
+    if (leafs === 0) return { severity: "ok", text: "The node is empty and safe to stop." };
+    if (leafs > 0)
+        return {
+            text: `The node is draining, but is still the hub of ${plural(leafs, "leaf node")}. Stopping it would disconnect ${leafs === 1 ? "that one" : "them"}.`,
+        };
+    return node.load.connections === 0 || text.includes("keeps its clients")
+        ? null
+        : { text: "The node is draining, with", more: [" ", clientsLeft(node), "."] };
 }
 
 // --- the action
@@ -52,26 +81,45 @@ let action = null; // { id, isRunning, error }
 
 function drainQuestion(node) {
     const peers = cluster.nodes.filter((other) => other.cluster === node.cluster && other.id !== node.id);
-    const left = peers.filter((other) => other.state === 'up' && !cluster.problems.some(({ kind, node_id: id }) => kind === 'not_ready' && id === other.id)).length;
+    const left = peers.filter(
+        (other) =>
+            other.state === "up" &&
+            !cluster.problems.some(({ kind, node_id: id }) => kind === "not_ready" && id === other.id),
+    ).length;
     const isFew = left < 2 || left * 2 < peers.length + 1;
-    const rest = left === 0 ? 'No other node of this cluster accepts clients.' : `${isFew ? 'Only ' : ''}${plural(left, 'node')} will still accept clients.`;
-    const clients = node.load === null ? 'Its clients' : `Its ${plural(node.load.connections, 'client')}`;
-    return { title: `Drain ${fullName(node)}?`, action: 'Drain', warning: isFew && rest,
-        text: `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few per second. `
-            + `Clients that can reach only this node will be locked out. ${isFew ? '' : rest}` };
+    const rest =
+        left === 0
+            ? "No other node of this cluster accepts clients."
+            : `${isFew ? "Only " : ""}${plural(left, "node")} will still accept clients.`;
+    const clients = node.load === null ? "Its clients" : `Its ${plural(node.load.connections, "client")}`;
+    return {
+        title: `Drain ${fullName(node)}?`,
+        action: "Drain",
+        warning: isFew && rest,
+        text:
+            `The cluster will send no new clients to this node. ${clients} will move to other nodes, a few per second. ` +
+            `Clients that can reach only this node will be locked out. ${isFew ? "" : rest}`,
+    };
 }
 
 async function change(node, name) {
     if (action?.id === node.id && action.isRunning) return;
-    const isAgreed = await confirm(name === 'drain' ? drainQuestion(node)
-        : { title: `Undrain ${fullName(node)}?`, action: 'Undrain', text: 'New clients will be sent to this node again.' });
+    const isAgreed = await confirm(
+        name === "drain"
+            ? drainQuestion(node)
+            : {
+                  title: `Undrain ${fullName(node)}?`,
+                  action: "Undrain",
+                  text: "New clients will be sent to this node again.",
+              },
+    );
     if (!isAgreed) return;
     action = { id: node.id, isRunning: true };
     redraw();
     try {
         await post(`nodes/${encodeURIComponent(node.id)}/${name}`);
         action = null;
-        announce(name === 'drain' ? `${node.name} is draining.` : `${node.name} accepts new clients.`);
+        announce(name === "drain" ? `${node.name} is draining.` : `${node.name} accepts new clients.`);
         await refresh();
     } catch (error) {
         action = { id: node.id, error: explain(error) };
@@ -83,9 +131,18 @@ async function change(node, name) {
 // A disabled button would lose the focus.
 export function drainButton(node, isInRow = false) {
     const isRunning = action?.id === node.id && action.isRunning;
-    const verb = node.state === 'up' ? 'Drain' : 'Undrain';
-    return h('button', { type: 'button', class: isInRow ? 'small' : 'action', 'aria-label': isInRow && !isRunning && `${verb} ${fullName(node)}`,
-        'aria-disabled': isRunning ? 'true' : null, onclick: () => change(node, verb.toLowerCase()) }, isRunning ? 'Waiting…' : `${verb}…`);
+    const verb = node.state === "up" ? "Drain" : "Undrain";
+    return h(
+        "button",
+        {
+            type: "button",
+            class: isInRow ? "small" : "action",
+            "aria-label": isInRow && !isRunning && `${verb} ${fullName(node)}`,
+            "aria-disabled": isRunning ? "true" : null,
+            onclick: () => change(node, verb.toLowerCase()),
+        },
+        isRunning ? "Waiting…" : `${verb}…`,
+    );
 }
 
 // Why the last action has failed, if it was for one of <nodes>.

@@ -1,14 +1,25 @@
 // events: what has happened to nodes and clients in the last days. The whole list, and its beginning for other views.
 
-import { cluster, fullName, redraw } from './cluster.js';
-import { h } from './dom.js';
-import { ago, plural, timeOfDay } from './format.js';
-import { readEvents } from './incidents.js';
-import { accountText } from './names.js';
-import { cardLinks, errorLine, icon, linkTo, linkToClient, linkToNode, note, pager, searchField, selectField } from './parts.js';
-import { poll } from './poll.js';
+import { cluster, fullName, redraw } from "./cluster.js";
+import { h } from "./dom.js";
+import { ago, plural, timeOfDay } from "./format.js";
+import { readEvents } from "./incidents.js";
+import { accountText } from "./names.js";
+import {
+    cardLinks,
+    errorLine,
+    icon,
+    linkTo,
+    linkToClient,
+    linkToNode,
+    note,
+    pager,
+    searchField,
+    selectField,
+} from "./parts.js";
+import { poll } from "./poll.js";
 
-export const title = 'Events';
+export const title = "Events";
 
 const POLL_MS = 3000;
 const TYPING_MS = 200;
@@ -16,23 +27,56 @@ const PAGE = 100;
 const LATEST = 8;
 const LATEST_CLIENTS = 4; // of these, if nodes have events too
 
-const KINDS = [['', 'Everything'], ['lost,returned,replaced,dismissed', 'Lost nodes'], ['drained,undrained', 'Drains'],
-    ['client', 'Clients disconnected'], ['service', 'Services'], ['joined,left', 'Nodes that joined or left']];
-const TIMES = [['', 'Last 7 days'], ['24h', 'Last day'], ['1h', 'Last hour'], ['15m', 'Last 15 minutes']];
+const KINDS = [
+    ["", "Everything"],
+    ["lost,returned,replaced,dismissed", "Lost nodes"],
+    ["drained,undrained", "Drains"],
+    ["client", "Clients disconnected"],
+    ["service", "Services"],
+    ["joined,left", "Nodes that joined or left"],
+];
+const TIMES = [
+    ["", "Last 7 days"],
+    ["24h", "Last day"],
+    ["1h", "Last hour"],
+    ["15m", "Last 15 minutes"],
+];
 
 // --- one event
 
-const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
+const day = new Intl.DateTimeFormat("en-GB", { weekday: "long", day: "numeric", month: "long" });
 
 function sentence({ node, client, service, what }) {
-    if (service !== null) return h('span', { class: 'what' }, 'Service ', h('strong', {}, linkTo('services', service.name, { account: service.account })), ` ${what}`);
+    if (service !== null)
+        return h(
+            "span",
+            { class: "what" },
+            "Service ",
+            h("strong", {}, linkTo("services", service.name, { account: service.account })),
+            ` ${what}`,
+        );
     const nodeLink = linkToNode(node.id, fullName(node));
-    return h('span', { class: 'what' }, client === null ? [h('strong', {}, nodeLink), ` ${what}`]
-        : [h('strong', {}, linkToClient(node.id, client.cid, client.name)), ' on ', nodeLink, ` ${what}`]);
+    return h(
+        "span",
+        { class: "what" },
+        client === null
+            ? [h("strong", {}, nodeLink), ` ${what}`]
+            : [h("strong", {}, linkToClient(node.id, client.cid, client.name)), " on ", nodeLink, ` ${what}`],
+    );
 }
 
-const details = ({ account, user, ip }) => h('span', { class: 'more' },
-    [['account ', accountText(account)], ['user ', user], ['', ip]].filter(([, value]) => value).map(([name, value], i) => [i > 0 && ' · ', name, h('bdi', {}, value)]));
+const details = ({ account, user, ip }) =>
+    h(
+        "span",
+        { class: "more" },
+        [
+            ["account ", accountText(account)],
+            ["user ", user],
+            ["", ip],
+        ]
+            .filter(([, value]) => value)
+            .map(([name, value], i) => [i > 0 && " · ", name, h("bdi", {}, value)]),
+    );
 
 // --- the latest, for the overview and the detail view of a node
 
@@ -41,29 +85,48 @@ export function latestEvents(nodeId) {
     const isOfNode = (event) => event.client === null && event.service === null;
     let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter(isOfNode).length);
     const shown = all.filter((event) => isOfNode(event) || clients-- > 0).slice(0, LATEST);
-    return h('section', { key: 'latest', class: 'card latest' }, h('h2', {}, 'Latest events', cardLinks(['All events', '#/events'])),
-        shown.length === 0 ? note('Nothing has happened yet.')
-            : h('ol', {}, shown.map((event) => h('li', { key: event.key, class: `event ${event.severity}` }, icon(event.severity), sentence(event),
-                h('time', { datetime: event.at, title: new Date(event.at).toString() }, ago(event.at))))));
+    return h(
+        "section",
+        { key: "latest", class: "card latest" },
+        h("h2", {}, "Latest events", cardLinks(["All events", "#/events"])),
+        shown.length === 0
+            ? note("Nothing has happened yet.")
+            : h(
+                  "ol",
+                  {},
+                  shown.map((event) =>
+                      h(
+                          "li",
+                          { key: event.key, class: `event ${event.severity}` },
+                          icon(event.severity),
+                          sentence(event),
+                          h("time", { datetime: event.at, title: new Date(event.at).toString() }, ago(event.at)),
+                      ),
+                  ),
+              ),
+    );
 }
 
 // --- the view
 
-const query = { kind: '', since: '', search: '', offset: 0, limit: PAGE };
+const query = { kind: "", since: "", search: "", offset: 0, limit: PAGE };
 let list = null; // { events, total }
 let problem = null;
 
-const polling = poll(() => readEvents(query), (answer, text) => {
-    list = answer ?? list;
-    problem = text;
-    return POLL_MS;
-});
+const polling = poll(
+    () => readEvents(query),
+    (answer, text) => {
+        list = answer ?? list;
+        problem = text;
+        return POLL_MS;
+    },
+);
 
 export const enter = () => polling.start();
 
 export function leave() {
     polling.stop();
-    if (query.search !== '') [query.search, query.offset, list] = ['', 0, null];
+    if (query.search !== "") [query.search, query.offset, list] = ["", 0, null];
 }
 
 function ask(changes, delayMs) {
@@ -72,26 +135,68 @@ function ask(changes, delayMs) {
     redraw();
 }
 
-const row = (event) => h('li', { key: event.key, class: `event ${event.severity}` },
-    h('time', { class: 'clock', datetime: event.at, title: event.at }, timeOfDay(event.at)), icon(event.severity),
-    h('span', { class: 'text' }, sentence(event), (event.client ?? event.service) !== null && details(event.client ?? event.service)), h('span', { class: 'ago' }, ago(event.at)));
+const row = (event) =>
+    h(
+        "li",
+        { key: event.key, class: `event ${event.severity}` },
+        h("time", { class: "clock", datetime: event.at, title: event.at }, timeOfDay(event.at)),
+        icon(event.severity),
+        h(
+            "span",
+            { class: "text" },
+            sentence(event),
+            (event.client ?? event.service) !== null && details(event.client ?? event.service),
+        ),
+        h("span", { class: "ago" }, ago(event.at)),
+    );
 
-const days = () => [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
-    h('section', { key: name, class: 'card' }, h('h2', {}, name), h('ol', {}, events.map(row))));
+const days = () =>
+    [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
+        h("section", { key: name, class: "card" }, h("h2", {}, name), h("ol", {}, events.map(row))),
+    );
 
 function content() {
-    if (list === null) return problem === null && note('Loading events…');
-    if (list.total === 0) return note(query.kind || query.since || query.search ? 'No event matches.' : 'Nothing has happened yet.');
-    return [days(), pager({ label: 'Pages of events', offset: query.offset, count: list.events.length, limit: PAGE, total: list.total, onturn: (offset) => ask({ offset }) })];
+    if (list === null) return problem === null && note("Loading events…");
+    if (list.total === 0)
+        return note(query.kind || query.since || query.search ? "No event matches." : "Nothing has happened yet.");
+    return [
+        days(),
+        pager({
+            label: "Pages of events",
+            offset: query.offset,
+            count: list.events.length,
+            limit: PAGE,
+            total: list.total,
+            onturn: (offset) => ask({ offset }),
+        }),
+    ];
 }
 
 export const view = () => [
-    h('div', { class: 'heading' }, h('h1', {}, 'Events'), h('p', {}, list !== null && plural(list.total, 'event')),
-        searchField({ label: 'Search events', placeholder: 'Node, client, account, reason', value: query.search, oninput: (search) => ask({ search }, TYPING_MS) })),
-    h('div', { class: 'filters' },
-        selectField({ label: 'Show', value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
-        selectField({ label: 'Time', value: query.since, options: TIMES, onchange: (since) => ask({ since }) })),
+    h(
+        "div",
+        { class: "heading" },
+        h("h1", {}, "Events"),
+        h("p", {}, list !== null && plural(list.total, "event")),
+        searchField({
+            label: "Search events",
+            placeholder: "Node, client, account, reason",
+            value: query.search,
+            oninput: (search) => ask({ search }, TYPING_MS),
+        }),
+    ),
+    h(
+        "div",
+        { class: "filters" },
+        selectField({ label: "Show", value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
+        selectField({ label: "Time", value: query.since, options: TIMES, onchange: (since) => ask({ since }) }),
+    ),
     problem !== null && errorLine(problem),
     content(),
-    h('p', { key: 'about', class: 'about' }, `Times are in your time zone, ${day.resolvedOptions().timeZone}.`, ' The lookup daemon forgets events when it restarts.'),
+    h(
+        "p",
+        { key: "about", class: "about" },
+        `Times are in your time zone, ${day.resolvedOptions().timeZone}.`,
+        " The lookup daemon forgets events when it restarts.",
+    ),
 ];

@@ -1,9 +1,9 @@
 // format: human-readable numbers, sizes and times, and the natural sort order of names.
 
-const inGroups = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
+const inGroups = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 
 // "n2" comes before "n10".
-export const compareNames = new Intl.Collator('en', { numeric: true }).compare;
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 
 // Three digits.
 const round = (value) => value.toFixed(value >= 99.95 ? 0 : value >= 9.995 ? 1 : 2);
@@ -19,52 +19,60 @@ function scaled(value, step, units) {
 
 // 1234567 -> "1.23M"
 export function short(value) {
-    if (value === null || value === undefined) return '–';
-    if (value > 0 && value < 0.1) return '0.1';
-    const [number, unit] = scaled(value, 1000, ['', 'k', 'M', 'G', 'T']);
-    return (unit !== '' ? round(number) : number >= 10 ? String(Math.round(number)) : String(Number(number.toFixed(1)))) + unit;
+    if (value === null || value === undefined) return "–";
+    if (value > 0 && value < 0.1) return "0.1";
+    const [number, unit] = scaled(value, 1000, ["", "k", "M", "G", "T"]);
+    return (
+        (unit !== "" ? round(number) : number >= 10 ? String(Math.round(number)) : String(Number(number.toFixed(1)))) +
+        unit
+    );
 }
 
 export function whole(value) {
-    return value === null || value === undefined ? '–' : inGroups.format(value);
+    return value === null || value === undefined ? "–" : inGroups.format(value);
 }
 
 // 1234567 -> "1.18 MB"
 export function size(value) {
-    if (value === null || value === undefined) return '–';
-    const [number, unit] = scaled(value, 1024, ['B', 'KB', 'MB', 'GB', 'TB']);
-    return `${unit === 'B' ? Math.round(number) : round(number)} ${unit}`;
+    if (value === null || value === undefined) return "–";
+    const [number, unit] = scaled(value, 1024, ["B", "KB", "MB", "GB", "TB"]);
+    return `${unit === "B" ? Math.round(number) : round(number)} ${unit}`;
 }
 
 export function percent(value) {
-    return value === null || value === undefined ? '–' : `${value < 10 && value > 0 ? value.toFixed(1) : Math.round(value)}%`;
+    return value === null || value === undefined
+        ? "–"
+        : `${value < 10 && value > 0 ? value.toFixed(1) : Math.round(value)}%`;
 }
 
 export function milliseconds(value) {
-    if (value === null || value === undefined) return '–';
+    if (value === null || value === undefined) return "–";
     return value >= 1000 ? `${round(value / 1000)} s` : `${round(value)} ms`;
 }
 
 // 3725 -> "1 h 2 min"
 export function duration(seconds) {
-    if (seconds === null || seconds === undefined || Number.isNaN(seconds)) return '–';
+    if (seconds === null || seconds === undefined || Number.isNaN(seconds)) return "–";
     const s = Math.max(0, Math.floor(seconds));
     if (s < 60) return `${s} s`;
     if (s < 3600) return `${Math.floor(s / 60)} min`;
-    if (s < 86_400) return `${Math.floor(s / 3600)} h ${Math.floor(s % 3600 / 60)} min`;
-    return `${Math.floor(s / 86_400)} d ${Math.floor(s % 86_400 / 3600)} h`;
+    if (s < 86_400) return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
+    return `${Math.floor(s / 86_400)} d ${Math.floor((s % 86_400) / 3600)} h`;
 }
 
 export function ago(time) {
     const seconds = (Date.now() - Date.parse(time)) / 1000;
-    return seconds < 5 ? 'just now' : `${duration(seconds)} ago`;
+    return seconds < 5 ? "just now" : `${duration(seconds)} ago`;
 }
 
 // "2.11.0-natter.0.1.0" -> "0.1.0": the first part is the version of the protocol.
-export const version = (text) => text.replace(/^.*-natter\./, '');
+export const version = (text) => text.replace(/^.*-natter\./, "");
 
 // Like <bdi>, for names inside a plain text: one that runs from right to left does not move its neighbours.
-export const isolate = (text) => (/[\u0590-\u08ff\u200f\u202a-\u202e\u2066-\u2069\ufb1d-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u.test(text) ? `\u2068${text}\u2069` : text);
+export const isolate = (text) =>
+    /[\u0590-\u08ff\u200f\u202a-\u202e\u2066-\u2069\ufb1d-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u.test(text)
+        ? `\u2068${text}\u2069`
+        : text;
 
 // Cuts out the middle: "nats-production-12" -> "nats-p…ion-12"
 export function shorten(text, length) {

@@ -4,20 +4,52 @@
 // sentence, and <what> its part after the name. <client> is null or { cid, name, user, account, ip }, and <service>
 // null or { name, account }.
 
-import { get } from './api.js';
+import { get } from "./api.js";
 
 const NODE_EVENTS = 100;
 const CLIENT_EVENTS = 30;
 
-const SEVERITIES = { 'node.lost': 'critical', 'client.cut_off': 'warning', 'node.drained': 'draining',
-    'node.joined': 'ok', 'node.returned': 'ok', 'node.replaced': 'ok', 'node.undrained': 'ok',
-    'service.down': 'critical', 'service.up': 'ok', 'service.broken': 'warning', 'service.recovered': 'ok' };
+const SEVERITIES = {
+    "node.lost": "critical",
+    "client.cut_off": "warning",
+    "node.drained": "draining",
+    "node.joined": "ok",
+    "node.returned": "ok",
+    "node.replaced": "ok",
+    "node.undrained": "ok",
+    "service.down": "critical",
+    "service.up": "ok",
+    "service.broken": "warning",
+    "service.recovered": "ok",
+};
 
-function eventOf({ at, kind, text: what, node: name = '', node_id: id, cluster = '', cid, client: clientName, user, account, ip, service, instance }) {
-    const client = kind.startsWith('client.') ? { cid, name: clientName ?? `client ${cid}`, user, account, ip } : null;
-    return { key: `${kind} ${id} ${cid} ${account} ${service} ${instance} ${at}`, at, kind, severity: SEVERITIES[kind] ?? 'info', what, node: { id, name, cluster }, client,
+function eventOf({
+    at,
+    kind,
+    text: what,
+    node: name = "",
+    node_id: id,
+    cluster = "",
+    cid,
+    client: clientName,
+    user,
+    account,
+    ip,
+    service,
+    instance,
+}) {
+    const client = kind.startsWith("client.") ? { cid, name: clientName ?? `client ${cid}`, user, account, ip } : null;
+    return {
+        key: `${kind} ${id} ${cid} ${account} ${service} ${instance} ${at}`,
+        at,
+        kind,
+        severity: SEVERITIES[kind] ?? "info",
+        what,
+        node: { id, name, cluster },
+        client,
         service: service ? { name: service, account } : null,
-        text: client === null ? `${service ?? name} ${what}` : `${client.name} on ${name} ${what}` };
+        text: client === null ? `${service ?? name} ${what}` : `${client.name} on ${name} ${what}`,
+    };
 }
 
 // <query> has the parameters of /incidents.
@@ -28,6 +60,9 @@ export async function readEvents(query) {
 
 // The newest first. A burst of client events does not hide what has happened to nodes.
 export async function readLatestEvents() {
-    const lists = await Promise.all([readEvents({ kind: 'node', limit: NODE_EVENTS }), readEvents({ kind: 'client,service', limit: CLIENT_EVENTS })]);
+    const lists = await Promise.all([
+        readEvents({ kind: "node", limit: NODE_EVENTS }),
+        readEvents({ kind: "client,service", limit: CLIENT_EVENTS }),
+    ]);
     return lists.flatMap((list) => list.events).sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
 }

@@ -9,15 +9,16 @@
 // that arrive after stop() or another start() are dropped. A read that sends several requests gets isWanted() as second
 // argument, to end early.
 
-import { explain, get } from './api.js';
-import { cluster, redraw } from './cluster.js';
-import { h } from './dom.js';
-import { duration } from './format.js';
-import { icon } from './parts.js';
+import { explain, get } from "./api.js";
+import { cluster, redraw } from "./cluster.js";
+import { h } from "./dom.js";
+import { duration } from "./format.js";
+import { icon } from "./parts.js";
 
 const KEPT_MS = 30_000; // an answer, while no view shows it
 
-const becomesVisible = () => new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));
+const becomesVisible = () =>
+    new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 
 export function poll(read, show) {
     let timer = null;
@@ -56,8 +57,16 @@ export function poll(read, show) {
     }
 
     // Without any connection, the banner of the page says it.
-    const warning = () => failure !== null && answeredAt !== null && cluster.connection === 'live'
-        && h('p', { key: 'old', class: 'error caution old' }, icon('warning'), `These figures are ${duration((Date.now() - answeredAt) / 1000)} old. ${failure}`);
+    const warning = () =>
+        failure !== null &&
+        answeredAt !== null &&
+        cluster.connection === "live" &&
+        h(
+            "p",
+            { key: "old", class: "error caution old" },
+            icon("warning"),
+            `These figures are ${duration((Date.now() - answeredAt) / 1000)} old. ${failure}`,
+        );
 
     return { start, stop, warning };
 }
@@ -75,15 +84,21 @@ export function watched(read, { pauseMs, isSmooth = false }) {
     let drawnAt = 0;
     let wake = null;
 
-    const polling = poll(async (round) => {
-        const { key, answer } = state;
-        if (!isDrawn) await new Promise((resolve) => { wake = resolve; });
-        return read(key, round, answer);
-    }, (answer, problem, round) => {
-        state = { key: state.key, answer: answer ?? state.answer, problem };
-        isDrawn = false;
-        return pauseMs(round);
-    });
+    const polling = poll(
+        async (round) => {
+            const { key, answer } = state;
+            if (!isDrawn)
+                await new Promise((resolve) => {
+                    wake = resolve;
+                });
+            return read(key, round, answer);
+        },
+        (answer, problem, round) => {
+            state = { key: state.key, answer: answer ?? state.answer, problem };
+            isDrawn = false;
+            return pauseMs(round);
+        },
+    );
 
     return (key) => {
         const wasAway = wake !== null;

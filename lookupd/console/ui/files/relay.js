@@ -1,36 +1,39 @@
 // relay: talks NATS to a node, through POST /relay of the lookup daemon.
 
-import { open } from './api.js';
+import { open } from "./api.js";
 
-const NATS_JWT_START = 'eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5'; // {"typ":"JWT","alg":"ed25519
+const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // {"typ":"JWT","alg":"ed25519
 
 const lengthOf = (text) => new TextEncoder().encode(text).length;
 
 export function connectOperation({ user, password, token }) {
     const secret = token.trim();
-    const login = user !== '' ? { user, pass: password } : { [secret.startsWith(NATS_JWT_START) ? 'jwt' : 'auth_token']: secret || undefined };
-    return `CONNECT ${JSON.stringify({ name: 'natter-lookupd', verbose: false, headers: true, no_responders: true, ...login })}\r\n`;
+    const login =
+        user !== ""
+            ? { user, pass: password }
+            : { [secret.startsWith(NATS_JWT_START) ? "jwt" : "auth_token"]: secret || undefined };
+    return `CONNECT ${JSON.stringify({ name: "natter-lookupd", verbose: false, headers: true, no_responders: true, ...login })}\r\n`;
 }
 
 // <headers> are pairs. <subject> has no blanks.
 export function publishOperation(subject, headers, payload, reply) {
     const names = reply === undefined ? subject : `${subject} ${reply}`;
     if (headers.length === 0) return `PUB ${names} ${lengthOf(payload)}\r\n${payload}\r\n`;
-    const block = `NATS/1.0\r\n${headers.map(([name, value]) => `${name}: ${value}\r\n`).join('')}\r\n`;
+    const block = `NATS/1.0\r\n${headers.map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`;
     return `HPUB ${names} ${lengthOf(block)} ${lengthOf(block + payload)}\r\n${block}${payload}\r\n`;
 }
 
 // The daemon cuts long messages, so <base64> may have fewer bytes than <line> says.
-function readMessage({ line, base64 = '' }) {
+function readMessage({ line, base64 = "" }) {
     const [operation, subject, , ...rest] = line.split(/ +/);
     const length = Number(rest.pop());
-    const headerLength = operation === 'HMSG' ? Number(rest.pop()) : 0;
+    const headerLength = operation === "HMSG" ? Number(rest.pop()) : 0;
     const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
-    const [version, ...fields] = new TextDecoder().decode(bytes.subarray(0, headerLength)).split('\r\n');
+    const [version, ...fields] = new TextDecoder().decode(bytes.subarray(0, headerLength)).split("\r\n");
     return {
         subject,
         reply: rest[0],
-        status: version.split(' ')[1],
+        status: version.split(" ")[1],
         headers: fields.map((field) => /^([^:]+):\s*(.*)$/s.exec(field)?.slice(1)).filter(Boolean),
         payload: new TextDecoder().decode(bytes.subarray(headerLength)),
         size: length - headerLength,
@@ -41,19 +44,23 @@ function readMessage({ line, base64 = '' }) {
 
 // Yields { node, cid } first, then { line: 'PONG' } when the node has accepted <operations>, { message } and
 // { dropped }. Throws at -ERR, and when the connection ends. Leaving the loop disconnects.
-export async function* relay(operations, { listen = '', signal } = {}) {
-    const response = await open(`relay?${new URLSearchParams({ listen })}`, { method: 'POST', body: operations, signal });
+export async function* relay(operations, { listen = "", signal } = {}) {
+    const response = await open(`relay?${new URLSearchParams({ listen })}`, {
+        method: "POST",
+        body: operations,
+        signal,
+    });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     try {
-        for (let text = ''; ;) {
+        for (let text = ""; ; ) {
             const { value, done } = await reader.read();
-            if (done) throw new Error('the lookup daemon has closed the connection');
-            const lines = (text + value).split('\n');
+            if (done) throw new Error("the lookup daemon has closed the connection");
+            const lines = (text + value).split("\n");
             text = lines.pop();
             for (const event of lines.map((line) => JSON.parse(line))) {
-                const error = event.closed ?? /^-ERR '(.*)'/.exec(event.line ?? '')?.[1];
+                const error = event.closed ?? /^-ERR '(.*)'/.exec(event.line ?? "")?.[1];
                 if (error !== undefined) throw new Error(error);
-                yield /^H?MSG /.test(event.line ?? '') ? { message: readMessage(event) } : event;
+                yield /^H?MSG /.test(event.line ?? "") ? { message: readMessage(event) } : event;
             }
         }
     } finally {

@@ -2,18 +2,18 @@
 //
 // Only the rows in view exist as elements, so the length of the list makes no difference.
 
-import { accountField, accountOf, GLOBAL_ACCOUNT } from './accounts.js';
-import { get } from './api.js';
-import { redraw } from './cluster.js';
-import { h } from './dom.js';
-import { plural, whole } from './format.js';
-import { stopListening, messagePanels } from './messages.js';
-import { accountText } from './names.js';
-import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from './parts.js';
-import { poll, watchedEvery } from './poll.js';
-import { subscribersCard } from './subscribers.js';
+import { accountField, accountOf, GLOBAL_ACCOUNT } from "./accounts.js";
+import { get } from "./api.js";
+import { redraw } from "./cluster.js";
+import { h } from "./dom.js";
+import { plural, whole } from "./format.js";
+import { stopListening, messagePanels } from "./messages.js";
+import { accountText } from "./names.js";
+import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from "./parts.js";
+import { poll, watchedEvery } from "./poll.js";
+import { subscribersCard } from "./subscribers.js";
 
-export const title = 'Subjects';
+export const title = "Subjects";
 
 const ROW = 30; // pixels
 const PAGE = 1000;
@@ -25,14 +25,14 @@ let subjects = []; // { subject, nodes, queues }
 let total = null;
 let lacksSome = false; // the daemon does not know all subjects
 let error = null;
-let search = '';
+let search = "";
 const expanded = new Set(); // paths of branches
-let active = ''; // path of the row with the keyboard's focus
+let active = ""; // path of the row with the keyboard's focus
 
 // --- reading
 
 // The daemon lists internal subjects only if asked for them.
-const prefix = () => (/^[$_]/.test(search) || (total ?? 0) > SUBJECTS_MAX ? search.trim() : '');
+const prefix = () => (/^[$_]/.test(search) || (total ?? 0) > SUBJECTS_MAX ? search.trim() : "");
 
 async function read(round, isWanted) {
     const begun = Date.now();
@@ -46,7 +46,12 @@ async function read(round, isWanted) {
         size = answer.total;
         lacks ||= isIncomplete(answer);
     }
-    return { found: [...found.values()], lacks, total: query.get('prefix') === '' ? size : total, tookMs: Date.now() - begun };
+    return {
+        found: [...found.values()],
+        lacks,
+        total: query.get("prefix") === "" ? size : total,
+        tookMs: Date.now() - begun,
+    };
 }
 
 const polling = poll(read, (answer, problem) => {
@@ -60,7 +65,8 @@ const polling = poll(read, (answer, problem) => {
 function add(found, entry) {
     const other = found.get(entry.subject);
     if (other === undefined) found.set(entry.subject, { ...entry });
-    else if (other.cluster !== entry.cluster) Object.assign(other, { nodes: other.nodes + entry.nodes, queues: [...other.queues, ...entry.queues] });
+    else if (other.cluster !== entry.cluster)
+        Object.assign(other, { nodes: other.nodes + entry.nodes, queues: [...other.queues, ...entry.queues] });
 }
 
 function showAccount(name) {
@@ -71,7 +77,7 @@ function showAccount(name) {
 }
 
 export function leave() {
-    search = '';
+    search = "";
     showAccount(null);
     stopListening();
 }
@@ -81,13 +87,14 @@ export function leave() {
 let tree = null; // { rows, count } for the present subjects, search and expanded branches
 
 function grow(entries) {
-    const root = { children: new Map(), path: '', count: 0 };
+    const root = { children: new Map(), path: "", count: 0 };
     for (const entry of entries) {
         let branch = root;
-        let path = '';
-        for (const token of entry.subject.split('.')) {
-            path = path === '' ? token : `${path}.${token}`;
-            if (!branch.children.has(token)) branch.children.set(token, { label: token, path, children: new Map(), count: 0, entry: null });
+        let path = "";
+        for (const token of entry.subject.split(".")) {
+            path = path === "" ? token : `${path}.${token}`;
+            if (!branch.children.has(token))
+                branch.children.set(token, { label: token, path, children: new Map(), count: 0, entry: null });
             branch = branch.children.get(token);
             branch.count++;
         }
@@ -110,27 +117,40 @@ function flatten(parent, level, isAllOpen, rows) {
     children.forEach((child, i) => {
         const branch = joined(child);
         const isOpen = branch.children.size > 0 && (isAllOpen || expanded.has(branch.path));
-        rows.push({ ...branch, level, isOpen, isBranch: branch.children.size > 0, position: i + 1, siblings: children.length, parent: parent.path });
+        rows.push({
+            ...branch,
+            level,
+            isOpen,
+            isBranch: branch.children.size > 0,
+            position: i + 1,
+            siblings: children.length,
+            parent: parent.path,
+        });
         if (isOpen) flatten(branch, level + 1, isAllOpen, rows);
     });
 }
 
 // Whether a subscriber to <pattern>, such as "orders.>", receives messages of <subject>.
 function receives(pattern, subject) {
-    const wanted = pattern.split('.');
-    const tokens = subject.split('.');
-    const isOpen = wanted.at(-1) === '>';
-    return (isOpen ? tokens.length >= wanted.length : tokens.length === wanted.length)
-        && wanted.every((token, i) => token === '*' || token === tokens[i] || (isOpen && i === wanted.length - 1));
+    const wanted = pattern.split(".");
+    const tokens = subject.split(".");
+    const isOpen = wanted.at(-1) === ">";
+    return (
+        (isOpen ? tokens.length >= wanted.length : tokens.length === wanted.length) &&
+        wanted.every((token, i) => token === "*" || token === tokens[i] || (isOpen && i === wanted.length - 1))
+    );
 }
 
 function grown() {
     if (tree !== null) return tree;
     const words = search.toLowerCase().split(/\s+/).filter(Boolean);
-    const matching = words.length === 0 ? subjects : subjects.filter(({ subject }) => {
-        const text = subject.toLowerCase();
-        return words.every((word) => text.includes(word) || (word.includes('.') && receives(text, word)));
-    });
+    const matching =
+        words.length === 0
+            ? subjects
+            : subjects.filter(({ subject }) => {
+                  const text = subject.toLowerCase();
+                  return words.every((word) => text.includes(word) || (word.includes(".") && receives(text, word)));
+              });
     const rows = [];
     flatten(grow(matching), 1, words.length > 0, rows);
     tree = { rows, count: matching.length };
@@ -144,13 +164,14 @@ function toggle(row, isOpen) {
     redraw();
 }
 
-let revealed = ''; // the last subject whose branches were opened
+let revealed = ""; // the last subject whose branches were opened
 
 // Opens the branches above the subject that the address names.
 function reveal(subject) {
     if (subject === revealed) return;
     revealed = subject;
-    for (let end = subject.indexOf('.'); end !== -1; end = subject.indexOf('.', end + 1)) expanded.add(subject.slice(0, end));
+    for (let end = subject.indexOf("."); end !== -1; end = subject.indexOf(".", end + 1))
+        expanded.add(subject.slice(0, end));
     tree = null;
 }
 
@@ -158,7 +179,7 @@ const patternOf = (row) => (row.entry === null ? `${row.path}.>` : row.path);
 
 function select(row) {
     active = row.path;
-    location.hash = addressOf('subjects', patternOf(row), { account });
+    location.hash = addressOf("subjects", patternOf(row), { account });
 }
 
 // A click on a branch also opens it, and a second one closes it.
@@ -169,10 +190,13 @@ function choose(row, isChosen) {
 
 function onKey(event) {
     const { rows } = grown();
-    const index = Math.max(0, rows.findIndex((row) => row.path === active));
+    const index = Math.max(
+        0,
+        rows.findIndex((row) => row.path === active),
+    );
     const row = rows[index];
     const go = (to) => {
-        active = rows[Math.max(0, Math.min(rows.length - 1, to))]?.path ?? '';
+        active = rows[Math.max(0, Math.min(rows.length - 1, to))]?.path ?? "";
         scrollTo(Math.max(0, Math.min(rows.length - 1, to)));
         redraw();
     };
@@ -184,9 +208,12 @@ function onKey(event) {
         PageDown: () => go(index + 10),
         PageUp: () => go(index - 10),
         ArrowRight: () => (row.isBranch && !row.isOpen ? toggle(row, true) : row.isBranch && go(index + 1)),
-        ArrowLeft: () => (row.isOpen && search === '' ? toggle(row, false) : row.parent !== '' && go(rows.findIndex(({ path }) => path === row.parent))),
+        ArrowLeft: () =>
+            row.isOpen && search === ""
+                ? toggle(row, false)
+                : row.parent !== "" && go(rows.findIndex(({ path }) => path === row.parent)),
         Enter: () => select(row),
-        ' ': () => (row.isBranch ? toggle(row, !row.isOpen) : select(row)),
+        " ": () => (row.isBranch ? toggle(row, !row.isOpen) : select(row)),
     };
     if (row === undefined || keys[event.key] === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
@@ -206,18 +233,48 @@ function scrollTo(index) {
 
 const summary = (row) => {
     const queues = row.entry?.queues.length ?? 0;
-    return [row.isBranch && plural(row.count, 'subject'), row.entry && plural(row.entry.nodes, 'node'), queues > 0 && plural(queues, 'queue group')]
-        .filter(Boolean).join(' · ');
+    return [
+        row.isBranch && plural(row.count, "subject"),
+        row.entry && plural(row.entry.nodes, "node"),
+        queues > 0 && plural(queues, "queue group"),
+    ]
+        .filter(Boolean)
+        .join(" · ");
 };
 
 function rowOf(row, index, selected) {
-    return h('div', { key: row.path, id: `row-${index}`, class: `row${row.path === active ? ' active' : ''}`, role: 'treeitem',
-        'aria-level': row.level, 'aria-posinset': row.position, 'aria-setsize': row.siblings,
-        'aria-expanded': row.isBranch ? String(row.isOpen) : null, 'aria-selected': String(patternOf(row) === selected),
-        style: { top: `${index * ROW}px`, '--level': row.level - 1 }, onclick: () => choose(row, patternOf(row) === selected) },
-    row.isBranch ? h('span', { class: 'twist', onclick: (event) => { event.stopPropagation(); active = row.path; toggle(row, !row.isOpen); } }, icon('right'))
-        : h('span', { class: 'twist' }),
-    h('bdi', { class: 'token' }, row.label), h('span', { class: 'sub' }, summary(row)));
+    return h(
+        "div",
+        {
+            key: row.path,
+            id: `row-${index}`,
+            class: `row${row.path === active ? " active" : ""}`,
+            role: "treeitem",
+            "aria-level": row.level,
+            "aria-posinset": row.position,
+            "aria-setsize": row.siblings,
+            "aria-expanded": row.isBranch ? String(row.isOpen) : null,
+            "aria-selected": String(patternOf(row) === selected),
+            style: { top: `${index * ROW}px`, "--level": row.level - 1 },
+            onclick: () => choose(row, patternOf(row) === selected),
+        },
+        row.isBranch
+            ? h(
+                  "span",
+                  {
+                      class: "twist",
+                      onclick: (event) => {
+                          event.stopPropagation();
+                          active = row.path;
+                          toggle(row, !row.isOpen);
+                      },
+                  },
+                  icon("right"),
+              )
+            : h("span", { class: "twist" }),
+        h("bdi", { class: "token" }, row.label),
+        h("span", { class: "sub" }, summary(row)),
+    );
 }
 
 function treeBox(selected) {
@@ -225,11 +282,27 @@ function treeBox(selected) {
     const first = Math.max(0, Math.floor((box?.scrollTop ?? 0) / ROW) - 10);
     const last = Math.min(rows.length, first + Math.ceil((box?.clientHeight ?? 800) / ROW) + 20);
     const activeIndex = rows.findIndex((row) => row.path === active);
-    return h('div', { key: 'tree', class: 'tree', role: 'tree', tabindex: '0', 'aria-label': 'Subjects', onkeydown: onKey, onscroll: redraw,
-        'aria-activedescendant': activeIndex >= first && activeIndex < last ? `row-${activeIndex}` : null,
-        ref: (element) => { box = element; } },
-    h('div', { class: 'rows', role: 'presentation', style: { height: `${rows.length * ROW}px` } },
-        rows.slice(first, last).map((row, i) => rowOf(row, first + i, selected))));
+    return h(
+        "div",
+        {
+            key: "tree",
+            class: "tree",
+            role: "tree",
+            tabindex: "0",
+            "aria-label": "Subjects",
+            onkeydown: onKey,
+            onscroll: redraw,
+            "aria-activedescendant": activeIndex >= first && activeIndex < last ? `row-${activeIndex}` : null,
+            ref: (element) => {
+                box = element;
+            },
+        },
+        h(
+            "div",
+            { class: "rows", role: "presentation", style: { height: `${rows.length * ROW}px` } },
+            rows.slice(first, last).map((row, i) => rowOf(row, first + i, selected)),
+        ),
+    );
 }
 
 // --- opening a subject that somebody has typed: the tree may have only patterns that match it, or belong to another
@@ -242,32 +315,60 @@ const accountsPath = (subject) => `accounts?${new URLSearchParams({ subject })}`
 const watchAccounts = watchedEvery(POLL_MS, { isSmooth: true });
 
 // The accounts in which somebody receives it, the present one first.
-const receiving = (answer) => (answer?.accounts ?? []).map(({ name }) => name).sort((a, b) => (b === account) - (a === account));
+const receiving = (answer) =>
+    (answer?.accounts ?? []).map(({ name }) => name).sort((a, b) => (b === account) - (a === account));
 
 async function openTyped() {
     const subject = typedSubject();
     if (subject === null) return;
     const before = location.hash;
     const [best = account] = receiving(await get(accountsPath(subject)).catch(() => null));
-    if (location.hash === before) location.hash = addressOf('subjects', subject, { account: best });
+    if (location.hash === before) location.hash = addressOf("subjects", subject, { account: best });
 }
 
 function offers() {
     const subject = typedSubject();
     if (subject === null) return null;
     const names = receiving(watchAccounts(accountsPath(subject)).answer).slice(0, OFFERS_MAX);
-    return h('ul', { class: 'offers' }, (names.length > 0 ? names : [account]).map((name, i) => h('li', { key: name },
-        h('a', { href: addressOf('subjects', subject, { account: name }) }, icon('right'),
-            h('span', {}, 'Open ', h('strong', {}, h('bdi', {}, subject)), (name !== GLOBAL_ACCOUNT || names.length > 1) && [' in ', h('bdi', {}, accountText(name))]),
-            i === 0 && h('kbd', { 'aria-hidden': 'true' }, 'Enter')))));
+    return h(
+        "ul",
+        { class: "offers" },
+        (names.length > 0 ? names : [account]).map((name, i) =>
+            h(
+                "li",
+                { key: name },
+                h(
+                    "a",
+                    { href: addressOf("subjects", subject, { account: name }) },
+                    icon("right"),
+                    h(
+                        "span",
+                        {},
+                        "Open ",
+                        h("strong", {}, h("bdi", {}, subject)),
+                        (name !== GLOBAL_ACCOUNT || names.length > 1) && [" in ", h("bdi", {}, accountText(name))],
+                    ),
+                    i === 0 && h("kbd", { "aria-hidden": "true" }, "Enter"),
+                ),
+            ),
+        ),
+    );
 }
 
 function details(subject) {
-    if (subject === '' || account === null) return h('section', { class: 'card details' }, note('Choose a subject to see its subscribers, to listen, and to publish.'));
-    return h('section', { class: 'details' },
-        backLink(addressOf('subjects', '', { account }), 'All subjects', 'only-narrow'),
+    if (subject === "" || account === null)
+        return h(
+            "section",
+            { class: "card details" },
+            note("Choose a subject to see its subscribers, to listen, and to publish."),
+        );
+    return h(
+        "section",
+        { class: "details" },
+        backLink(addressOf("subjects", "", { account }), "All subjects", "only-narrow"),
         subscribersCard(subject, account),
-        messagePanels(subject, account));
+        messagePanels(subject, account),
+    );
 }
 
 // --- the view
@@ -287,16 +388,54 @@ export function view(route) {
     stopListening(name);
     reveal(name);
     const { count } = grown();
-    const figures = total === null ? '' : search !== '' ? `${whole(count)} of ${plural(total, 'subject')}` : plural(total, 'subject');
+    const figures =
+        total === null
+            ? ""
+            : search !== ""
+              ? `${whole(count)} of ${plural(total, "subject")}`
+              : plural(total, "subject");
     return [
-        h('div', { key: 'heading', class: 'heading' }, h('h1', {}, 'Subjects'), h('p', {}, figures), accountField(route, account),
-            searchField({ label: 'Search subjects', placeholder: 'Search, or type a subject', value: search, oninput: onSearch, onenter: openTyped })),
+        h(
+            "div",
+            { key: "heading", class: "heading" },
+            h("h1", {}, "Subjects"),
+            h("p", {}, figures),
+            accountField(route, account),
+            searchField({
+                label: "Search subjects",
+                placeholder: "Search, or type a subject",
+                value: search,
+                oninput: onSearch,
+                onenter: openTyped,
+            }),
+        ),
         total !== null && polling.warning(),
         total !== null && lacksSome && incompleteSubjects(),
-        total > SUBJECTS_MAX && h('p', { class: 'muted' }, `The first ${whole(SUBJECTS_MAX)} are shown. Type a subject prefix to find others.`),
-        h('div', { key: 'columns', class: `columns ${name === '' ? 'no-choice' : 'has-choice'}` },
-            h('section', { class: 'card list' }, account !== null && offers(), total === null ? note(error ?? 'Loading subjects…')
-                : count === 0 ? !lacksSome && note(search === '' ? 'There are no subscriptions in this account.' : 'No subscription in this account matches this search.') : treeBox(name)),
-            details(name)),
+        total > SUBJECTS_MAX &&
+            h(
+                "p",
+                { class: "muted" },
+                `The first ${whole(SUBJECTS_MAX)} are shown. Type a subject prefix to find others.`,
+            ),
+        h(
+            "div",
+            { key: "columns", class: `columns ${name === "" ? "no-choice" : "has-choice"}` },
+            h(
+                "section",
+                { class: "card list" },
+                account !== null && offers(),
+                total === null
+                    ? note(error ?? "Loading subjects…")
+                    : count === 0
+                      ? !lacksSome &&
+                        note(
+                            search === ""
+                                ? "There are no subscriptions in this account."
+                                : "No subscription in this account matches this search.",
+                        )
+                      : treeBox(name),
+            ),
+            details(name),
+        ),
     ];
 }

@@ -7,10 +7,10 @@
 // sorted. isLess columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back. A
 // column that the daemon sorts has onchoose() instead of value().
 
-import { redraw } from './cluster.js';
-import { h } from './dom.js';
-import { compareNames } from './format.js';
-import { selectField } from './parts.js';
+import { redraw } from "./cluster.js";
+import { h } from "./dom.js";
+import { compareNames } from "./format.js";
+import { selectField } from "./parts.js";
 
 export const sortBy = (key, isDown = false) => ({ key, isDown });
 
@@ -22,7 +22,7 @@ export function sorted(rows, columns, { key, isDown }) {
         if (x === y) return 0;
         if (x === null || x === undefined) return 1; // unknown values last
         if (y === null || y === undefined) return -1;
-        const order = typeof x === 'string' ? compareNames(x, y) : x - y;
+        const order = typeof x === "string" ? compareNames(x, y) : x - y;
         return isDown ? -order : order;
     };
     return [...rows].sort(compare);
@@ -36,20 +36,66 @@ export function table({ label, columns, rows, sorting, keyOf, onsort = redraw })
     const heading = (column) => {
         const isSorted = sorting.key === column.key;
         const turn = column.onchoose ?? (() => sort(column, isSorted ? !sorting.isDown : column.isNumber === true));
-        return h('th', { key: column.key, role: 'columnheader', scope: 'col', class: classOf(column),
-            'aria-sort': !isSorted ? null : sorting.isDown ? 'descending' : 'ascending' },
-        (column.value ?? column.onchoose) === undefined ? column.title : h('button', { type: 'button', onclick: turn }, column.title,
-            h('span', { class: 'arrow', 'aria-hidden': 'true' }, !isSorted ? '' : sorting.isDown ? '↓' : '↑')));
+        return h(
+            "th",
+            {
+                key: column.key,
+                role: "columnheader",
+                scope: "col",
+                class: classOf(column),
+                "aria-sort": !isSorted ? null : sorting.isDown ? "descending" : "ascending",
+            },
+            (column.value ?? column.onchoose) === undefined
+                ? column.title
+                : h(
+                      "button",
+                      { type: "button", onclick: turn },
+                      column.title,
+                      h("span", { class: "arrow", "aria-hidden": "true" }, !isSorted ? "" : sorting.isDown ? "↓" : "↑"),
+                  ),
+        );
     };
     const sortable = columns.filter((column) => column.value !== undefined);
-    return h('div', { class: 'table' },
-        sortable.length > 0 && selectField({ label: 'Sort by', class: 'select only-narrow', value: sorting.key,
-            options: sortable.map((column) => [column.key, column.title]),
-            onchange: (key) => { const column = sortable.find((one) => one.key === key); sort(column, column.isNumber === true); } }),
-        h('table', { role: 'table', 'aria-label': label },
-            h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, columns.map(heading))),
-            h('tbody', { role: 'rowgroup' }, rows.map((row) => h('tr', { key: keyOf(row), role: 'row' }, columns.map((column) =>
-                h('td', { key: column.key, role: 'cell', class: classOf(column), 'data-title': column.title }, column.show(row))))))));
+    return h(
+        "div",
+        { class: "table" },
+        sortable.length > 0 &&
+            selectField({
+                label: "Sort by",
+                class: "select only-narrow",
+                value: sorting.key,
+                options: sortable.map((column) => [column.key, column.title]),
+                onchange: (key) => {
+                    const column = sortable.find((one) => one.key === key);
+                    sort(column, column.isNumber === true);
+                },
+            }),
+        h(
+            "table",
+            { role: "table", "aria-label": label },
+            h("thead", { role: "rowgroup" }, h("tr", { role: "row" }, columns.map(heading))),
+            h(
+                "tbody",
+                { role: "rowgroup" },
+                rows.map((row) =>
+                    h(
+                        "tr",
+                        { key: keyOf(row), role: "row" },
+                        columns.map((column) =>
+                            h(
+                                "td",
+                                { key: column.key, role: "cell", class: classOf(column), "data-title": column.title },
+                                column.show(row),
+                            ),
+                        ),
+                    ),
+                ),
+            ),
+        ),
+    );
 }
 
-const classOf = (column) => [`col-${column.key}`, column.isNumber && 'number', column.isLess && 'less', column.isOnPhone && 'on-phone'].filter(Boolean).join(' ');
+const classOf = (column) =>
+    [`col-${column.key}`, column.isNumber && "number", column.isLess && "less", column.isOnPhone && "on-phone"]
+        .filter(Boolean)
+        .join(" ");

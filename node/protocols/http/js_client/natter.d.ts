@@ -85,7 +85,11 @@ export interface Client {
     subscribe(pattern: string, onmessage: (message: Message) => void): Subscription;
     subscribe(pattern: string, options: SubscribeOptions, onmessage: (message: Message) => void): Subscription;
     presence(pattern: string, onmembers: (members: Map<string, string>) => void): Subscription;
-    presence(pattern: string, options: PresenceOptions, onmembers: (members: Map<string, string>) => void): Subscription;
+    presence(
+        pattern: string,
+        options: PresenceOptions,
+        onmembers: (members: Map<string, string>) => void,
+    ): Subscription;
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */
@@ -102,7 +106,15 @@ export function connect(options?: ConnectOptions): Client;
 export type AnswerState = "writing" | "incomplete" | "stopped" | "done";
 
 /** Publishes a text while it is being generated, and resolves with all of it. Use a new subject for each answer. */
-export function streamAnswer(client: Client, subject: string, parts: AsyncIterable<string> | Iterable<string>): Promise<string>;
+export function streamAnswer(
+    client: Client,
+    subject: string,
+    parts: AsyncIterable<string> | Iterable<string>,
+): Promise<string>;
 
 /** Reports the text so far after each change. Returns a function that stops watching. */
-export function watchAnswer(client: Client, subject: string, onchange: (text: string, state: AnswerState) => void): () => void;
+export function watchAnswer(
+    client: Client,
+    subject: string,
+    onchange: (text: string, state: AnswerState) => void,
+): () => void;

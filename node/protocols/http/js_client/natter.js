@@ -60,7 +60,9 @@ function inTime(promise, what, { ms = RESPONSE_TIMEOUT_MS, progressAt = () => -I
             if (leftMs > 0) timer = setTimeout(check, leftMs);
             else reject(new Error(`${what} has timed out`));
         }, ms);
-        Promise.resolve(promise).then(resolve, reject).finally(() => clearTimeout(timer));
+        Promise.resolve(promise)
+            .then(resolve, reject)
+            .finally(() => clearTimeout(timer));
     });
 }
 
@@ -272,7 +274,7 @@ class Connection {
     // A frame may end anywhere in a line or a payload.
     #read(frame) {
         let rest = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
-        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0;) {
+        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0; ) {
             const words = decoder.decode(rest.subarray(0, lineSize - 2)).split(" ");
             const isMessage = words[0] === "MSG" || words[0] === "HMSG";
             const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
@@ -387,7 +389,8 @@ class Subscription {
             this.#setId(id);
             this.#values?.delete(subject); // it may have had a last value before its rule got keep
         }
-        if (reason && (!id || headers["Nats-Rollup"])) { // other empty history messages may be parts of a text
+        if (reason && (!id || headers["Nats-Rollup"])) {
+            // other empty history messages may be parts of a text
             if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
         } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
             this.notify("onmessage", message);
@@ -473,7 +476,8 @@ class Client {
         if (typeof options === "function") return this.subscribe(pattern, {}, options);
         const last = options?.last ?? 0;
         if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
-        if (!/^[\w-]{0,600}$/.test(options?.after ?? "")) throw new TypeError("after must be the id of a history message");
+        if (!/^[\w-]{0,600}$/.test(options?.after ?? ""))
+            throw new TypeError("after must be the id of a history message");
         return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
     }
 
@@ -583,7 +587,7 @@ class Client {
                 return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
             } else if (login <= staleNumber) {
                 // This also ends the wait if token() has failed.
-                if (await (this.#renewal ??= this.#renew()) > staleNumber) staleNumber = 0;
+                if ((await (this.#renewal ??= this.#renew())) > staleNumber) staleNumber = 0;
             } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
@@ -616,7 +620,9 @@ class Client {
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
         const copy = data instanceof Uint8Array ? new Uint8Array(data) : data;
-        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", { progressAt: () => this.#inputAt });
+        await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", {
+            progressAt: () => this.#inputAt,
+        });
         return copy;
     }
 
@@ -635,7 +641,10 @@ class Client {
         const tokenNumber = this.#tokenNumber;
         for (let attempt = 1, staleNumber = 0; ; attempt++) {
             const { token, number } = await this.#tokenAfter(staleNumber);
-            const headers = Object.entries(fields ?? {}).map(([name, value]) => [`Nats-Header-${name}`, asByteString(value)]);
+            const headers = Object.entries(fields ?? {}).map(([name, value]) => [
+                `Nats-Header-${name}`,
+                asByteString(value),
+            ]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
             else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
             const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
@@ -658,7 +667,8 @@ class Client {
     async #diagnose() {
         try {
             const error = await errorOf(await this.#fetch("subscribe"));
-            if (error.status === 400) return new Error("WebSocket refused: check the proxy, the network and allowed_origins");
+            if (error.status === 400)
+                return new Error("WebSocket refused: check the proxy, the network and allowed_origins");
             return errorWith(`unreachable: ${error.message}`, error.status);
         } catch {
             return new Error("unreachable: natter does not answer, or does not allow the origin of this page");
@@ -670,7 +680,8 @@ class Client {
     #add(sub) {
         this.#checkUsable();
         if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
-        if (!this.#options.WebSocket && !globalThis.WebSocket) throw new TypeError("connect() needs the option WebSocket");
+        if (!this.#options.WebSocket && !globalThis.WebSocket)
+            throw new TypeError("connect() needs the option WebSocket");
         const { as, value } = sub.options;
         if (as && (value || !this.#holds.has(as))) {
             this.#holds.set(as, { value: heldValue(value || DEFAULT_VALUE), tokenNumber: this.#tokenNumber });
@@ -699,10 +710,11 @@ class Client {
         const connection = this.#connection;
         const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;
         for (const sub of this.#subs) if (!sub.sid && !fitsLine(sub.pattern)) this.#refuse(sub, "Invalid Subject");
-        for (const [subject, hold] of this.#holds) if (!hold.isSent && isDue(hold)) this.#sendHold("SET", subject, hold);
+        for (const [subject, hold] of this.#holds)
+            if (!hold.isSent && isDue(hold)) this.#sendHold("SET", subject, hold);
         const subs = [...this.#subs].filter((sub) => !sub.sid && isDue(sub) && fitsLine(sub.pattern));
         for (const sub of subs) {
-            const hash = sub.sid = sidOf(sub.pattern);
+            const hash = (sub.sid = sidOf(sub.pattern));
             for (let i = 1; connection.subs.has(sub.sid); i++) sub.sid = `${hash}-${i}`;
             sub.sentNumber = this.#sentNumber;
             sub.awaitsLogin = false;
@@ -761,8 +773,9 @@ class Client {
         Object.assign(hold, { value: heldValue(data), isSent: false });
         const result = new Promise((resolve) => (hold.change = { headers, resolve }));
         this.#wake();
-        const error = await inTime(result, "publish()", { progressAt: () => this.#inputAt })
-            .finally(() => (hold.change = undefined));
+        const error = await inTime(result, "publish()", { progressAt: () => this.#inputAt }).finally(
+            () => (hold.change = undefined),
+        );
         if (!error) return;
         hold.value = before;
         throw error;
@@ -781,8 +794,10 @@ class Client {
         const ask = async (number) => {
             const [source, waitMs] = [this.#options.token, this.#revoked.until - performance.now()];
             if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs)).then(() => this.#checkUsable());
-            const token = typeof source === "function"
-                ? await inTime(source({ subjects: this.#neededSubjects() }), "token()") : source;
+            const token =
+                typeof source === "function"
+                    ? await inTime(source({ subjects: this.#neededSubjects() }), "token()")
+                    : source;
             return (this.#latest = { token, number, expiresAt: Infinity, failedRenewals: 0 });
         };
         return (this.#fetching ??= ask(++this.#tokenNumber).finally(() => (this.#fetching = undefined)));
@@ -815,7 +830,14 @@ class Client {
     async #logIn(login) {
         const connection = this.#connection;
         const field = login.token?.startsWith(NATS_JWT_START) ? "jwt" : "auth_token";
-        const options = { lang: "natter.js", verbose: false, pedantic: false, headers: true, protocol: 1, heartbeats: true };
+        const options = {
+            lang: "natter.js",
+            verbose: false,
+            pedantic: false,
+            headers: true,
+            protocol: 1,
+            heartbeats: true,
+        };
         options.publish_acks = true;
         if (!login.token) Object.assign(options, { user: this.#options.user, pass: this.#options.pass });
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
@@ -966,7 +988,7 @@ class Client {
 
     async #pause(ms) {
         const timer = setTimeout(() => this.#wake(true), ms);
-        while (this.state !== "closed" && !await this.#nextChange());
+        while (this.state !== "closed" && !(await this.#nextChange()));
         clearTimeout(timer);
     }
 }
@@ -986,7 +1008,7 @@ const ANSWER_IDLE_MS = 15_000;
 async function publishWithRetries(client, subject, content, headers) {
     const message = { subject, data: JSON.stringify(content), headers };
     const deadline = performance.now() + ANSWER_DEADLINE_MS;
-    for (let unreplicated = 0; ;) {
+    for (let unreplicated = 0; ; ) {
         try {
             const { status } = await client[POST_MESSAGE](message, ANSWER_ATTEMPT_MS);
             if (status !== 202 || ++unreplicated === ANSWER_UNREPLICATED_MAX) return;
@@ -1003,8 +1025,10 @@ async function publishWithRetries(client, subject, content, headers) {
 
 export async function streamAnswer(client, subject, parts) {
     let [whole, unsent, number, stopped, sending] = ["", "", 0, true, Promise.resolve()];
-    function sendUnsent(isHeartbeat) { // parts are merged while a node is slow, so the answer keeps its speed
-        sending = sending.then(async () => { // a failure skips the later parts, which no reader could show
+    function sendUnsent(isHeartbeat) {
+        // parts are merged while a node is slow, so the answer keeps its speed
+        sending = sending.then(async () => {
+            // a failure skips the later parts, which no reader could show
             const part = unsent;
             unsent = "";
             if (part || isHeartbeat) await publishWithRetries(client, subject, { number: number++, part });

@@ -1,13 +1,13 @@
-'use strict';
+"use strict";
 // clients: publishers, subscribers, services and requesters on raw sockets.
 //
 // Each group of clients has its own worker thread, so that bulk traffic does not delay the clients that measure
 // latency. The runner calls the methods of a group through startGroup().
 
-const { once } = require('node:events');
-const net = require('node:net');
-const { setTimeout: pause } = require('node:timers/promises');
-const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
+const { once } = require("node:events");
+const net = require("node:net");
+const { setTimeout: pause } = require("node:timers/promises");
+const { Worker, isMainThread, parentPort, workerData } = require("node:worker_threads");
 
 const CLIENT_PORT = 4222;
 const READ_BYTES = 256 * 1024;
@@ -15,12 +15,12 @@ const WRITE_BYTES = 64 * 1024;
 const READ_CREDIT_MS = 20; // how much a slow subscriber may catch up after a late timer
 const REQUEST_INTERVAL_MS = 10;
 const REQUEST_TIMEOUT_MS = 2000;
-const [LETTER_M, NEWLINE] = Buffer.from('M\n');
+const [LETTER_M, NEWLINE] = Buffer.from("M\n");
 
 const now = () => performance.now();
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 const sum = (items, valueOf) => items.reduce((total, item) => total + valueOf(item), 0);
-const pub = (subject, bytes) => Buffer.from(`PUB ${subject} ${bytes}\r\n${'x'.repeat(bytes)}\r\n`);
+const pub = (subject, bytes) => Buffer.from(`PUB ${subject} ${bytes}\r\n${"x".repeat(bytes)}\r\n`);
 const repeat = (frame, count) => Buffer.alloc(frame.length * count, frame);
 
 // A NATS connection that skips all payloads. With <frameBytes>, the length of each MSG with its payload, it only counts
@@ -28,7 +28,7 @@ const repeat = (frame, count) => Buffer.alloc(frame.length * count, frame);
 class Connection {
     received = 0;
     isClosed = false;
-    #line = '';
+    #line = "";
     #skipBytes = 0;
     #pongWaiters = [];
 
@@ -38,37 +38,45 @@ class Connection {
             this.#parse(buffer, length);
             onRead?.(length);
         };
-        this.socket = net.connect({ host: address, port: CLIENT_PORT, noDelay: true,
-            onread: { buffer: Buffer.allocUnsafe(readBytes), callback } });
-        this.socket.on('error', () => {}).on('close', () => {
-            this.isClosed = true;
-            this.#pongWaiters.splice(0).forEach((resolve) => resolve());
+        this.socket = net.connect({
+            host: address,
+            port: CLIENT_PORT,
+            noDelay: true,
+            onread: { buffer: Buffer.allocUnsafe(readBytes), callback },
         });
+        this.socket
+            .on("error", () => {})
+            .on("close", () => {
+                this.isClosed = true;
+                this.#pongWaiters.splice(0).forEach((resolve) => resolve());
+            });
         this.send('CONNECT {"verbose":false}\r\n');
     }
 
     // Resolves when the kernel has the data, or the connection is closed.
-    send(data) { return new Promise((resolve) => this.socket.write(data, resolve)); }
+    send(data) {
+        return new Promise((resolve) => this.socket.write(data, resolve));
+    }
 
     // Sends <text>, and resolves when the server has processed it, or the connection is closed.
-    async flush(text = '') {
+    async flush(text = "") {
         if (this.isClosed) return;
         this.send(`${text}PING\r\n`);
         await new Promise((resolve) => this.#pongWaiters.push(resolve));
     }
 
     #parse(buffer, length) {
-        for (let at = 0; at < length;) {
+        for (let at = 0; at < length; ) {
             if (this.#skipBytes > 0) {
                 const skipped = Math.min(this.#skipBytes, length - at);
                 at += skipped;
                 this.#skipBytes -= skipped;
                 if (this.#skipBytes === 0) this.received++;
-            } else if (this.frameBytes && this.#line === '' && buffer[at] === LETTER_M) {
+            } else if (this.frameBytes && this.#line === "" && buffer[at] === LETTER_M) {
                 this.#skipBytes = this.frameBytes;
             } else if (buffer[at] === NEWLINE) {
-                this.#handleLine(this.#line.trim().split(' '));
-                this.#line = '';
+                this.#handleLine(this.#line.trim().split(" "));
+                this.#line = "";
                 at++;
             } else {
                 this.#line += String.fromCharCode(buffer[at++]);
@@ -77,14 +85,14 @@ class Connection {
     }
 
     #handleLine([verb, ...words]) {
-        if (verb === 'MSG') {
+        if (verb === "MSG") {
             this.#skipBytes = Number(words.at(-1)) + 2;
             this.onMessage(words[0], words[2]);
-        } else if (verb === 'PING') {
-            this.send('PONG\r\n');
-        } else if (verb === 'PONG') {
+        } else if (verb === "PING") {
+            this.send("PONG\r\n");
+        } else if (verb === "PONG") {
             this.#pongWaiters.shift()();
-        } else if (verb !== 'INFO' && verb !== '-ERR') {
+        } else if (verb !== "INFO" && verb !== "-ERR") {
             throw new Error(`unexpected line from the server: ${verb.slice(0, 80)}`);
         }
     }
@@ -100,21 +108,31 @@ class Group {
     isBusy = false;
     isStopped = false;
 
-    constructor(options) { Object.assign(this, options); }
+    constructor(options) {
+        Object.assign(this, options);
+    }
 
     start() {
         this.isBusy = true;
-        this.work().then(() => { this.isBusy = false; });
+        this.work().then(() => {
+            this.isBusy = false;
+        });
     }
 
-    stop() { this.isStopped = true; }
+    stop() {
+        this.isStopped = true;
+    }
 
     drain() {}
 
     status() {
         const { sent, isBusy, connections } = this;
-        return { sent, isBusy, received: sum(connections, (c) => c.received),
-            closed: sum(connections, (c) => Number(c.isClosed)) };
+        return {
+            sent,
+            isBusy,
+            received: sum(connections, (c) => c.received),
+            closed: sum(connections, (c) => Number(c.isClosed)),
+        };
     }
 }
 
@@ -131,20 +149,22 @@ class Publishers extends Group {
         const perWrite = this.confirmsEach ? 1 : Math.ceil(Math.min(WRITE_BYTES / frame.length, 10 * messagesPerMs));
         const batch = repeat(frame, perWrite);
         const begin = now();
-        await Promise.all(this.connections.map(async (connection) => {
-            for (let sent = 0; sent < messagesEach && !this.isStopped && !connection.isClosed;) {
-                const count = Math.min(perWrite, messagesEach - sent);
-                sent += count;
-                this.sent += count;
-                await connection.send(batch.subarray(0, count * frame.length));
-                if (this.confirmsEach) await connection.flush();
+        await Promise.all(
+            this.connections.map(async (connection) => {
+                for (let sent = 0; sent < messagesEach && !this.isStopped && !connection.isClosed; ) {
+                    const count = Math.min(perWrite, messagesEach - sent);
+                    sent += count;
+                    this.sent += count;
+                    await connection.send(batch.subarray(0, count * frame.length));
+                    if (this.confirmsEach) await connection.flush();
 
-                // Writes can complete at once, so yield to the other publishers and to the runner's calls.
-                const earlyMs = begin + sent / messagesPerMs - now();
-                await (earlyMs > 0 ? pause(earlyMs) : new Promise(setImmediate));
-            }
-            await connection.flush();
-        }));
+                    // Writes can complete at once, so yield to the other publishers and to the runner's calls.
+                    const earlyMs = begin + sent / messagesPerMs - now();
+                    await (earlyMs > 0 ? pause(earlyMs) : new Promise(setImmediate));
+                }
+                await connection.flush();
+            }),
+        );
     }
 }
 
@@ -158,7 +178,7 @@ class Subscribers extends Group {
             if (this.bytesPerSec) return this.#connectSlowly(frameBytes);
             return new Connection(this.address, { frameBytes });
         });
-        const sub = (i) => `SUB ${this.subject} ${this.queue ? `${this.queue} ` : ''}${sid(i)}\r\n`;
+        const sub = (i) => `SUB ${this.subject} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
         await Promise.all(this.connections.map((connection, i) => connection.flush(sub(i))));
     }
 
@@ -166,7 +186,7 @@ class Subscribers extends Group {
         let nextReadAt = 0;
         const onRead = (length) => {
             if (!this.#isLimited) return;
-            nextReadAt = Math.max(nextReadAt, now() - READ_CREDIT_MS) + 1000 * length / this.bytesPerSec;
+            nextReadAt = Math.max(nextReadAt, now() - READ_CREDIT_MS) + (1000 * length) / this.bytesPerSec;
             if (nextReadAt <= now()) return;
             connection.socket.pause();
             setTimeout(() => connection.socket.resume(), nextReadAt - now());
@@ -184,7 +204,9 @@ class Subscribers extends Group {
         this.connections.forEach(({ socket }) => socket.resume());
     }
 
-    drain() { this.#isLimited = false; }
+    drain() {
+        this.#isLimited = false;
+    }
 }
 
 // Answers requests, and emits its events on the same connection.
@@ -243,26 +265,29 @@ class Requester extends Group {
             this.#finish(inbox);
         }
         const sorted = this.#latenciesMs.sort((a, b) => a - b);
-        return { requests: sorted.length, timeouts: sorted.filter((ms) => ms >= REQUEST_TIMEOUT_MS).length,
-            p99Ms: Math.round(sorted[Math.ceil(0.99 * sorted.length) - 1] ?? 0) };
+        return {
+            requests: sorted.length,
+            timeouts: sorted.filter((ms) => ms >= REQUEST_TIMEOUT_MS).length,
+            p99Ms: Math.round(sorted[Math.ceil(0.99 * sorted.length) - 1] ?? 0),
+        };
     }
 }
 
 // Starts a group in a new thread. Returns <options> with call(method), of which only one may run at a time, and end().
 function startGroup(kind, options) {
     const worker = new Worker(__filename, { workerData: { kind, options } });
-    const failure = once(worker, 'error').then(([error]) => Promise.reject(error));
+    const failure = once(worker, "error").then(([error]) => Promise.reject(error));
     failure.catch(() => {}); // the next call reports it
     const call = async (method) => {
         worker.postMessage(method);
-        return (await Promise.race([failure, once(worker, 'message')]))[0];
+        return (await Promise.race([failure, once(worker, "message")]))[0];
     };
     return { ...options, kind, call, end: () => worker.terminate() };
 }
 
 if (!isMainThread) {
     const group = new { Publishers, Subscribers, Service, Requester }[workerData.kind](workerData.options);
-    parentPort.on('message', async (method) => parentPort.postMessage(await group[method]()));
+    parentPort.on("message", async (method) => parentPort.postMessage(await group[method]()));
 }
 
 module.exports = { CLIENT_PORT, Connection, startGroup, sum, times };

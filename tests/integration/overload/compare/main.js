@@ -1,15 +1,15 @@
-'use strict';
+"use strict";
 // main: the command line of the comparison, and its verdict.
 
-const { execFileSync } = require('node:child_process');
-const crypto = require('node:crypto');
-const fs = require('node:fs');
-const path = require('node:path');
-const { parseArgs } = require('node:util');
-const { programs } = require('../../../support/harness');
-const { times } = require('./clients.js');
-const { runScenario } = require('./runner.js');
-const { NAMED, namedScenario, randomScenario } = require('./scenarios.js');
+const { execFileSync } = require("node:child_process");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const path = require("node:path");
+const { parseArgs } = require("node:util");
+const { programs } = require("../../../support/harness");
+const { times } = require("./clients.js");
+const { runScenario } = require("./runner.js");
+const { NAMED, namedScenario, randomScenario } = require("./scenarios.js");
 
 const WORSE_PERCENT_MAX = { named: 10, random: 15 };
 const FRESH_SEEDS_MIN = 20;
@@ -19,7 +19,9 @@ const USAGE = `usage: tests/integration/overload/compare/run [OPTION...] SCENARI
 Runs each scenario against natter and nats-server. The results are only meaningful on an idle machine.
 A SCENARIO is a seed, a range of seeds such as 1-20, "named" for all of the following names, or one of them:
 
-${Object.keys(NAMED).join(' ').replace(/(.{1,110})(?: |$)/g, '  $1\n')}
+${Object.keys(NAMED)
+    .join(" ")
+    .replace(/(.{1,110})(?: |$)/g, "  $1\n")}
   --seconds N         also run fresh seeds for N seconds, and at least ${FRESH_SEEDS_MIN} of them
   --control           compare nats-server with itself
   --only natter|nats  run one server, without a verdict
@@ -37,17 +39,28 @@ function exitWithUsage(status) {
     process.exit(status);
 }
 
-const [flag, text] = [{ type: 'boolean' }, { type: 'string' }];
-const { values: options, positionals } = parseArgs({ allowPositionals: true, options: {
-    seconds: text, control: flag, only: text, shards: text, set: text, json: text, print: flag, logs: flag, help: flag,
-} });
-const cache = options.json && fs.existsSync(options.json) ? JSON.parse(fs.readFileSync(options.json, 'utf8')) : {};
+const [flag, text] = [{ type: "boolean" }, { type: "string" }];
+const { values: options, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+        seconds: text,
+        control: flag,
+        only: text,
+        shards: text,
+        set: text,
+        json: text,
+        print: flag,
+        logs: flag,
+        help: flag,
+    },
+});
+const cache = options.json && fs.existsSync(options.json) ? JSON.parse(fs.readFileSync(options.json, "utf8")) : {};
 
-const named = (name) => ({ kind: 'named', title: name, scenario: namedScenario(name) });
-const seeded = (seed) => ({ kind: 'random', title: `seed ${seed}`, scenario: randomScenario(seed) });
+const named = (name) => ({ kind: "named", title: name, scenario: namedScenario(name) });
+const seeded = (seed) => ({ kind: "random", title: `seed ${seed}`, scenario: randomScenario(seed) });
 
 function casesOf(word) {
-    if (word === 'named') return Object.keys(NAMED).map(named);
+    if (word === "named") return Object.keys(NAMED).map(named);
     if (Object.hasOwn(NAMED, word)) return [named(word)];
     const [, first, last = first] = word.match(/^(\d+)(?:-(\d+))?$/) ?? exitWithUsage(2);
     return times(last - first + 1, (i) => seeded(Number(first) + i));
@@ -61,8 +74,10 @@ function* allCases() {
 }
 
 let natsServerPath;
-const natsServer = () => natsServerPath ??= process.env.NATTER_NATS_SERVER
-    || execFileSync(path.join(__dirname, '../../../bench/find-nats-server'), { encoding: 'utf8' }).trim();
+const natsServer = () =>
+    (natsServerPath ??=
+        process.env.NATTER_NATS_SERVER ||
+        execFileSync(path.join(__dirname, "../../../bench/find-nats-server"), { encoding: "utf8" }).trim());
 
 async function run(scenario, program) {
     const { logs, ...result } = await runScenario(scenario, program);
@@ -75,7 +90,7 @@ async function run(scenario, program) {
 async function runReference(scenario, attempt) {
     if (!options.json) return run(scenario, natsServer());
     const key = `${attempt} ${JSON.stringify({ ...scenario, shards: undefined, maxMemoryMib: undefined })}`;
-    const result = cache[key] ?? await run(scenario, natsServer());
+    const result = cache[key] ?? (await run(scenario, natsServer()));
     if (!result.error) cache[key] = result;
     fs.writeFileSync(options.json, `${JSON.stringify(cache, null, 1)}\n`);
     return result;
@@ -90,28 +105,34 @@ function faultsOf(ours, theirs) {
         lost: ours.lostPercent > theirs.lostPercent + 1,
         timeouts: anyService((a, b) => a.timeouts > 1.5 * b.timeouts + 10),
         p99: anyService((a, b) => a.p99Ms > 2 * b.p99Ms + 100),
-    }).filter(([, isFault]) => isFault).map(([name]) => name);
+    })
+        .filter(([, isFault]) => isFault)
+        .map(([name]) => name);
 }
 
 // Shows each measurement of all <results> side by side.
 function describe(results) {
     const errors = results.filter(({ error }) => error).map(({ error }) => error);
-    if (errors.length > 0) return errors.join('; ');
-    const each = (format) => results.map(format).join('|');
+    if (errors.length > 0) return errors.join("; ");
+    const each = (format) => results.map(format).join("|");
     const round = (value) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
-    const perService = (field) => each(({ services }) => services.map((service) => service[field]).join(',') || '-');
-    return `closed ${each((r) => r.closed)}  lost% ${each((r) => round(r.lostPercent))}  `
-        + `timeouts ${perService('timeouts')}  p99ms ${perService('p99Ms')}  `
-        + `MB/s in ${each((r) => round(r.inMbPerSec))} out ${each((r) => round(r.outMbPerSec))}  `
-        + `MiB ${each((r) => round(r.peakMib))}`;
+    const perService = (field) => each(({ services }) => services.map((service) => service[field]).join(",") || "-");
+    return (
+        `closed ${each((r) => r.closed)}  lost% ${each((r) => round(r.lostPercent))}  ` +
+        `timeouts ${perService("timeouts")}  p99ms ${perService("p99Ms")}  ` +
+        `MB/s in ${each((r) => round(r.inMbPerSec))} out ${each((r) => round(r.outMbPerSec))}  ` +
+        `MiB ${each((r) => round(r.peakMib))}`
+    );
 }
 
 // Returns the results to show, the faults that showed in both of two attempts, and those of the first attempt.
 async function compare(scenario) {
-    if (options.only === 'natter') return { results: [await run(scenario, programs.node)] };
-    if (options.only === 'nats') return { results: [await runReference(scenario, 0)] };
-    const runBoth = async (attempt) =>
-        [await run(scenario, options.control ? natsServer() : programs.node), await runReference(scenario, attempt)];
+    if (options.only === "natter") return { results: [await run(scenario, programs.node)] };
+    if (options.only === "nats") return { results: [await runReference(scenario, 0)] };
+    const runBoth = async (attempt) => [
+        await run(scenario, options.control ? natsServer() : programs.node),
+        await runReference(scenario, attempt),
+    ];
     const first = await runBoth(0);
     const suspected = faultsOf(...first);
     if (suspected.length === 0) return { results: first };
@@ -122,13 +143,13 @@ async function compare(scenario) {
 async function main() {
     if (options.help) exitWithUsage(0);
     if (positionals.length === 0 && !options.seconds) exitWithUsage(2);
-    if (![undefined, 'natter', 'nats'].includes(options.only)) exitWithUsage(2);
+    if (![undefined, "natter", "nats"].includes(options.only)) exitWithUsage(2);
     const hasVerdict = !options.only && !options.print;
-    if (hasVerdict) console.log(`Each pair is ${options.control ? 'nats-server' : 'natter'}|nats-server.`);
+    if (hasVerdict) console.log(`Each pair is ${options.control ? "nats-server" : "natter"}|nats-server.`);
 
     const outcomes = [];
     for (const { kind, title, scenario } of allCases()) {
-        Object.assign(scenario, JSON.parse(options.set ?? '{}'), options.shards && { shards: Number(options.shards) });
+        Object.assign(scenario, JSON.parse(options.set ?? "{}"), options.shards && { shards: Number(options.shards) });
         if (options.print) {
             console.log(`${title}: ${JSON.stringify(scenario)}`);
             continue;
@@ -136,10 +157,12 @@ async function main() {
         const begin = Date.now();
         const { results, faults = [], suspected } = await compare(scenario);
         const isWorse = faults.length > 0;
-        const verdict = results.some(({ error }) => error) ? 'ERROR' : isWorse ? 'WORSE' : hasVerdict ? 'ok' : '';
-        const note = isWorse ? `  [${faults}]` : suspected ? `  [only once: ${suspected}]` : '';
-        console.log(`${verdict.padEnd(5)} ${title.padEnd(33)} ${describe(results)}  `
-            + `${Math.round((Date.now() - begin) / 1000)} s${note}`);
+        const verdict = results.some(({ error }) => error) ? "ERROR" : isWorse ? "WORSE" : hasVerdict ? "ok" : "";
+        const note = isWorse ? `  [${faults}]` : suspected ? `  [only once: ${suspected}]` : "";
+        console.log(
+            `${verdict.padEnd(5)} ${title.padEnd(33)} ${describe(results)}  ` +
+                `${Math.round((Date.now() - begin) / 1000)} s${note}`,
+        );
         outcomes.push({ kind, title, isWorse });
     }
 
@@ -147,8 +170,10 @@ async function main() {
         const all = outcomes.filter((outcome) => outcome.kind === kind);
         const worse = all.filter(({ isWorse }) => isWorse).map(({ title }) => title);
         if (!hasVerdict || all.length === 0) continue;
-        console.log(`worse in ${worse.length} of ${all.length} ${kind} scenarios (at most ${percentMax}% may be)`
-            + `${worse.length > 0 ? `: ${worse.join(', ')}` : ''}`);
+        console.log(
+            `worse in ${worse.length} of ${all.length} ${kind} scenarios (at most ${percentMax}% may be)` +
+                `${worse.length > 0 ? `: ${worse.join(", ")}` : ""}`,
+        );
         if (100 * worse.length > percentMax * all.length) process.exitCode = 1;
     }
 }

@@ -1,16 +1,16 @@
-'use strict';
+"use strict";
 // runner: runs one scenario of scenarios.js against natter or nats-server, and measures what the clients see.
 
-const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const { Process, file, pause, until } = require('../../../support/harness');
-const { CLIENT_PORT, Connection, startGroup, sum, times } = require('./clients.js');
-const { addressOf, createNetwork, limitLinks, onHost } = require('./network.js');
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { Process, file, pause, until } = require("../../../support/harness");
+const { CLIENT_PORT, Connection, startGroup, sum, times } = require("./clients.js");
+const { addressOf, createNetwork, limitLinks, onHost } = require("./network.js");
 
 const POLL_MS = 50;
 const LOAD_MS_MIN = 1000;
-const QUIET_MS = 1500;         // without progress, after which the missing messages count as lost
-const BUSY_QUIET_MS = 12_000;  // the same while a publisher is blocked; longer than the default write_deadline
+const QUIET_MS = 1500; // without progress, after which the missing messages count as lost
+const BUSY_QUIET_MS = 12_000; // the same while a publisher is blocked; longer than the default write_deadline
 const DRAIN_MS_MAX = 60_000;
 
 // Compression is off, because it would shrink the payloads to nothing. natter ignores the option.
@@ -21,8 +21,15 @@ const leaf = `leafnodes { remotes: [ { url: "nats-leaf://${addressOf(1)}:7422", 
 
 // The configuration of each node, and the links to which linkMbit applies.
 const TOPOLOGIES = {
-    single: { configs: [''], links: [] },
-    cluster: { configs: times(3, cluster), links: [[0, 1], [0, 2], [1, 2]] },
+    single: { configs: [""], links: [] },
+    cluster: {
+        configs: times(3, cluster),
+        links: [
+            [0, 1],
+            [0, 2],
+            [1, 2],
+        ],
+    },
     leaf: { configs: [hub(0), hub(1), leaf], links: [[1, 2]] },
 };
 
@@ -34,7 +41,7 @@ async function acceptsClients(node) {
     return !isClosed;
 }
 
-const peakMibOf = ({ pid }) => /VmHWM:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/status`, 'utf8'))[1] / 1024;
+const peakMibOf = ({ pid }) => /VmHWM:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/status`, "utf8"))[1] / 1024;
 
 class Run {
     servers = [];
@@ -49,11 +56,13 @@ class Run {
     async startServers(program) {
         const { shards, maxMemoryMib } = this.scenario;
         const { isReference } = new Process(program);
-        const args = isReference ? [] : ['--shards', shards, ...maxMemoryMib ? [`--max_memory=${maxMemoryMib}mb`] : []];
+        const args = isReference
+            ? []
+            : ["--shards", shards, ...(maxMemoryMib ? [`--max_memory=${maxMemoryMib}mb`] : [])];
         for (const [node, config] of this.topology.configs.entries()) {
             const path = file(`node${node}.conf`);
             fs.writeFileSync(path, `server_name: n${node}\nlisten: "${addressOf(node)}:${CLIENT_PORT}"\n${config}\n`);
-            const server = new Process('nsenter').start(onHost(node, program, '-c', path, ...args));
+            const server = new Process("nsenter").start(onHost(node, program, "-c", path, ...args));
             this.servers.push(server);
             await until(() => server.hasExited || acceptsClients(node), `node ${node} accepts clients`);
             assert.ok(!server.hasExited, `node ${node} did not start: ${server.log}`);
@@ -64,15 +73,16 @@ class Run {
     async awaitInterest(name) {
         const heard = new Set();
         const nodes = [...this.servers.keys()];
-        const connections = nodes.map((node) =>
-            new Connection(addressOf(node), { onMessage: (subject) => heard.add(subject) }));
+        const connections = nodes.map(
+            (node) => new Connection(addressOf(node), { onMessage: (subject) => heard.add(subject) }),
+        );
         try {
             connections.forEach((connection, node) => connection.send(`SUB ${name}.${node}.* 1\r\n`));
             await until(() => {
                 for (const from of nodes)
                     for (const to of nodes) connections[from].send(`PUB ${name}.${to}.${from} 0\r\n\r\n`);
                 return heard.size === nodes.length ** 2;
-            }, 'all nodes reach each other');
+            }, "all nodes reach each other");
         } finally {
             connections.forEach(({ socket }) => socket.destroy());
         }
@@ -80,22 +90,32 @@ class Run {
 
     async connectClients() {
         const { publishers, subscribers, services, messageBytes } = this.scenario;
-        const add = (kind, options) => this.groups.push(startGroup(kind,
-            { count: 1, subject: 'feed', messageBytes, address: addressOf(options.node), ...options }));
-        subscribers.forEach((options) => add('Subscribers', options));
+        const add = (kind, options) =>
+            this.groups.push(
+                startGroup(kind, {
+                    count: 1,
+                    subject: "feed",
+                    messageBytes,
+                    address: addressOf(options.node),
+                    ...options,
+                }),
+            );
+        subscribers.forEach((options) => add("Subscribers", options));
         services.forEach((options, id) => {
-            add('Requester', { id, node: options.requester });
-            add('Service', { id, replyBytes: 16, ...options });
+            add("Requester", { id, node: options.requester });
+            add("Service", { id, replyBytes: 16, ...options });
         });
-        publishers.forEach((options) => add('Publishers', options));
+        publishers.forEach((options) => add("Publishers", options));
 
-        await this.awaitInterest('linked');
-        for (const group of this.groups) await group.call('connect'); // in order, for a repeatable choice of shards
-        await this.awaitInterest('subscribed');
+        await this.awaitInterest("linked");
+        for (const group of this.groups) await group.call("connect"); // in order, for a repeatable choice of shards
+        await this.awaitInterest("subscribed");
         await pause(100); // the interest of other shards may take another path
     }
 
-    callAll(method) { return Promise.all(this.groups.map((group) => group.call(method))); }
+    callAll(method) {
+        return Promise.all(this.groups.map((group) => group.call(method)));
+    }
 
     isReading({ isStalled, node }) {
         const { hung } = this.scenario;
@@ -104,9 +124,9 @@ class Run {
 
     // Returns the totals of all clients that read. A queue group expects each message once.
     async count() {
-        const statuses = await this.callAll('status');
+        const statuses = await this.callAll("status");
         const groups = this.groups.map((group, i) => ({ ...group, ...statuses[i] })).filter((g) => this.isReading(g));
-        const readers = groups.filter(({ kind }) => kind === 'Subscribers');
+        const readers = groups.filter(({ kind }) => kind === "Subscribers");
         const sentTo = (subject) => sum(groups, (group) => (group.subject === subject ? group.sent : 0));
         const copiesFor = (reader) => {
             if (!reader.queue) return reader.count;
@@ -140,11 +160,11 @@ class Run {
     }
 
     hang({ node, forMs }) {
-        this.servers[node].signal('SIGSTOP');
+        this.servers[node].signal("SIGSTOP");
         if (!forMs) return;
         this.isHanging = true;
         this.hangTimer = setTimeout(() => {
-            this.servers[node].signal('SIGCONT');
+            this.servers[node].signal("SIGCONT");
             this.isHanging = false;
         }, forMs);
     }
@@ -153,22 +173,25 @@ class Run {
         const { linkMbit, hung, seconds, messageBytes } = this.scenario;
         if (linkMbit) this.removeLimits = limitLinks(this.topology.links, linkMbit);
         if (hung) this.hang(hung);
-        for (const group of this.groups) await group.call('start'); // subscribers first, and publishers last
+        for (const group of this.groups) await group.call("start"); // subscribers first, and publishers last
         const [load] = await Promise.all([this.watch(seconds * 1000, quietMs), pause(LOAD_MS_MIN)]);
-        const services = (await this.callAll('stop')).filter(Boolean);
+        const services = (await this.callAll("stop")).filter(Boolean);
 
         // Messages that are only late must not count as lost, so everything may now drain at full speed.
         this.removeLimits();
-        await this.callAll('drain');
+        await this.callAll("drain");
         const { expected, received, closed, isLate } = await this.watch(DRAIN_MS_MAX, quietMs);
         assert.ok(!isLate, `messages still arrive ${DRAIN_MS_MAX} ms after the load`);
         this.servers.forEach((server, node) => assert.ok(!server.hasExited, `node ${node} has exited`));
         assert.ok(received <= expected, `${received} messages arrived, but only ${expected} were expected`);
 
-        const mbPerSec = (messages) => messages * messageBytes / load.activeMs / 1000;
+        const mbPerSec = (messages) => (messages * messageBytes) / load.activeMs / 1000;
         return {
-            closed, expected, received, services,
-            lostPercent: 100 * (expected - received) / Math.max(expected, 1),
+            closed,
+            expected,
+            received,
+            services,
+            lostPercent: (100 * (expected - received)) / Math.max(expected, 1),
             inMbPerSec: mbPerSec(load.sent),
             outMbPerSec: mbPerSec(load.received),
             peakMib: Math.max(...this.servers.map(peakMibOf)),
@@ -195,7 +218,7 @@ async function runScenario(scenario, program, quietMs = QUIET_MS) {
     try {
         await run.startServers(program);
         await run.connectClients();
-        return { ...await run.measure(quietMs), logs: logs() };
+        return { ...(await run.measure(quietMs)), logs: logs() };
     } catch (error) {
         return { error: error.message, logs: logs() };
     } finally {
