@@ -466,7 +466,7 @@ describe("the table of the guide", () => {
         dns: { enabled: true, accounts: ["$G"] },
         networkPolicy: { monitoring: ["prometheus"] },
     };
-    /** New values, where `another` cannot guess one. A function returns more changes, of the release before and after. */
+    /** New values, where `another` cannot guess one. A function returns more changes, before and after. */
     const examples = {
         config: { max_payload: "2mb" },
         "lookupd.config": { max_nodes: 9 },

@@ -1336,7 +1336,7 @@ describe("a pod", () => {
         "kubernetes.io": { namespace: "web", serviceaccount: { name: "front" } },
     });
 
-    /** Starts a node with the chart's entries for pods, which trust tokenOf(), and with the users of an accessSecret. */
+    /** Starts a node with the chart's entries for pods, which trust tokenOf(), and the users of accessSecret. */
     function startNode(cluster) {
         const values =
             "{accessSecret: users, serviceAccounts: {enabled: true, grants: {web/front: {subscribe: [billing.>, billing.news readers]}}}}";

@@ -251,8 +251,8 @@ class Clients {
         for (const { output } of this.programs) assert.equal((await output.next()).value, "ready");
     }
 
-    /** No request got "No responders" so far, and none failed twice in a row, unless the client's own node had closed the
-     * connection. */
+    /** No request got "No responders" so far, and none failed twice in a row, unless the client's own node had closed
+     * the connection. */
     async expectReplies() {
         for (const [i, { program, output }] of this.programs.entries()) {
             program.kill("SIGUSR2");
@@ -465,7 +465,7 @@ describe("while clients work", () => {
             );
             kubectl("rollout", "resume", "deployment/shop-natter");
             await firstStep;
-            await startUpgrade("tls.cluster.allowNonTLS=false", "checkConfig=never"); // from here on, save the time of the Jobs
+            await startUpgrade("tls.cluster.allowNonTLS=false", "checkConfig=never"); // saves the time of the Jobs
             await expectUpdate();
             assert.deepEqual(
                 before.nodes.map((pod) => ends[pod]),

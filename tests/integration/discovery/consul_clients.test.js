@@ -232,8 +232,8 @@ describe("other programs", { concurrency: true }, () => {
             const connection = await nats.connect({ servers: node.url, reconnect: false });
             t.after(() => connection.close());
 
-            // Each round replaces the only instance of some services. Large rounds save time, but only small ones reliably
-            // expose the race, because each further change makes Traefik read all services again.
+            // Each round replaces the only instance of some services. Large rounds save time, but only small ones
+            // reliably expose the race, because each further change makes Traefik read all services again.
             const instances = [];
             let lastPort = 1000;
             for (const count of [...Array(8).fill(1), 64, 64, 64]) {

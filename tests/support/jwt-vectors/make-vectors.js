@@ -349,7 +349,8 @@ async function main() {
     await flow("account token position, foreign account", EXP, `acct.${pub(IMP)}`, NOTOKEN, "acct.*", null);
 
     // ---- pushes to $SYS.REQ.CLAIMS.UPDATE of a full resolver
-    // code: what the answer may say. nats-server stores untrusted accounts (200) and never uses them; refusing is better.
+    // code: what the answer may say. nats-server stores untrusted accounts (200) and never uses them;
+    // refusing is better.
     const NEW = key("A", "account NEW");
     const overlap = [
         { subject: "a.>", type: "service" },
