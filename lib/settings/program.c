@@ -1,13 +1,11 @@
 #include "lib/settings/program.h"
 
+#include "lib/base/suggest.h"
 #include "lib/base/text.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-
-#define SIMILAR_MIN 4 /* letters; shorter keys are too similar to guess */
 
 bool next_word(const char **list, struct bytes *name)
 {
@@ -86,44 +84,6 @@ const struct option *option_by_key(const struct settings_program *program, struc
             return option;
     }
     return NULL;
-}
-
-static bool is_same_letter(char a, char b)
-{
-    return tolower((unsigned char)a) == tolower((unsigned char)b);
-}
-
-static bool begin_with_swapped_letters(struct bytes a, struct bytes b)
-{
-    return a.len >= 2 && b.len >= 2 && is_same_letter(a.data[0], b.data[1]) &&
-           is_same_letter(a.data[1], b.data[0]);
-}
-
-/* Whether <a> becomes <b> by adding, removing or replacing a letter, or swapping two, at most <edits> times. */
-static bool is_misspelled(struct bytes a, struct bytes b, int edits)
-{
-    while (a.len > 0 && b.len > 0 && is_same_letter(a.data[0], b.data[0])) {
-        a = bytes_after(a, 1);
-        b = bytes_after(b, 1);
-    }
-    if (a.len == 0 && b.len == 0)
-        return true;
-    if (edits-- == 0)
-        return false;
-    if (begin_with_swapped_letters(a, b) &&
-        is_misspelled(bytes_after(a, 2), bytes_after(b, 2), edits))
-        return true;
-    return (a.len > 0 && b.len > 0 && is_misspelled(bytes_after(a, 1), bytes_after(b, 1), edits)) ||
-           (a.len > 0 && is_misspelled(bytes_after(a, 1), b, edits)) ||
-           (b.len > 0 && is_misspelled(a, bytes_after(b, 1), edits));
-}
-
-bool word_is_similar(struct bytes name, struct bytes given)
-{
-    if (given.len < SIMILAR_MIN)
-        return false;
-    return (name.len > given.len && strncasecmp(name.data, given.data, given.len) == 0) ||
-           is_misspelled(name, given, given.len < 2 * SIMILAR_MIN ? 1 : 2);
 }
 
 const struct option *option_similar(const struct settings_program *program, struct bytes block,

@@ -226,9 +226,6 @@ const struct option *option_by_flag(const struct settings_program *program, stru
  * tables. */
 bool flag_similar(const struct settings_program *program, struct bytes flag, struct bytes *out);
 
-/* Whether the unknown <given> probably means <name>: it is its beginning, or has one or two typing errors. */
-bool word_is_similar(struct bytes name, struct bytes given);
-
 /* The same as option_by_flag() for unsupported options of nats-server, and for flags that are not options. */
 const struct unsupported_option *unsupported_by_key(const struct settings_program *program,
                                                     struct bytes block, const char *key);

@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "lib/base/suggest.h"
 #include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/key_rules.h"
@@ -49,17 +50,23 @@ bool auth_is_key(const struct conf_value *value, const char *names)
     return text_has_word_nocase(names, value->key);
 }
 
-void auth_error_at_key(struct auth_reading *r, const struct conf_value *value)
+void auth_error_at_key(struct auth_reading *r, const struct conf_value *value, const char *keys)
 {
+    char text[UNKNOWN_KEY_TEXT_MAX];
+
+    unknown_key_describe(value, keys, text);
     if (!value->used_as_variable)
-        auth_report(r, value->key_place, "unknown field \"%.200s\"", conf_shown_key(value));
+        auth_report(r, value->key_place, "%s", text);
 }
 
-void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *known)
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *keys)
 {
+    char text[UNKNOWN_KEY_TEXT_MAX];
+    bool has_suggestion = unknown_key_describe(value, keys, text);
+
     if (!value->used_as_variable)
-        auth_report(r, value->key_place, "unknown field \"%.200s\"; expected %s",
-                    conf_shown_key(value), known);
+        auth_report(r, value->key_place, "%s%s%s", text, has_suggestion ? "" : "; expected ",
+                    has_suggestion ? "" : keys);
 }
 
 bool auth_read_flag(struct auth_reading *r, const struct conf_value *value)
@@ -191,7 +198,7 @@ static void read_user_limits(struct auth_reading *r, const struct conf_value *bl
     for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
          value = value->next) {
         if (!rate_limit_is_key(value))
-            auth_error_at_key(r, value);
+            auth_error_at_key(r, value, RATE_LIMIT_KEYS);
     }
     user->rate_limit = rate_limit_read(r, block);
 }
@@ -222,7 +229,10 @@ void auth_read_user_field(struct auth_reading *r, const struct conf_value *value
     else if (auth_is_key(value, "proxy_required"))
         auth_error_missing(r, value, PROXY_ADVICE);
     else
-        auth_error_at_key(r, value);
+        auth_error_at_key(
+            r, value,
+            "user password nkey permissions allowed_connection_types limits slow_subscribers "
+            "confirm_subscriptions");
 }
 
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password)
@@ -305,7 +315,7 @@ static void read_leaf_user_field(struct auth_reading *r, const struct conf_value
                  "user username pass password nkey permissions permission proxy_required limits"))
         auth_read_user_field(r, value, user);
     else
-        auth_error_at_key(r, value);
+        auth_error_at_key(r, value, "user password nkey account permissions limits");
 }
 
 void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources *sources)
@@ -407,7 +417,10 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
         else if (auth_is_key(value, "proxy_required"))
             auth_error_missing(r, value, PROXY_ADVICE);
         else if (!auth_is_key(value, "limits")) /* see auth_read_global() */
-            auth_error_at_key(r, value);
+            auth_error_at_key(r, value,
+                              "user password token timeout users tokens confirm_subscriptions "
+                              "default_permissions "
+                              "auth_callout limits");
     }
     apply_defaults(r, 0, &r->auth->sole);
 }
@@ -442,7 +455,10 @@ static void read_limits(struct auth_reading *r, const struct conf_value *block,
         else if (auth_is_key(value, "max_last_value_age"))
             last_value_read_age(r, value, &account->last_value.max_age_ns);
         else if (!rate_limit_is_key(value))
-            auth_error_at_key(r, value);
+            auth_error_at_key(
+                r, value,
+                "max_connections max_subscriptions max_payload max_leafnodes max_last_values "
+                "max_last_value_bytes max_last_value_age " RATE_LIMIT_KEYS);
     }
     account->rate_limit = rate_limit_read(r, block);
 }

@@ -48,11 +48,18 @@ void auth_error(struct auth_reading *r, const struct conf_value *value, const ch
 /* Whether the value's key is one of <names>, which are separated by spaces. Ignores case. */
 bool auth_is_key(const struct conf_value *value, const char *names);
 
-/* Reports an unknown key, unless the value is only used as a variable. */
-void auth_error_at_key(struct auth_reading *r, const struct conf_value *value);
+/* Reports an unknown key, unless the value is only used as a variable. Suggests one of <keys>, which are the keys of
+ * the block without their aliases. A test compares them, and the keys that are read, with docs/reference/blocks.md. */
+void auth_error_at_key(struct auth_reading *r, const struct conf_value *value, const char *keys);
 
-/* The same, and lists the <known> keys. */
-void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *known);
+/* The same, but lists the <keys> if none of them is similar. Separate them with commas. */
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *keys);
+
+#define ACCOUNT_KEYS                                                                               \
+    "users default_permissions limits exports imports mappings unrouted last_value "               \
+    "slow_subscribers queue_groups work_queues confirm_subscriptions jetstream"
+#define RATE_LIMIT_KEYS                                                                            \
+    "max_messages_per_second max_bytes_per_second max_messages_burst max_bytes_burst over_limit"
 
 /* Reports a security feature of nats-server that natter does not support, unless its value is
  * false. <instead> tells the user what to do. */

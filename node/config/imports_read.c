@@ -162,7 +162,9 @@ static void read_export(struct reading *reading, const char *account, const stru
         else if (auth_is_key(value, "latency"))
             auth_ignore(reading->r, value);
         else if (!auth_is_key(value, "stream service"))
-            auth_error_at_key(reading->r, value);
+            auth_error_at_key(
+                reading->r, value,
+                "stream service accounts response_type response_threshold allow_trace");
     }
     if (named == NULL) {
         auth_report(reading->r, map->place, "exports: expected a stream or a service");
@@ -193,7 +195,7 @@ static void read_source(struct reading *reading, const struct conf_value *map,
         else if (auth_is_key(value, "subject"))
             entry->subject = read_subject(reading, value);
         else
-            auth_error_at_key(reading->r, value);
+            auth_error_at_key(reading->r, value, "account subject");
     }
     if (errors == reading->r->errors && (entry->account == NULL || entry->subject == NULL))
         auth_report(reading->r, map->place, "Expect an account name and a subject");
@@ -238,7 +240,7 @@ static void read_entry(struct reading *reading, const struct conf_value *map,
         } else if (auth_is_key(value, "allow_trace")) {
             entry->allows_trace = auth_read_flag(reading->r, value);
         } else {
-            auth_error_at_key(reading->r, value);
+            auth_error_at_key(reading->r, value, "stream service prefix to share allow_trace");
         }
     }
     why = named == NULL ? "imports: expected a stream or a service" : find_contradiction(entry);

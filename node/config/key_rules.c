@@ -43,7 +43,7 @@ static void read_field(struct auth_reading *r, const struct conf_value *value,
     else if (auth_is_key(value, "single_active"))
         rule->is_single_active = auth_read_flag(r, value);
     else
-        auth_error_at_field(r, value, "subject, group, key_token, key_header or single_active");
+        auth_error_at_field(r, value, "subject, group, key_token, key_header, single_active");
 }
 
 /* Returns what is wrong with a rule, or NULL. */

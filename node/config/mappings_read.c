@@ -42,7 +42,7 @@ static void read_destination(struct auth_reading *r, const struct conf_value *en
         else if (auth_is_key(field, "weight"))
             out->weight = read_weight(r, field);
         else
-            auth_error_at_key(r, field);
+            auth_error_at_key(r, field, "destination weight cluster");
     }
     if (r->errors == errors && out->subject.len == 0)
         auth_report(r, entry->place, "Missing destination for mapping destination");

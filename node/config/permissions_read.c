@@ -70,7 +70,7 @@ static void read_allow_and_deny(struct auth_reading *r, const struct conf_value 
     }
     for (const struct conf_value *member = value->first; member != NULL; member = member->next) {
         if (!auth_is_key(member, "allow deny")) {
-            auth_error_at_key(r, member);
+            auth_error_at_key(r, member, "allow deny");
             continue;
         }
         CONF_EACH (item, member)
@@ -102,7 +102,7 @@ static void read_responses(struct auth_reading *r, const struct conf_value *valu
                 auth_error(r, m, "max", "an integer");
             p->responses_max = m->integer;
         } else if (!auth_is_key(m, "expires expiration ttl")) {
-            auth_error_at_key(r, m);
+            auth_error_at_key(r, m, "max expires");
         } else if (m->kind != CONF_STRING ||
                    !conf_parse_duration(bytes_of_str(m->text), &p->responses_expires_ns)) {
             auth_error(r, m, "expires", "a duration such as \"1m\"");
@@ -133,7 +133,7 @@ const struct permissions *permissions_read(struct auth_reading *r, const struct 
         else if (auth_is_key(value, "allow_responses publish_allow_responses"))
             read_responses(r, value, p);
         else
-            auth_error_at_key(r, value);
+            auth_error_at_key(r, value, "publish subscribe allow_responses");
     }
     if (p->has_responses)
         permissions_allow_responses(p, p->responses_max, p->responses_expires_ns);

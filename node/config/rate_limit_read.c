@@ -10,8 +10,7 @@
 
 bool rate_limit_is_key(const struct conf_value *value)
 {
-    return auth_is_key(value, "max_messages_per_second max_bytes_per_second max_messages_burst "
-                              "max_bytes_burst over_limit");
+    return auth_is_key(value, RATE_LIMIT_KEYS);
 }
 
 /* Returns 0 for "no limit", or after reporting an error. */

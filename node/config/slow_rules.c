@@ -135,7 +135,7 @@ static bool read_field(struct auth_reading *r, const struct conf_value *value,
     } else if (auth_is_key(value, "max_pending")) {
         read_pending(r, value, rule);
     } else {
-        auth_error_at_key(r, value);
+        auth_error_at_key(r, value, "subject keep drop disconnect every max_pending");
     }
     return auth_is_key(value, "keep drop disconnect");
 }

@@ -33,7 +33,9 @@ static void read_end_user_limits(struct auth_reading *r, const struct conf_value
         else if (auth_is_key(value, "max_deliveries_per_second"))
             auth_read_limit(r, value, &issuer->limits.deliveries_per_second);
         else if (!rate_limit_is_key(value))
-            auth_error_at_key(r, value);
+            auth_error_at_key(r, value,
+                              "max_connections max_subscriptions max_payload max_subject "
+                              "max_deliveries_per_second " RATE_LIMIT_KEYS);
         issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
     }
     issuer->user.rate_limit = rate_limit_read(r, block);
@@ -93,7 +95,12 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
                                 "confirm_subscriptions"))
         auth_read_user_field(r, value, &issuer->user);
     else if (!token_keys_is_key(value))
-        auth_error_at_key(r, value);
+        auth_error_at_key(
+            r, value,
+            "issuer audience require name_claim account permissions permissions_claim backends "
+            "sender_header check_only_at_login revocable limits allowed_connection_types "
+            "slow_subscribers confirm_subscriptions secret_file key_file jwks_file jwks_url "
+            "jwks_ca_file jwks_allow_http kubernetes");
 }
 
 static bool has_end_users(const struct token_issuer *issuer)

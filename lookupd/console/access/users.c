@@ -1,6 +1,7 @@
 #include "lookupd/console/access/users.h"
 
 #include "lib/base/secret.h"
+#include "lib/base/suggest.h"
 #include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "lookupd/registry/catalog/subjects.h"
@@ -80,6 +81,16 @@ static void read_accounts(struct reading *r, const struct conf_value *list, stru
         read_account(r, value, user);
 }
 
+static void complain_of_key(struct reading *r, const struct conf_value *value)
+{
+    char text[UNKNOWN_KEY_TEXT_MAX];
+    bool has_suggestion = unknown_key_describe(value, "user password token role accounts", text);
+
+    complain(r, value->key_place,
+             has_suggestion ? text
+                            : "expected the fields user, password, token, role and accounts");
+}
+
 static void read_field(struct reading *r, const struct conf_value *value, struct user *user)
 {
     if (text_has_word_nocase("user username", value->key))
@@ -93,8 +104,7 @@ static void read_field(struct reading *r, const struct conf_value *value, struct
     else if (strcasecmp(value->key, "accounts") == 0)
         read_accounts(r, value, user);
     else if (!value->used_as_variable)
-        complain(r, value->key_place,
-                 "expected the fields user, password, token, role and accounts");
+        complain_of_key(r, value);
 }
 
 /* Returns what is wrong with the user, or NULL. */

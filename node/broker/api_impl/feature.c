@@ -137,7 +137,7 @@ void auth_read_module_option(struct auth_reading *r, const struct conf_value *va
         auth_report(r, value->key_place, "%s: this natter-node was built without that module",
                     entry->name);
     } else {
-        auth_error_at_key(r, value);
+        auth_error_at_key(r, value, ACCOUNT_KEYS);
     }
 }
 

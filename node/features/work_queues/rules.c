@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-#define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending or dead_letter"
+#define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending, dead_letter"
 #define WAIT_LIMIT "10m; for longer waits, store the jobs"
 #define MINUTE_NS (60 * (int64_t)CLOCK_NS_PER_SEC)
 

@@ -3,8 +3,8 @@
  * of the parameter "lifetime". http_response.c writes the events, and docs/reference/http.md describes the parameters.
  *
  * Unless their comment or name says otherwise, functions return false if the request waits, or was refused. */
+#include "lib/base/suggest.h"
 #include "lib/nats/subject.h"
-#include "lib/settings/program.h"
 #include "node/broker/api/history.h"
 #include "node/config/permissions.h"
 #include "node/protocols/http/http_client.h"

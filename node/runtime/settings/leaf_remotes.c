@@ -1,6 +1,7 @@
 #include "node/runtime/settings/leaf_remotes.h"
 
 #include "lib/base/conf.h"
+#include "lib/base/suggest.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/authorization.h"
 #include "lib/net/tls/context.h"
@@ -22,6 +23,14 @@
 static void report(struct reading *r, const struct conf_value *value, const char *problem)
 {
     reading_report(r, true, value->place, "leafnodes.remotes: %s", problem);
+}
+
+static void report_unknown(struct reading *r, const struct conf_value *value, const char *keys)
+{
+    char text[UNKNOWN_KEY_TEXT_MAX];
+
+    unknown_key_describe(value, keys, text);
+    reading_report(r, true, value->key_place, "leafnodes.remotes: %s", text);
 }
 
 static void read_flag(struct reading *r, const struct conf_value *value, bool *flag)
@@ -177,8 +186,10 @@ static void read_proxy(struct reading *r, const struct conf_value *value,
             user = bytes_of(m->text, m->text_len);
         else if (auth_is_key(m, "password") && conf_is_text(m))
             password = bytes_of(m->text, m->text_len);
-        else if (!m->used_as_variable)
+        else if (auth_is_key(m, "url username password"))
             problem = usage;
+        else if (!m->used_as_variable)
+            report_unknown(r, m, "url username password timeout");
     }
     seed_url_free(&remote->proxy);
     if (problem == NULL)
@@ -292,11 +303,11 @@ static void report_unread(struct reading *r, const struct conf_value *value)
         reading_report(r, false, value->key_place, "leafnodes.remotes: %s is ignored: %s",
                        value->key, reason);
     } else if (!value->used_as_variable) {
-        reading_report(
-            r, true, value->key_place,
-            "leafnodes.remotes: unknown field \"%s\"; docs/reference/leaf-rules.md lists "
-            "the options of a remote",
-            conf_shown_key(value));
+        report_unknown(
+            r, value,
+            "url account deny_imports deny_exports credentials nkey tls proxy hub disabled "
+            "isolate request_isolation no_randomize ignore_discovered_servers dial_timeout "
+            "first_info_timeout");
     }
 }
 

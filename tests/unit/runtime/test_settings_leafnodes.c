@@ -99,7 +99,7 @@ Test(settings_leafnodes, wrong_remotes_are_refused)
         {"{ url: h, proxy { url: \"https://p\" } }", "proxy: the URL must start with http://"},
         {"{ url: h, proxy { username: a, password: b } }", "proxy: url is missing"},
         {"{ url: h, proxy { url: \"http://p\", username: a } }", "both username and password"},
-        {"{ url: h, proxy { url: \"http://p\", user: a } }", "expected { url, username,"},
+        {"{ url: h, proxy { url: \"http://p\", user: a } }", "did you mean username?"},
         {"{ url: h, proxy: \"http://p\" }", "expected { url, username,"},
         {"{ url: h, first_info_timeout: soon }", "first_info_timeout: expected a duration"},
         {"{ url: h, hub: \"yes\" }", "hub: expected true or false"},

@@ -196,7 +196,7 @@ void callout_read(struct auth_reading *r, const struct conf_value *block)
         else if (auth_is_key(value, "allowed_accounts"))
             read_names(r, value, "allowed account", rules->accounts);
         else
-            auth_error_at_key(r, value);
+            auth_error_at_key(r, value, "issuer auth_users account allowed_accounts xkey");
     }
     if (rules->issuer[0] == '\0' || json_array_size(rules->users) == 0)
         auth_report(r, block->key_place, "Authorization callouts require %s to be specified",

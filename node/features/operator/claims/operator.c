@@ -87,10 +87,10 @@ static void read_directory(struct auth_reading *r, const struct conf_value *bloc
         else if (is_full && auth_is_key(value, "hard_delete"))
             o->deletes_hard = auth_read_flag(r, value);
         else if (!auth_is_key(value, "type")) {
-            auth_error_at_field(r, value,
-                                is_full
-                                    ? "dir, limit, timeout, interval, allow_delete or hard_delete"
-                                    : "dir, limit, timeout or ttl");
+            auth_error_at_field(
+                r, value,
+                is_full ? "type, dir, limit, timeout, interval, allow_delete, hard_delete"
+                        : "type, dir, limit, timeout, ttl");
         }
     }
     if (o->limit <= 0)

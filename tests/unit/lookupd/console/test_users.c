@@ -103,6 +103,8 @@ Test(users, mistakes_are_reported)
         {"[ { token: short } ]",
          "a token needs at least 16 bytes; 'openssl rand -hex 16' prints a good one"},
         {"[ { user: a, password: b, rolle: viewer } ]",
+         "unknown field \"rolle\"; did you mean role?"},
+        {"[ { user: a, password: b, bogus: viewer } ]",
          "expected the fields user, password, token, role and accounts"},
         {"[ { user: a, password: b, accounts: [] } ]",
          "expected an array with at least one account, such as [SHOP]"},
