@@ -283,7 +283,9 @@ void settings_write_markdown(const struct settings_program *program, FILE *out)
     fprintf(out,
             "Set an option in the configuration file or with its flag. Flags take precedence.\n"
             "[The configuration guide](../guides/configuration.md) describes the format of the "
-            "file.\n\n"
+            "file.\n"
+            "[Configuration blocks](blocks.md) lists the keys of users, accounts, rules and other "
+            "blocks.\n\n"
             "- **option**: a dot separates a block from an option in it. `cluster.name` is written "
             "`cluster { name: east }`.\n"
             "  Additional names are aliases.\n"
