@@ -19,7 +19,7 @@ struct reading {
 
 static void complain(struct reading *r, struct conf_place place, const char *text)
 {
-    char line[256];
+    char line[sizeof "http.users: " + UNKNOWN_KEY_TEXT_MAX];
 
     snprintf(line, sizeof line, "http.users: %s", text);
     r->listener->complain(r->listener->arg, place, line);
