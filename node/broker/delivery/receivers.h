@@ -30,7 +30,7 @@ struct plan;
 struct shard;
 
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
- * shard or server counts as one. */
+ * shard, another server and the store each count as one. */
 uint32_t deliver_batch(struct shard *shard);
 
 /* Whether a message in the batch has an *ordinary* reply subject: one that is neither an inbox nor JetStream's.

@@ -7,9 +7,9 @@
  * client_session_input() is the entry point. A message then takes one of two paths, with the same rules:
  *
  * - on_publish() is the fast path for a plain PUB or HPUB, and is inlined into the parser's loop. Unless the client
- *   has CHECKS_NEEDED or a subject begins with '_' or '$', it checks permissions only when a batch begins.
- * - client_session_publish() handles the rest: other protocols, traces, rate limits that delay, the protocol log, and
- *   the messages that are sampled for statistics.
+ *   has CHECKS_NEEDED or is_special_message() is true, it checks permissions only when a batch begins.
+ * - client_session_publish() handles the rest: other protocols, traces, the protocol log, and the clients for which
+ *   needs_slow_path() is true.
  *
  * Add a new rule for messages to check_publish(), and make sure that client_set_checks() selects the clients to which
  * it applies. The unit tests and the simulator abort if it does not.

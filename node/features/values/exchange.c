@@ -405,7 +405,8 @@ static enum status on_have(struct exchange *x, struct bytes words)
         x->must_ask = fetches && words.len > 0;
     }
 
-    /* Note how far the partner has each sequence. */
+    /* Note how far the partner has each sequence. Up to <complete_ns>, a node lacks nothing. Up to <settled_ns>, each
+     * message has arrived or was skipped, so a smaller <complete_ns> means that the node has a hole. */
     while (both_have_rules(x) && progress_parse(&words, &progress)) {
         struct sequence *sequence = exchange_accept_progress(x, &progress);
 
@@ -460,6 +461,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
         if (progress.complete_ns > sequence->complete_ns &&
             (sequence->id & SEQUENCE_NODE_MASK) != x->node_id && !exchange_is_equal(x))
             begin_full_sync(store);
+        /* This node has had no hole so far, and is about to adopt one that the partner has skipped. */
         if (sequence->complete_ns == sequence->settled_ns &&
             progress.settled_ns > max_of(progress.complete_ns, sequence->settled_ns))
             ask_all_nodes(store, true); /* another one may have a part of that hole */

@@ -19,7 +19,7 @@
  * docs/internals/values.md has the details.
  *
  * Ownership  A partner owns its exchanges: one for each store that its link carries.
- * Threads    The home shard. The functions take the store's lock, unless noted.
+ * Threads    The home shard. The functions take the store's lock if they need it, unless noted.
  * Limits     Entries are written when the link has room, so they are never dropped. */
 #ifndef NATTER_NODE_FEATURES_VALUES_EXCHANGE_H
 #define NATTER_NODE_FEATURES_VALUES_EXCHANGE_H
@@ -113,7 +113,7 @@ bool exchange_follow_rules(struct store *store);
 /* Sends what is due, and asks for holes. */
 void exchange_maintain(struct store *store, struct shard *home);
 
-/* Whether a node has yet to answer, or to send what it was asked for. */
+/* Whether a node has yet to answer, or to send what it was asked for. Takes no lock. */
 bool exchange_is_fetching(const struct store *store);
 
 /* Whether a starting node must still wait for the store. While first transfers make progress, it waits for all nodes.

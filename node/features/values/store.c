@@ -615,8 +615,8 @@ static struct entry *new_entry(const struct store *store, const struct addition 
 static const char out_of_memory[] = "out_of_memory";
 
 /* Counts and reports a refused message. If the message would have become the value, the old value is dropped: a new
- * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value, or if
- * only the publisher's own share is full. */
+ * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value or a
+ * revocation, or if only the publisher's own share is full. */
 static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;

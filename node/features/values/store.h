@@ -471,7 +471,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *ad
 /* Removes the oldest history messages that exceed the rule's <history_max>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
-/* Removes <e>. If it is a value, subscribers get a notice. */
+/* Removes <e>. Subscribers get a notice if it is a value, but not for retained messages, revocations and
+ * retired rules. */
 void store_end(struct store *store, struct entry *e, enum value_end why);
 
 /* Evicts one entry or tombstone, because all stores together use too much memory. False if nothing may be evicted. */
