@@ -4,6 +4,7 @@
 #include "cli/base/supervisor.h"
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "lib/json/read.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -36,7 +37,7 @@ static void end_processes(struct child *child)
     supervisor_end_child(&child->predecessor);
 }
 
-/* Moves the processes of <old> that go on running to <next>, which has the same id. */
+/* Moves the processes of <old> that go on running to <next>, which replaces it. */
 static void inherit(struct child *next, struct child *old, bool is_unchanged)
 {
     /* A child that has not taken over yet leaves the service to its own predecessor. */
@@ -49,6 +50,15 @@ static void inherit(struct child *next, struct child *old, bool is_unchanged)
         next->predecessor = *serving;
         *serving = 0;
     }
+}
+
+/* Whether the service <id> of the new <services> is that of <old> with another id. */
+static bool is_renamed(const struct pool *p, const struct child *old, const json_t *services,
+                       const char *id)
+{
+    return json_object_get(services, old->id) == NULL && json_object_get(p->services, id) == NULL &&
+           strcmp(json_read_text(json_object_get(p->services, old->id), "name"),
+                  json_read_text(json_object_get(services, id), "name")) == 0;
 }
 
 /* Takes over <services>, which may be NULL. Kills the children of removed services. */
@@ -70,6 +80,8 @@ static bool replace_services(struct pool *p, json_t *services)
             if (strcmp(old->id, id) == 0)
                 inherit(next, old,
                         json_equal(json_object_get(p->services, id), json_object_iter_value(at)));
+            else if (next->predecessor == 0 && is_renamed(p, old, services, id))
+                inherit(next, old, false);
         }
         next->id = id;
     }

@@ -17,7 +17,7 @@
 #include <jansson.h>
 
 struct sidecar_pool_options {
-    /* Returns a new object that maps ids to services, or NULL after reporting an error. */
+    /* Returns a new object that maps ids to services with a "name", or NULL after reporting an error. */
     json_t *(*read)(const void *arg);
     /* Runs in the child, and returns its exit status. The arguments live as long as the child. */
     enum command_status (*run)(const char *id, const json_t *service, const void *arg);

@@ -213,6 +213,7 @@ it(
                 JSON.stringify({
                     service: {
                         name: "web",
+                        id: tag === "v3" ? "another" : "web",
                         address: "10.0.0.3",
                         port: 80,
                         tags: [tag],
