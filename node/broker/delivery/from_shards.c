@@ -6,15 +6,19 @@
  * and fences, by which a client learns that its earlier records have been handled.
  *
  * Two different things are called a stamp here. record->stamp is the version of the account's interest with which
- * the sender's plan was built. source.stamp is the version of a stored message (api/store.h). */
+ * the sender's plan was built. source.stamp is the version of a stored message (api/store.h).
+ *
+ * A record can mix subjects (record->subject_max > 0), such as "orders.1" and "orders.2" if the only subscription is
+ * "orders.*". They stay in one batch if this shard's plan fits them all. Otherwise begin_received() sets record->stamp
+ * to 0, which then acts as a flag for the rest of the record: each change of subject begins a new batch. */
 #include "node/broker/account/account.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/shard/shard_messages.h"
 
 #include <assert.h>
 
-/* Delivers a message from another shard that also reaches other accounts. Only service replies
- * do. */
+/* Delivers a message from another shard whose plan has <crosses_accounts>, such as a service reply, or a message for
+ * one of the node's own subscriptions. Such messages bypass the batch. */
 static void receive_across_accounts(struct shard *shard, const struct source *from,
                                     struct bytes subject, const struct message *m,
                                     struct block *block)
@@ -61,6 +65,8 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
     const struct source *from = &record->source;
     struct delivery *d = shard->delivery;
 
+    /* Begin a new batch if the message has its own block, if no batch is open, or if the subject changes and each
+     * subject needs its own plan. */
     if (block != NULL || d->current.plan == NULL ||
         (record->subject_max > 0 && record->stamp == 0 &&
          !bytes_equal(message_subject(m, record->subject), d->current.subject))) {
@@ -77,6 +83,7 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
                                     block);
             return;
         }
+        /* The record's source describes its first message, but this batch begins with message <index>. */
         d->current.links = record->links;
         d->source.release_number += index;
         if (from->stamp.version_ns != 0)
@@ -85,6 +92,7 @@ static void receive_message(struct shard *shard, struct shard_messages_record *r
     if (record->stamp == 0)
         m->subject_len = 0; /* it has the subject of the plan */
     batch_add(&d->batch, m);
+    /* The caller releases the block when this function returns, so the message must be delivered now. */
     if (block != NULL)
         delivery_flush(shard);
 }

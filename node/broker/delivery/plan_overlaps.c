@@ -3,7 +3,15 @@
  *
  * Some clients take only one copy of a message. For example, an MQTT client with the filters "a/#" and "a/b" gets "a/b"
  * once. The client's format gives each such subscription a rank (api/format.h), and only the match with the lowest rank
- * stays. Other clients get all copies of a message before the next message, so they cannot take batches. */
+ * stays. Other clients get all copies of a message before the next message, so they cannot take batches.
+ *
+ * For example, a NATS client with "a.*" (sid 1) and "a.b" (sid 2) must get message 1 for both sids before message 2. A
+ * batch would give it both messages for sid 1 first. plan_note_client() returns true when it finds such a client, and
+ * plan_split_groups() then separates its subscriptions from those that still take batches.
+ *
+ * A match's <name> is the subject as the subscriber sees it, which a stream import can change. <name.end> is the offset
+ * at which that name ends in the plan's text, or 0 if the subject is not imported. It serves as the name's id here. A
+ * client that imports the subject under two names gets a copy for each. */
 #include "node/broker/delivery/plan.h"
 
 #include "lib/base/array.h"
@@ -43,6 +51,8 @@ void plan_leave_out_overlaps(struct plan_cache *cache)
 {
     uint32_t kept = 1;
 
+    /* After sorting, the ranked matches of one client and name are adjacent, with the lowest rank first. The loop keeps
+     * the first of each run, and all matches without a rank. */
     qsort(cache->matches, cache->match_count, sizeof *cache->matches, compare_copies);
     for (uint32_t i = 1; i < cache->match_count; i++) {
         const struct plan_match *last = &cache->matches[kept - 1];
@@ -58,11 +68,13 @@ void plan_leave_out_overlaps(struct plan_cache *cache)
 bool plan_note_client(struct plan *p, const struct plan_cache *cache,
                       const struct subscription *sub)
 {
+    /* Each build has a new serial. A client that already has it has an earlier subscription in this plan. */
     bool is_repeated = sub->peer->last_plan_serial == cache->serial;
 
     sub->peer->last_plan_serial = cache->serial;
     if (!subscription_ends_soon(sub))
         return is_repeated;
+    /* The subscription could reach its maximum number of messages in the middle of a batch. */
     p->has_ending = true;
     return true;
 }
@@ -74,7 +86,8 @@ static bool takes_batches(const struct subscription *sub, const struct plan_cach
     return sub->peer->last_plan_serial - cache->serial == 1 && !subscription_ends_soon(sub);
 }
 
-/* The group may be empty afterwards. */
+/* Moves the members that cannot take batches to the end of <g>, and makes them an unbatched group. <g> may be empty
+ * afterwards. */
 static void split_group(struct plan *p, struct plan_group *g, const struct plan_cache *cache)
 {
     struct subscription **members = p->members + g->member_at;
@@ -100,6 +113,7 @@ bool plan_split_groups(struct plan *p, const struct plan_cache *cache)
 {
     uint32_t batched = 0;
 
+    /* Count each client's subscriptions for takes_batches(). The last loop restores the serials. */
     for (uint32_t i = 0; i < p->member_count; i++)
         p->members[i]->peer->last_plan_serial++;
     for (uint32_t i = 0; i < p->member_count; i++)

@@ -1,3 +1,9 @@
+/* store_requests: turns the special subjects in store_requests.h into calls of the store.
+ *
+ * A read is an ordinary subscription for which the store first delivers stored messages. A client *holds* a presence
+ * value to keep it alive. For example, the first browser tab of ann publishes to $SYS.HOLD.SET.online.ann, and the node
+ * publishes online.ann. When a second tab sends the same body, it usually just becomes another holder, and subscribers
+ * see no message. */
 #include "node/broker/session/store_requests.h"
 
 #include "lib/nats/subject.h"
@@ -28,6 +34,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     enum status st = STATUS_BAD_SUBJECT;
 
     client_send_ok(c);
+    /* A SUB with a sid that is in use is ignored. */
     if (client_find_subscription(c, e->sid) != NULL)
         return STATUS_OK;
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
@@ -40,6 +47,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     c->has_subscribed = true;
     if (st == STATUS_OUT_OF_MEMORY)
         return st;
+    /* The reader waits for an answer. Without a store there is nothing to read, so it is live at once. */
     if (st != STATUS_OK)
         stored_refuse_reader(c, e->sid, rest, st);
     else if (store_callbacks == NULL)
@@ -71,7 +79,8 @@ bool store_requests_take_subscribe(struct client *c, const struct event *e, enum
 /* --- presence --------------------------------------------------------------------------------- */
 
 /* Publishes a presence value for HOLD_SET or HOLD_RENEW. Returns false if it was refused, dropped or not stored. The
- * client has then got an -ERR, so it does not believe that it holds the value. */
+ * client then usually gets an -ERR, so it does not believe that it holds the value. It gets none if a mapping drops the
+ * value. */
 static bool publish_held_value(struct client *c, struct event *e)
 {
     struct denial denial = {.what = "Publish to", .name = e->subject};
@@ -82,6 +91,7 @@ static bool publish_held_value(struct client *c, struct event *e)
     if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
         denial.more = ", which has no presence rule";
     } else if (!client_session_publish_singly(c, e, NULL, 0)) {
+        /* A refusal has already been answered. A rate limit sends no -ERR, so this function adds one. */
         if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
             return false;
         denial.more = ", since a rate limit has dropped it";
@@ -104,6 +114,7 @@ bool store_requests_take_publish(struct client *c, struct event e)
     enum hold_request request = HOLD_SET;
     struct bytes subject;
 
+    /* Remove the prefix, so that e.subject is the subject of the value. */
     while (request <= HOLD_END && !bytes_skip(&e.subject, prefixes[request]))
         request++;
     if (request > HOLD_END || e.reply.len > 0 || client_protocol_is_module(c->port_kind))

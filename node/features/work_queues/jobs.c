@@ -1,6 +1,12 @@
 /* jobs: the waiting jobs of a queue. This file creates jobs, keeps them sorted by age, applies the limits, and reports
  * lost jobs. New jobs come from the broker through jobs_take(), and workers.c takes them out. queue.h describes the
- * functions, which run on the home shard. */
+ * functions, which run on the home shard.
+ *
+ * Service imports need care in operator mode, where the importing and the exporting account have the same rules. If
+ * account A imports "resize" from B, a request in A becomes a job in both accounts, although usually only B has
+ * workers. job_add() marks A's copy with JOB_EXPORTED, and job_leave_to_exporter() frees it unless a worker in A has
+ * subscribed to it. Otherwise that copy would expire, and the requester would be told of a loss although B has done
+ * the job. */
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
@@ -251,8 +257,10 @@ static void finish_elsewhere(struct work_queue *q, struct job *job)
 
 bool job_leave_to_exporter(struct work_queue *q, struct job *job)
 {
+    /* Only the owner knows all workers. If another node is the owner, the flag travels there with the job. */
     if (q->owner != NULL || (job->flags & JOB_EXPORTED) == 0)
         return false;
+    /* Decide only once: a job that stays is an ordinary job from now on. */
     job->flags &= (uint8_t)~JOB_EXPORTED;
     if (workers_match(q, job))
         return false;

@@ -1,3 +1,9 @@
+/* work_queues: the life cycle of the queues, and the feature's callbacks. README.md defines the terms.
+ *
+ * A rule in the configuration creates a queue. The queue joins its queue group through an *intake* (api/intake.h), a
+ * member that belongs to the node. stands_in_for() tells the broker which other members to skip, so that a job goes to
+ * the queue and not straight to a busy worker. serve_queue() hands out the jobs at the end of the home shard's turn,
+ * and drain_queues() empties the queues during a shutdown. */
 #include "node/features/work_queues/work_queues.h"
 
 #include "lib/base/clock.h"
@@ -43,15 +49,17 @@ struct work_queue *queue_find(struct account *account, struct bytes subject, str
     return q;
 }
 
-/* Whether the broker must skip a member of the group, so that the queue gets the message. While there are workers, it
- * skips all members. Otherwise members without credit get the messages directly. But the interest behind the route
- * <link_cid> may only be that node's queue, which is skipped, too. */
+/* Whether the broker must skip a member of the group, so that the queue gets the message. <link_cid> is the route if
+ * the member stands for the clients of another node, and otherwise 0. Any shard; the account is locked. */
 static bool stands_in_for(const struct intake *intake, uint64_t link_cid)
 {
     const struct work_queue *q = (const struct work_queue *)intake;
 
+    /* While there are workers, every job goes through the queue, which knows who has room. */
     if (q->has_workers || table_count(&q->by_sub) > 0)
         return true;
+    /* Without workers, members without credit get the messages directly. But if another node announces its own queue,
+     * the interest on its route may be only that queue, so the route is skipped. */
     for (const struct queue_node *node = q->nodes; node != NULL; node = node->next) {
         if (node->cid == link_cid)
             return node->announces;
@@ -478,7 +486,14 @@ static bool is_last_node(const struct shard *home)
 /* The broker calls this repeatedly in each stage of a shutdown, until it returns true. Before DRAIN_NODE, we wait for
  * the jobs in flight, and close idle workers so that they reconnect to other nodes. In DRAIN_NODE, we wait until the
  * waiting jobs have gone to a new owner. The workers of the cluster's last node have nowhere to go, so they get jobs
- * until the end. */
+ * until the end.
+ *
+ * The rest of the feature sees the stage through three flags:
+ *
+ *   flag            effect                     usually               on the last node
+ *   moves_workers   idle workers are closed    before DRAIN_NODE     never
+ *   is_finishing    workers get no more jobs   from DRAIN_CLIENTS    in DRAIN_NODE
+ *   is_stopping     jobs may not wait here     in DRAIN_NODE         from DRAIN_CLOSING */
 static bool drain_queues(struct shard *home, enum drain_stage stage)
 {
     struct work_node *work = module_state(home, work_queues_slot);
@@ -492,6 +507,7 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     if (!work->is_stopping)
         work->stopping_since_ns = shard_view(home).now_ns;
     work->is_stopping |= stage == DRAIN_NODE || (stage == DRAIN_CLOSING && is_last);
+    /* The flags decide whether a worker has room and whether it is closed, so look at each worker again. */
     for (struct work_account *all = has_changed ? work->first : NULL; all != NULL;
          all = all->next) {
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
