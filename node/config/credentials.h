@@ -34,7 +34,7 @@ struct credentials_result {
     const struct user *user; /* NULL: reject the client even if the hash matches */
     const char *hash;        /* belongs to the auth configuration */
     const char *given;       /* belongs to the caller's credentials */
-    const char *name;        /* likewise; NULL unless a user name has selected <hash> */
+    const char *name;        /* likewise; the user name of a password login, or NULL */
     /* For verify_callbacks: check this in place of a hash; or NULL. */
     const struct token_login *token;
 };

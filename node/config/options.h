@@ -161,7 +161,7 @@ struct options {
     int64_t max_pending;              /* bytes waiting to be sent to one client */
     int64_t max_connections;          /* -1: no limit */
     int64_t max_connections_per_ip;   /* 0: no limit; see address_limits.h */
-    int64_t max_failed_logins_per_ip; /* in a minute; 0: no limit */
+    int64_t max_failed_logins_per_ip; /* 0: no limit; see address_limits.h */
     int64_t max_subscriptions;        /* per connection; 0: no limit */
     int64_t max_closed_clients;       /* closed clients that each shard remembers for /connz */
     int64_t max_sub_tokens;           /* tokens in a subscription's subject; 0: no limit */

@@ -22,7 +22,7 @@
 /* The network of a load balancer's connection, unless its PROXY header has named a client. It has no limits. */
 #define ADDRESS_UNKNOWN UINT64_MAX
 
-/* Failed logins count for this long. */
+/* The failed logins of an address add up, and are all forgotten this long after the latest one. */
 #define ADDRESS_FAILURES_NS (60 * CLOCK_NS_PER_SEC)
 
 struct options;

@@ -143,9 +143,10 @@ void cluster_end_outage(struct cluster *cluster, const struct route *route);
  * others. */
 void cluster_note_missing_nodes(const struct cluster *cluster);
 
-/* Use these before the node closes its routes, after it has closed its clients. cluster_flush() withdraws its
- * interest from the other nodes. cluster_is_flushed() is true once no message can be on its way here. Until
- * then this node can still send on queue messages that arrive. */
+/* cluster_flush() sends the pending changes of interest to the other nodes, followed by a PING. cluster_is_flushed() is
+ * true once they have answered, and all that they sent before has arrived. A node that stops uses these after it has
+ * closed its clients, so the changes withdraw their interest. Until the flush ends, it can still pass on queue messages
+ * that arrive. leaf_handover.c also flushes, while the node has clients. */
 void cluster_flush(struct cluster *cluster);
 bool cluster_is_flushed(const struct cluster *cluster);
 

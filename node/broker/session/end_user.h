@@ -3,7 +3,8 @@
  * Backends receive these messages, and must be able to trust their reply subjects and the headers of the node.
  *
  * client_session.c calls these checks. For example, with the option sender_header the node adds "Nats-Sender: ann" to
- * each message of the user ann. No end user may send that header, or ann could pose as somebody else.
+ * each message of the user ann. If ann sends that header herself, the node replaces it, so she cannot pose as somebody
+ * else. Without the option, an end user's message with that header is refused.
  *
  * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_END_USER_H

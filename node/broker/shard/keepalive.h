@@ -10,8 +10,9 @@
  * write_deadline does not close a route while the other side speaks.
  *
  * If a timer fires late, the process itself was stopped or starved, and could not read from anyone. Then all
- * deadlines start again, but links still get their PING. Before closing any connection, the node reads its socket once
- * more.
+ * deadlines start again, except for the expiry of a login. A link whose own PINGs may be unread still gets a PING
+ * (may_answer_late()). Before a missed deadline closes a connection, the node has one more chance to read its socket.
+ * That does not apply to an expired login.
  *
  * Each peer has one timer, for the earliest of all its deadlines. Start reading at on_timer(). Besides the regular
  * PINGs, there are three checks, which share the field <probed_ns>:
