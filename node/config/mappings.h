@@ -8,7 +8,7 @@
  *
  * Each message is mapped at most once, before anything else: the result is not mapped again. If several
  * sources match, a source without wildcards wins, then the most specific: compared from the left, a literal
- * token wins over "*", and "*" over ">". Among equals, the first wins.
+ * token wins over "*", and "*" over ">".
  *
  * Weights are percentages. Destinations with a "cluster" form a list of their own, which replaces the general
  * list on nodes of that cluster. The weights of a list add up to at most 100. The rest of the messages keeps

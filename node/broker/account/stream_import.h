@@ -63,7 +63,8 @@ void stream_import_remove(const struct importer *importer, const struct subscrip
 void stream_import_remove_all(const struct importer *importer);
 
 /* Rebuilds the imported subscriptions of all <originals>, if the account has <has_new_streams>. Call it after each
- * reload, which then frees the imports that they point to. STATUS_OUT_OF_MEMORY: some may be missing. */
+ * reload, which then frees the imports that they point to. It locks several accounts at once. STATUS_OUT_OF_MEMORY:
+ * some may be missing. */
 enum status stream_import_rebuild(const struct importer *importer, const struct table *originals);
 
 /* Lock and unlock, for writing, the importer's account and all accounts in which it has imported subscriptions.

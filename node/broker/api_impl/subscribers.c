@@ -2,7 +2,7 @@
  * CHANNELS and PUBSUB NUMSUB with account_search().
  *
  * The search visits the account's interest, which has the subscriptions of all shards and links. Only the subscriptions
- * that clients have made themselves have a sid. A search for one pattern walks the circular list of its subscriptions.
+ * that clients have made themselves have a sid. A search for one subject walks the circular list of its subscriptions.
  * A search for all patterns takes several calls, so that the account is never locked for long. */
 #include "node/broker/api/feature.h"
 

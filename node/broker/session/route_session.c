@@ -203,7 +203,7 @@ static bool delay_pong(struct link *link)
     return true;
 }
 
-/* Whether the text of an -ERR, which is in quotes, begins like this. */
+/* Whether the text of an -ERR begins like this. */
 static bool is_refusal(struct bytes text, const char *beginning)
 {
     bytes_skip(&text, "'");

@@ -12,8 +12,8 @@
  * when interest or a PONG arrives. If two nodes dial each other at once, the second route is a *duplicate*. When the
  * other node uses that one, this node closes the first.
  *
- * natter adds these operations: KEYS (cluster/key_sharing.h), LANE (cluster/lanes.h), and MOD and MMSG (lines and
- * messages of modules).
+ * natter adds these operations: KEYS (cluster/key_sharing.h), LANE (cluster/lanes.h), MOD and MMSG (lines and
+ * messages of modules), and LVER, LVAL and LVSYNC (stored messages).
  *
  * Threads   the home shard's. A lane (cluster/lane.h) has its own kind of peer, which runs on any shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_ROUTE_SESSION_H

@@ -3,10 +3,11 @@
  *     loaded_accounts_need() --> resolver --> account_claims_read() --> a change --> the waiters
  *                                    a pushed, deleted or expired token --^   +--> the account's connections
  *
- * An account is only created when a trusted key has signed its token. A new token is applied in three steps:
+ * Apart from the system account, an account is only created when a trusted key has signed its token. A new token is
+ * applied in three steps:
  * 1. set_claims() puts it into entry->claims, and marks the entry as changed.
  * 2. apply_changes() configures the account in the broker, and sets entry->current, which logins on all shards read.
- *    That happens at once after a push, and otherwise at the end of the turn.
+ *    That happens at once after a push, a removal or a reload, and otherwise at the end of the turn.
  * 3. Each shard checks the account's connections, as after a reload. Only then are the old claims freed.
  *
  * If an exporter has many importers, most of them are linked again in the following turns.
@@ -74,8 +75,9 @@ struct loaded_account {
     /* The system account, or that of a leaf remote: it is fetched until it has a token. This is not
      * resolver_pinned_accounts. */
     bool is_pinned;
-    bool is_needed;  /* by the node itself, an importer or another node; not only by logins */
-    bool is_removed; /* it was deleted, and gets no rules of last_value or work_queues */
+    bool is_needed; /* by the node itself, an importer or another node; not only by logins */
+    bool
+        is_removed; /* deleted, or withdrawn by a reload: it gets no rules of last_value or work_queues */
     struct account_waiter *waiters;
     struct linked_account linked; /* <account> points into it */
     bool is_changed;

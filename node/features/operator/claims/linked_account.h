@@ -30,7 +30,8 @@ struct linking {
     void *arg;
 };
 
-/* Returns false when out of memory. The account is usable even then, but lacks a part of its imports or mappings. */
+/* Returns false when out of memory. The account is usable even then, but lacks a part of its imports or mappings.
+ * An import that cannot be added is only reported as inactive. */
 bool linked_account_init(struct linked_account *linked, struct account_claims *claims,
                          const struct linking *with);
 /* Accepts a zeroed struct, and leaves one. */
