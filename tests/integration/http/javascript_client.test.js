@@ -491,7 +491,7 @@ describe("natter.js", { concurrency: 3 }, () => {
         await receives(status, ["online", "busy", "away"]);
     });
 
-    it("reports a gap at the first reconnect after a reload has added or removed keep", async (t) => {
+    it("reports a gap at the first reconnect after a reload has added or removed a history", async (t) => {
         const site = await Site.start(t);
         const natter = await site.connect();
         let lives = 0;
@@ -515,7 +515,7 @@ describe("natter.js", { concurrency: 3 }, () => {
             return [all, latest].map((got) => got.splice(0).join(" "));
         };
         await until(() => lives === 2);
-        await site.nodes[0].reloadAndWait(CONFIG.replace('"burst", keep', '"plain.a", keep'));
+        await site.nodes[0].reloadAndWait(CONFIG.replace('"burst", history', '"plain.a", history'));
         assert.deepEqual(await interrupt("1", "2"), ["1 gap 1 2", "1 gap"]);
         assert.deepEqual(await interrupt("3", "4"), ["3 4", "3 4"]);
         await site.nodes[0].reloadAndWait(CONFIG);
