@@ -176,7 +176,7 @@ const STALLED = {
 
 // Publishes <text> until the stalled subscriber is 6 MiB behind. <others> clients subscribe to <subject>, and keep up.
 async function backlogStaysCompact(t, stall, { text, subject, others }) {
-    const node = await startMember(t, PATIENT);
+    const node = await startMember(t, PATIENT, [], 'ping_interval: "10m"'); // it must keep the route to a stopped node
     const backlogBytes = await stall(t, node);
     const clients = await Promise.all(times(others, (i) => join(node, {}, `SUB ${subject} ${i + 2}\r\n`)));
     const idleMib = peakMib(node);
