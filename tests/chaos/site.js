@@ -26,7 +26,7 @@ const SHORT_TOKEN_MS = 20_000;
 const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, "x"), batch: 5000, samples: 100 };
 const STALL = {
     subscribers: 12,
-    subscriptions: 50,
+    groups: 50,
     payload: Buffer.alloc(500, "x"),
     batch: 30,
     everyMs: 100,
@@ -201,7 +201,8 @@ class Site {
     }
 
     // Subscribers at the first node stop reading, and return when the node has closed them. A backend at the second
-    // node goes on publishing. Their many subscriptions fill the first node without much traffic between the nodes.
+    // node goes on publishing. Each of their queue groups needs its own copy of a message, which fills the first node
+    // without much traffic between the nodes.
     async memory() {
         const [node, other] = this.running(NODE);
         const backend = await nats.connect({ servers: other.ip, ...BACKEND });
@@ -209,8 +210,8 @@ class Site {
         const stall = (i) => {
             const socket = net.connect(4222, node.ip).on("error", () => {});
             socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...BACKEND })}\r\n`);
-            for (let k = 0; k < STALL.subscriptions; k++)
-                socket.write(`SUB reports ${i * STALL.subscriptions + k}\r\n`);
+            for (let k = 0; k < STALL.groups; k++)
+                socket.write(`SUB reports g${i}.${k} a${k}\r\nSUB reports g${i}.${k} b${k}\r\n`);
             return socket;
         };
         const offset = node.log.length;

@@ -11,7 +11,7 @@ const DEFAULTS = {
     clientNodes: 1, // how many of the three nodes have clients
     clients: 100, // at each of those nodes
     subscriptions: 1, // of each client. The first is shared and receives the messages; the others are private
-    hasOwnSids: false, // NATS clients with different sids cannot share a rendered message
+    hasOwnSids: false, // NATS clients with different sids share a template instead of a rendered message
     slowPercent: 0, // of the clients
     slowBytesPerSec: 0,
     storage: "history", // of the messages: 'history', 'value' or 'none'
