@@ -14,6 +14,7 @@
 #ifndef NATTER_NODE_BROKER_OUTPUT_BLOCK_H
 #define NATTER_NODE_BROKER_OUTPUT_BLOCK_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,6 +46,7 @@ struct block_pool {
     size_t bytes_in_use;   /* memory of all blocks in use, without spare ones */
     size_t bytes_unfilled; /* part of <bytes_in_use>: reserved for data that has not arrived yet */
     size_t spare_bytes;
+    bool is_scarce; /* the node is near its memory limit; the runtime sets it */
     struct block *spare[BLOCK_SIZE_CLASSES];
     /* The latest block of recent audiences, while somebody refers to it. These pointers hold no reference. */
     struct block *latest[BLOCK_AUDIENCE_SLOTS];

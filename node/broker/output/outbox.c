@@ -150,9 +150,12 @@ struct block *outbox_reserve(const struct outbox *o, struct block_pool *blocks, 
             return b;
         }
         /* Only what is still unwritten counts, so that a steady small backlog keeps small blocks. Doubling would need
-         * so many blocks that messages to a thousand separate subjects cost half as much CPU time again. */
+         * so many blocks that messages to a thousand separate subjects cost half as much CPU time again. But on a
+         * full node, the empty room of thousands of receivers would cause evictions. */
+        size_t room = blocks->is_scarce ? o->pending / 4 : 4 * min_of(b->used, o->pending);
+
         if (len <= OUTBOX_SHORT_BYTES)
-            len = max_of(len, min_of(4 * min_of(b->used, o->pending), OUTBOX_PRIVATE_BYTES_MAX));
+            len = max_of(len, min_of(room, OUTBOX_PRIVATE_BYTES_MAX));
     }
     b = block_take(blocks, len);
     if (b != NULL)

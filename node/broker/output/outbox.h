@@ -82,7 +82,8 @@ bool outbox_append(struct outbox *o, struct slice_pool *slices, const struct pie
 
 /* Returns a reference to a block with room for <len> bytes behind <used>, for a text that only this outbox will get.
  * Texts up to OUTBOX_SHORT_BYTES follow each other in private blocks, which grow fourfold from the size of the first
- * text up to OUTBOX_PRIVATE_BYTES_MAX. NULL if memory runs out. */
+ * text up to OUTBOX_PRIVATE_BYTES_MAX. While memory is scarce, a block has a quarter of the pending bytes. NULL if
+ * memory runs out. */
 #define OUTBOX_SHORT_BYTES 1024
 #define OUTBOX_PRIVATE_BYTES_MAX ((size_t)16 << 10)
 struct block *outbox_reserve(const struct outbox *o, struct block_pool *blocks, size_t len);

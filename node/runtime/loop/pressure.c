@@ -276,6 +276,7 @@ static void measure(struct pressure_end *end, struct shard *shard)
     used = pressure_used_bytes(pressure);
     messages = sum_message_bytes(pressure);
     memory_budget_update(&end->budget, used);
+    shard->blocks.is_scarce = end->budget.is_high;
     shard->memory = (struct shard_memory){
         .limit_bytes = end->budget.bytes,
         .message_bytes = blocks,
