@@ -26,7 +26,7 @@ const SHORT_TOKEN_MS = 20_000;
 const HISTORY = { people: 20_000, payload: Buffer.alloc(1000, "x"), batch: 5000, samples: 100 };
 const STALL = {
     subscribers: 12,
-    groups: 50,
+    ownPayload: Buffer.alloc(400_000, "x"),
     payload: Buffer.alloc(500, "x"),
     batch: 30,
     everyMs: 100,
@@ -201,17 +201,17 @@ class Site {
     }
 
     // Subscribers at the first node stop reading, and return when the node has closed them. A backend at the second
-    // node goes on publishing. Each of their queue groups needs its own copy of a message, which fills the first node
-    // without much traffic between the nodes.
+    // node goes on publishing. A backend at the first node sends each of them large messages of its own, which fill
+    // that node without much traffic between the nodes.
     async memory() {
         const [node, other] = this.running(NODE);
         const backend = await nats.connect({ servers: other.ip, ...BACKEND });
+        const local = await nats.connect({ servers: node.ip, ...BACKEND });
         const stalled = Array(STALL.subscribers).fill({ destroyed: true });
         const stall = (i) => {
             const socket = net.connect(4222, node.ip).on("error", () => {});
             socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...BACKEND })}\r\n`);
-            for (let k = 0; k < STALL.groups; k++)
-                socket.write(`SUB reports g${i}.${k} a${k}\r\nSUB reports g${i}.${k} b${k}\r\n`);
+            socket.write(`SUB reports 1\r\nSUB exports.${i} 2\r\n`);
             return socket;
         };
         const offset = node.log.length;
@@ -225,9 +225,11 @@ class Site {
         for (; !isOver; await Promise.race([pause(STALL.everyMs), shortage])) {
             stalled.forEach((socket, i) => (socket.destroyed ? (stalled[i] = stall(i)) : socket.write("PONG\r\n")));
             for (let i = 0; i < STALL.batch; i++) backend.publish("reports", STALL.payload);
+            stalled.forEach((_, i) => local.publish(`exports.${i}`, STALL.ownPayload));
+            await Promise.race([local.flush().catch(() => {}), shortage]); // the node may slow it down
         }
         for (const socket of stalled) socket.destroy();
-        await backend.close();
+        await Promise.all([backend.close(), local.close()]);
     }
 
     async kill(noticed, nodes = this.running(NODE).slice(0, 1)) {
