@@ -134,6 +134,7 @@ class Model {
         if (visited.includes(message)) return false;
         return this.requestsReceived(message, named).some((request) => {
             if (this.requestsBehind(named).includes(request)) return true; // placesOfAnswer() checks the next step
+            if (!request.reply && named.startsWith("$JOB.")) return true; // a work queue has added this reply subject
             if (request.client.user.account === message.client.user.account)
                 return this.mayCause(request, subject, [...visited, message]);
             // The request has crossed a stream import. The importer's own mappings may redirect the answer.
