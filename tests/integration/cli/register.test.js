@@ -124,7 +124,10 @@ test("the HTTP status of a check counts, even if the body never ends", async (t)
     const web = http
         .createServer((_, response) => response.writeHead(status).write("more follows"))
         .listen(0, "127.0.0.1");
-    t.after(() => web.close().closeAllConnections());
+    t.after(() => {
+        web.closeAllConnections();
+        web.close();
+    });
     await once(web, "listening");
     const program = await register(
         "endless",
