@@ -326,7 +326,8 @@ static void refuse_large(struct redis_client *r, struct input *in, const struct 
                          const struct resp_command *command)
 {
     struct published refusal = {.status = command->count == 0 ? STATUS_LINE_TOO_LONG
-                                                              : STATUS_PAYLOAD_TOO_LARGE};
+                                                              : STATUS_PAYLOAD_TOO_LARGE,
+                                .loss = LOSS_TOO_LARGE};
 
     if (!in->session.is_admitted) {
         resp_put_error(&in->out, "NOAUTH Authentication required.");
