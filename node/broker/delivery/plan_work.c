@@ -118,8 +118,11 @@ static uint32_t count_divided_queues(const struct plan *p)
 {
     uint32_t count = 0;
 
-    for (const struct plan_queue *q = p->queues; q < p->queues + p->queue_count; q++)
+    for (uint32_t i = 0; i < p->queue_count; i++) {
+        const struct plan_queue *q = &p->queues[i];
+
         count += q->shard_weight > 0 && q->remote_count + (q->local_count > 0) > 1;
+    }
     return count;
 }
 
