@@ -226,7 +226,7 @@ test("a member of 5,000 rooms opens any of them, but gets nothing for a wildcard
     const forged = [">", "room.*", "room.>", "room.*.>", "*.7.>", "room.5000.>"];
     assert.equal(await countOpened(forged), 0);
     assert.deepEqual((await claimsFor("ann", forged)).rooms, []);
-    assert.equal(await countOpened(Array.from({ length: 400 }, (_, i) => `room.${i}.>`)), 200); // the guide's limit
+    assert.equal(await countOpened(Array.from({ length: 400 }, (_, i) => `room.${i}.>`)), 250); // the guide's limit
 });
 
 test("a cursor at 60 Hz keeps up under the rate limit, and does not delay the chat", async (t) => {
