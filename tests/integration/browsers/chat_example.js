@@ -24,6 +24,7 @@ async function startLink(t, port) {
     const link = { to: port, delayMs: 0, isBlackHole: false };
     const sockets = [];
     const server = net.createServer({ noDelay: true }, (near) => {
+        if (link.to === undefined) link.onFirstUse?.();
         if (!link.to) return near.destroy();
         const far = dial(link.to);
         sockets.push(near, far);
@@ -102,13 +103,16 @@ async function startExample(t, proxy = "nginx", tokenSeconds = 3600) {
     const folder = newFolder();
     const nodes = [];
     for (const n of [1, 2, 3]) nodes.push(new Node(folder, `node-${n}`, await startLink(t)));
-    for (const node of nodes) {
-        const routes = nodes.filter((other) => other !== node).map(({ link }) => `nats://${link.address}`);
-        fs.writeFileSync(
-            `${folder}/${node.name}.arguments`,
-            `-m -1 --ports_file_dir ${folder} --cluster_advertise ${node.link.address} --routes ${routes}`,
-        );
-    }
+    const setRoutes = (othersOf) => {
+        for (const node of nodes) {
+            const routes = othersOf(node).map(({ link }) => `nats://${link.address}`);
+            const own = `-m -1 --ports_file_dir ${folder} --cluster_advertise ${node.link.address}`;
+            fs.writeFileSync(`${folder}/${node.name}.arguments`, routes.length > 0 ? `${own} --routes ${routes}` : own);
+        }
+    };
+    // The example starts one node after another. A node would wait for a link that has no node behind it yet.
+    setRoutes((node) => nodes.slice(0, nodes.indexOf(node)));
+    for (const node of nodes) node.link.onFirstUse = () => node.adopt();
     fs.writeFileSync(`${folder}/natter-node`, NODE_SCRIPT, { mode: 0o755 });
     const env = {
         ...process.env,
@@ -118,6 +122,7 @@ async function startExample(t, proxy = "nginx", tokenSeconds = 3600) {
     };
     const example = startProcess(t, `${ROOT}/deploy/examples/chat/run`, [proxy], { env, endSignal: "SIGTERM" });
     const [, url] = await example.logs(/(http:\S+)\/\n/);
+    setRoutes((node) => nodes.filter((other) => other !== node));
     for (const node of nodes) node.adopt();
     for (const node of nodes) await node.isReady();
     await until(async () => (await (await fetch(url)).text()).includes("natter chat"), `${proxy} has read its routes`);
