@@ -56,7 +56,7 @@ bool server_info_is_loopback(const char *ip);
  * open them, then also send it themselves. */
 #define SERVER_INFO_ACCOUNT_ROUTE_REFUSAL "Not possible to have a dedicated route for account"
 
-/* What a cluster port that requires TLS answers to plain text. A close without a byte would count as silence. */
+/* A cluster port that requires TLS answers plain text with this. A close without a byte would count as silence. */
 #define SERVER_INFO_PLAINTEXT_REFUSAL "-ERR 'Secure Connection - TLS Required'\r\n"
 
 struct server_info {

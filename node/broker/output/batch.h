@@ -91,7 +91,7 @@ struct batch {
     uint64_t header_bytes;
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
 
-    /* What the texts of the batch share, until batch_clear(). */
+    /* The texts of the batch share these fields until batch_clear(). */
     bool has_shared;         /* one of the next two is in use */
     struct block **payloads; /* by message: the copy of a long payload and its CR LF, or NULL */
     struct batch_template template;

@@ -398,7 +398,7 @@ static enum status on_have(struct exchange *x, struct bytes words)
         x->wants_skipped = true;
         x->was_unready = !is_ready_node(x);
         x->wants_everything |= store->needs_full_sync && exchange_is_equal(x);
-        /* What a starting node has fetched from others is probably on its way to this one, and a transfer would
+        /* The messages that a starting node has fetched are probably on their way here too, and a transfer would
          * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough if its version
          * vector may overstate what it has. */
         fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_everything;
