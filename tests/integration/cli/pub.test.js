@@ -264,6 +264,9 @@ test("--lines waits for a node that restarts, and succeeds if all earlier lines 
     });
     await first.ends();
     await until(() => proxy.pongs === 2, "the node has confirmed the line");
+    // The CLI reads more input only after it has seen that confirmation. This part of a line exceeds the pipe's buffer.
+    const long = "x".repeat(900000);
+    await new Promise((resolve) => pub.child.stdin.write(long, resolve));
     await own.stop();
     await pub.says("stderr", /reconnecting/);
     pub.child.stdin.end("two\n");
@@ -272,7 +275,7 @@ test("--lines waits for a node that restarts, and succeeds if all earlier lines 
     own = next;
     assert.equal((await pub.ends()).status, 0, pub.stderr);
     assert.match(pub.stderr, /reconnected to .*\n.*published 2 messages/);
-    assert.equal((await second.ends()).stdout, "two\n");
+    assert.ok((await second.ends()).stdout === `${long}two\n`);
     await own.stop();
     proxy.close();
 });
