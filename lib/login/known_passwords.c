@@ -12,13 +12,18 @@ static uint32_t table_hash_of(const struct password_digest *digest)
 {
     uint32_t hash;
 
-    memcpy(&hash, digest->bytes, sizeof hash);
+    memcpy(&hash, digest->of_hash, sizeof hash);
     return hash;
 }
 
 static bool is_equal(const void *item, const void *key)
 {
     return sodium_memcmp(item, key, sizeof(struct password_digest)) == 0;
+}
+
+static bool has_same_hash(const void *item, const void *key)
+{
+    return sodium_memcmp(item, key, PASSWORD_DIGEST_BYTES) == 0; /* of_hash comes first */
 }
 
 void known_passwords_init(struct known_passwords *known)
@@ -38,16 +43,24 @@ void known_passwords_digest(const struct known_passwords *known, const char *has
 {
     crypto_generichash_state state;
 
-    crypto_generichash_init(&state, known->key, sizeof known->key, sizeof out->bytes);
+    crypto_generichash(out->of_hash, sizeof out->of_hash, (const uint8_t *)hash, strlen(hash),
+                       known->key, sizeof known->key);
+    crypto_generichash_init(&state, known->key, sizeof known->key, sizeof out->of_both);
     crypto_generichash_update(&state, (const uint8_t *)hash, strlen(hash) + 1);
     crypto_generichash_update(&state, (const uint8_t *)given, strnlen(given, BCRYPT_BYTES));
-    crypto_generichash_final(&state, out->bytes, sizeof out->bytes);
+    crypto_generichash_final(&state, out->of_both, sizeof out->of_both);
     sodium_memzero(&state, sizeof state);
 }
 
 bool known_passwords_has(const struct known_passwords *known, const struct password_digest *digest)
 {
     return table_find(&known->digests, table_hash_of(digest), is_equal, digest) != NULL;
+}
+
+bool known_passwords_has_hash(const struct known_passwords *known,
+                              const struct password_digest *digest)
+{
+    return table_find(&known->digests, table_hash_of(digest), has_same_hash, digest) != NULL;
 }
 
 void known_passwords_add(struct known_passwords *known, const struct password_digest *digest)

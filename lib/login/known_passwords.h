@@ -21,7 +21,8 @@
 #define PASSWORD_DIGEST_BYTES 32
 
 struct password_digest {
-    uint8_t bytes[PASSWORD_DIGEST_BYTES];
+    uint8_t of_hash[PASSWORD_DIGEST_BYTES];
+    uint8_t of_both[PASSWORD_DIGEST_BYTES]; /* the hash and the password */
 };
 
 struct known_passwords {
@@ -39,6 +40,10 @@ void known_passwords_digest(const struct known_passwords *known, const char *has
                             const char *given, struct password_digest *out);
 
 bool known_passwords_has(const struct known_passwords *known, const struct password_digest *digest);
+
+/* Whether any password is known for the hash of <digest>. All other passwords are then certainly wrong. */
+bool known_passwords_has_hash(const struct known_passwords *known,
+                              const struct password_digest *digest);
 
 /* Remembers a password that has fitted its hash. Does nothing when out of memory. */
 void known_passwords_add(struct known_passwords *known, const struct password_digest *digest);

@@ -125,6 +125,8 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     is_running = thread->has_thread && !thread->is_stopping;
     is_known =
         is_running && check->verify == NULL && known_passwords_has(&thread->known, &check->digest);
+    check->is_known_wrong = check->verify == NULL && !is_known &&
+                            known_passwords_has_hash(&thread->known, &check->digest);
     if (is_running && !is_known) {
         is_running = fair_queue_add(&thread->queue, &check->item, network,
                                     bytes_hash(bytes_of_str(check->hash)));

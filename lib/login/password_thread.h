@@ -12,6 +12,9 @@
  * clients with the same password need one check. A wrong password is not remembered, but the checks that are waiting
  * with the same name and password share its result, so clients with an old password do not delay the others.
  *
+ * Once a password is known, the delay alone tells a client that its guess is wrong. So the caller must count a check
+ * with <is_known_wrong> as a failed login at once, although it answers only after done().
+ *
  * Ownership  It owns its thread, which starts with the first password. The caller owns the checks and their texts,
  *            which must stay valid until done().
  * Threads    password_thread_init(), _stop(), _take() and _fini() on one thread, the others on any.
@@ -40,6 +43,7 @@ struct password_check {
     const char *name; /* the user name that has selected <hash>, as the client sent it; or NULL */
     /* If set, the thread calls it in place of bcrypt, and remembers nothing. Returns whether <given> is right. */
     bool (*verify)(struct password_check *check);
+    bool is_known_wrong; /* set by password_thread_add(): another password has fitted <hash> */
     enum password_result result;
     /* Called on the thread, or within another function if the password is known or refused. */
     void (*done)(struct password_check *check);

@@ -131,7 +131,9 @@ static void answer_login(void *arg, const struct http_request *request,
     bool is_right = login->check.result == PASSWORD_RIGHT && user != NULL &&
                     strcmp(user->password, login->hash) == 0;
 
-    if (login->check.result == PASSWORD_REFUSED)
+    if (login->check.is_known_wrong) /* start_check() has counted it */
+        refuse(access, LOGIN_WRONG, user, request, exchange);
+    else if (login->check.result == PASSWORD_REFUSED)
         refuse(access, LOGIN_LIMITED, user, request, exchange);
     else
         finish_login(access, user, is_right, request, exchange);
@@ -215,6 +217,9 @@ static bool start_check(struct access *access, const char *hash,
         login->check.result = PASSWORD_REFUSED;
         on_checked(&login->check);
     }
+    if (login->check.is_known_wrong)
+        login_limits_note_failure(&access->limits, login->check.item.network,
+                                  bytes_of_str(login->name), clock_now_ns());
     return true;
 }
 

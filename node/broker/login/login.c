@@ -202,6 +202,15 @@ enum status login_refuse(struct peer *p)
     return refuse_login(p, NULL);
 }
 
+void login_count_wrong_password(struct peer *p)
+{
+    struct shard *shard = p->shard;
+
+    address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
+                                shard->now_ns);
+    login_of(p)->is_known_wrong = true;
+}
+
 /* Counts the connection towards the limits of a user with a JWT. Does nothing for other users. */
 static enum status enter_end_user(struct peer *p, const struct user *user)
 {
@@ -402,6 +411,10 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
 {
     const struct user *current;
 
+    if (login_of(p)->is_known_wrong) {
+        login_of(p)->is_known_wrong = false; /* a Redis client may try again */
+        return log_refusal(p, NULL);
+    }
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
     if (result == STATUS_AUTH_UNAVAILABLE)

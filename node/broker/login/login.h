@@ -60,6 +60,7 @@ struct login {
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
     bool is_turned_away : 1;    /* see client_session_turn_away() */
+    bool is_known_wrong : 1;    /* see login_count_wrong_password() */
     bool is_overdue : 1;        /* the busy node has read it too late; HTTP gets 503 */
 };
 
@@ -153,6 +154,10 @@ static inline const char *login_closing_reason(const struct login *login, const 
 
 /* Logs and counts a failed login. Returns STATUS_NOT_AUTHORIZED. */
 enum status login_refuse(struct peer *p);
+
+/* Counts a failed login before its slow check has ended, because the password is certainly wrong
+ * (lib/login/password_thread.h). login_answer() then refuses the peer, and does not count it again. */
+void login_count_wrong_password(struct peer *p);
 
 /* Replaces the user, takes a reference to the new one, stops the timeout, and closes the peer when the user expires.
  * Call login_rate_limit_reset() once the peer is in the user's account. */

@@ -3,6 +3,7 @@
 #include "lib/base/secret.h"
 #include "lib/net/address.h"
 #include "node/broker/api/task.h"
+#include "node/broker/login/login.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/credentials.h"
 #include "node/config/token_keys.h"
@@ -155,6 +156,7 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
                                                const struct credentials_result *claim)
 {
     struct password_verifier *verifier = arg;
+    struct peer *p = shard_find(shard, cid);
     struct verification *v = calloc(1, sizeof *v);
     const char *name = claim->name != NULL ? claim->name : "";
 
@@ -178,11 +180,14 @@ static struct verification *begin_verification(void *arg, struct shard *shard, u
         v->fetched_ns = v->token.issuer->keys->fetched_ns;
         v->slow.check.verify = verify_token;
     }
-    if (v->hash != NULL && v->given != NULL && v->name != NULL &&
-        password_thread_add(v->thread, &v->slow.check, address_network(shard_find(shard, cid)->ip)))
-        return v;
-    verification_free(&v->slow.task);
-    return NULL;
+    if (v->hash == NULL || v->given == NULL || v->name == NULL ||
+        !password_thread_add(v->thread, &v->slow.check, address_network(p->ip))) {
+        verification_free(&v->slow.task);
+        return NULL;
+    }
+    if (v->slow.check.is_known_wrong)
+        login_count_wrong_password(p);
+    return v;
 }
 
 static void abandon_verification(struct verification *v)

@@ -7,7 +7,7 @@ Test(known_passwords, full_table_forgets_the_older_passwords)
 {
     struct known_passwords known;
     struct password_digest first;
-    struct password_digest other = {{0}};
+    struct password_digest other = {0};
 
     known_passwords_init(&known);
     known_passwords_digest(&known, "hash", "sesame", &first);
@@ -18,7 +18,7 @@ Test(known_passwords, full_table_forgets_the_older_passwords)
 
         if (i == KNOWN_PASSWORDS_MAX)
             cr_expect(known_passwords_has(&known, &first));
-        memcpy(other.bytes, &scattered, sizeof scattered);
+        memcpy(other.of_hash, &scattered, sizeof scattered);
         known_passwords_add(&known, &other);
     }
     cr_expect_not(known_passwords_has(&known, &first));

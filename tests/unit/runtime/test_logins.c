@@ -154,6 +154,31 @@ Test(logins, passwords_of_a_blocked_address_are_not_checked, .timeout = TIMEOUT)
     stop_node();
 }
 
+/* A known password is accepted at once, so a client that gets no answer has learnt that its guess is wrong. */
+Test(logins, guess_at_a_known_password_counts_once_and_before_its_check, .timeout = TIMEOUT)
+{
+    struct stream client;
+
+    start_node_with("max_failed_logins_per_ip: 2\n"
+                    "authorization { user: ali, password: \"" HASH "\" }\n");
+    for (int i = 0; i < 3; i++) {
+        dial(&client);
+        say(&client,
+            i == 1 ? "CONNECT {\"user\":\"ali\",\"pass\":\"old\"}\r\n" : AS_ALI "PING\r\n");
+        read_until(&client, i == 1 ? "Authorization Violation" : "PONG");
+        stream_close(&client);
+    }
+    block_password_thread();
+    queue_password(&client, "ali", "guess", 1);
+    stream_close(&client);
+    await_waiting_passwords(0);
+    unblock_password_thread();
+    connect_to(&client, PORT_NATS);
+    read_until(&client, "maximum connections exceeded");
+    stream_close(&client);
+    stop_node();
+}
+
 Test(logins, client_that_leaves_while_its_password_waits_is_closed, .timeout = TIMEOUT)
 {
     struct stream client;

@@ -226,6 +226,26 @@ Test(access, wrong_passwords_that_are_checked_together_count)
     cr_expect_eq(limited, 5);
 }
 
+/* A known password is accepted at once, so a client that gets no answer has learnt that its guess is wrong. */
+Test(access, guesses_at_a_known_password_count_before_their_checks)
+{
+    int fds[LOGIN_FAILURES_MAX];
+
+    tested.thread.rest = 0;
+    cr_assert_str_eq(log_in("admin", "sesame"), "[right operator admin]");
+    is_held = true;
+    for (int i = 0; i < LOGIN_FAILURES_MAX; i++) {
+        fds[i] = dial();
+        send_request(fds[i], "/nodes", "Basic ", basic("admin", (char[]){(char)('a' + i), 0}));
+    }
+    while (begun - 1 + waiting_passwords() < LOGIN_FAILURES_MAX)
+        turn();
+    cr_expect_str_eq(log_in("admin", "sesame"), "[limited nothing ]");
+    is_held = false;
+    for (int i = 0; i < LOGIN_FAILURES_MAX; i++)
+        cr_expect_str_eq(receive_answer(fds[i]), "[wrong nothing ]");
+}
+
 Test(access, each_name_costs_one_check_whether_or_not_its_user_exists)
 {
     static const char *const names[] = {"admin", "nobody", "no one"};
