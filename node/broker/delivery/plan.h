@@ -36,8 +36,9 @@
  * Owns      its arrays, which the next plan in the same slot reuses.
  * Threads   one shard's. Building a plan reads the account's interest under its lock (account_read()).
  * Limits    A subject that matches wildcards in more than INTEREST_VISITS_MAX ways may miss patterns with a '*'.
- *           PLAN_CACHE_SLOTS plans in a shard; a new subject replaces an older one. PLAN_CACHE_BYTES_MAX for
- *           all plans of a shard; beyond that, all but the newest are freed. */
+ *           PLAN_CACHE_SLOTS plans in a shard; a new subject replaces an older one. The plans of a shard may use
+ *           PLAN_CACHE_BYTES_MAX, and those of all shards 1/PLAN_CACHE_MEMORY_PART of the node's memory limit. Beyond
+ *           that, a shard frees all but its newest plan. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_PLAN_H
 #define NATTER_NODE_BROKER_DELIVERY_PLAN_H
 
@@ -62,6 +63,7 @@ struct subscription;
 #define PLAN_CACHE_SLOTS 4096 /* a power of two */
 #define PLAN_CACHE_WAYS 2     /* slots where a subject can be */
 #define PLAN_CACHE_BYTES_MAX ((size_t)32 << 20)
+#define PLAN_CACHE_MEMORY_PART 16
 /* Maximum length of each array in a plan, in items. A message that needs more is lost, as if memory had run out. */
 #define PLAN_ITEMS_MAX (UINT32_C(1) << 26)
 

@@ -1,6 +1,7 @@
 /* The cache of plans: see plan.h. It finds the plan for a subject, decides whether that plan is still valid, and limits
  * the memory of all plans. plan.c builds a plan that is missing or out of date. */
 #include "lib/base/array.h"
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/delivery/delivery.h"
@@ -8,6 +9,7 @@
 #include "node/broker/delivery/queue_key.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/system_service.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
 #include <stdlib.h>
@@ -125,6 +127,17 @@ static struct plan *find_slot(struct plan_cache *cache, const struct source *fro
     return &pair[1 - last];
 }
 
+/* Shards that have never had a connection need no share: a container may get only one of a machine's many CPUs. */
+static size_t cache_bytes_max(const struct shard *shard)
+{
+    uint64_t shards = (uint64_t)__builtin_popcountll(atomic_load(&shard->broker->used_shards));
+
+    if (shard->memory.limit_bytes == 0)
+        return PLAN_CACHE_BYTES_MAX;
+    return min_of(shard->memory.limit_bytes / PLAN_CACHE_MEMORY_PART / max_of(shards, 1),
+                  PLAN_CACHE_BYTES_MAX);
+}
+
 struct plan *plan_find(struct shard *shard, const struct source *from, struct bytes subject)
 {
     struct plan_cache *cache = &shard->delivery->plans;
@@ -149,7 +162,7 @@ struct plan *plan_find(struct shard *shard, const struct source *from, struct by
                plan_set_subject(p, from->account, subject, from->left_accounts, hash);
     is_built = is_built && plan_lock_and_build(p, shard, from->account);
     cache->bytes += plan_bytes(p) - bytes_before;
-    if (cache->bytes > PLAN_CACHE_BYTES_MAX)
+    if (cache->bytes > cache_bytes_max(shard))
         plan_free_all_except(cache, p);
     if (!is_built) {
         cache->bytes -= plan_bytes(p);

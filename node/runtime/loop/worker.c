@@ -183,9 +183,6 @@ static void trim_memory(struct ev_loop *loop, ev_timer *timer, int events)
         worker_set_timer(worker, &worker->trimmer, 0);
         return;
     }
-    /* The node is about to refuse clients for lack of memory. Cached plans can be rebuilt, so free them. */
-    if (worker->pressure.base_percent >= FULL_FOR_END_USERS_PERCENT)
-        plan_cache_clear(&worker->shard.delivery->plans);
     if (!pressure_begin_trim(&worker->pressure, clock_now_ns())) {
         /* another worker has just done it, perhaps too early for this one */
         worker_trim_soon(worker);

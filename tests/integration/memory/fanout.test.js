@@ -137,6 +137,19 @@ it("keeps to its limit when short messages go to thousands of stalled MQTT subsc
     assert.ok(peakMib(node) < (4 / 3) * 48, `${peakMib(node)} MiB`);
 });
 
+// A node caches the receivers of each subject. For all of these subjects, that would take 50 MB in each shard.
+it("stays small while single messages with different subjects reach many sids", async (t) => {
+    const node = await startMember(t, `max_memory: 32mb\n${PATIENT}`);
+    const hello = (id) =>
+        natsHello(id).replace("PING", `${times(90, (i) => `SUB orders.> ${id}-${i}\r\n`).join("")}PING`);
+    await addReaders(t, node, 10 * SHARDS, (_, id) => connect(node, "nats", hello(id)));
+    const publisher = await join(node);
+    for (let i = 0; i < 1000; i++) assert.ok(await say(publisher, pub(`orders.${i}`, 2)));
+    assert.ok(await say(await join(node)));
+    t.diagnostic(`at most ${peakMib(node).toFixed(0)} MiB`);
+    assert.ok(peakMib(node) < 32, `${peakMib(node)} MiB`);
+});
+
 // --- backlogs
 
 // The node handles each message alone, because the publisher waits for its PONG.
