@@ -455,6 +455,16 @@ static uint64_t weight_of(const struct connection *conn)
     return usage == NULL ? 1 : min_of(atomic_load(&usage->connections), END_USER_CONNECTIONS);
 }
 
+/* Returns the rank of a connection whose eviction releases <bytes>. Shared output counts proportionally, but in full for
+ * a peer that has stopped reading. Otherwise hundreds of stalled subscribers of one subject would each seem to hold
+ * less than a healthy client with a single large message. */
+static uint64_t rank_of(const struct connection *conn, uint64_t bytes)
+{
+    if (bytes > 0 && conn->peer != NULL && peer_has_stopped(conn->peer))
+        bytes = max_of(bytes, conn->peer->outbox.pending);
+    return bytes * weight_of(conn);
+}
+
 struct victim {
     uint64_t rank;
     struct connection *conn;
@@ -477,7 +487,7 @@ static uint32_t list_victims(struct pressure_end *end, const struct worker *work
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         uint64_t bytes = releasable_bytes(end, conn);
-        uint64_t rank = bytes * weight_of(conn);
+        uint64_t rank = rank_of(conn, bytes);
 
         releasable += bytes;
         if (rank > 0 && rank >= rank_min &&

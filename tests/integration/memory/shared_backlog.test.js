@@ -1,32 +1,47 @@
 "use strict";
-// When a node evicts connections, a subscriber counts only with its part of the messages that it shares with others.
+// When a node evicts connections, a subscriber counts only with its part of the messages that it shares with others,
+// unless it has stopped reading.
 //
 // tests/integration/run gives this test socket buffers of a fixed size. Otherwise the kernel could enlarge them at any
 // time, and take over a whole backlog.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { startMember, until } = require("../../support/harness");
 const { condition, join, pub, say, times } = require("../../support/js/memory.js");
 
-it("closes a stalled subscriber with its own copy, and not those that share a larger backlog", async (t) => {
+// Gives one client a backlog of 6 MB, and 60 clients a common one of 12 MB. Then lowers the limit, so that the node
+// must close one of these kinds. Only the kind <reading> still reads, slowly. Returns the number of each that is left.
+async function survivors(t, reading) {
     const node = await startMember(t, 'max_memory: 128mb, write_deadline: "10m"');
     const named = async (name) => (await node.page("connz")).connections.filter((c) => c.name === name);
     const subscriber = async (name) => (await join(node, { name }, `SUB ${name} 1\r\n`)).pause();
     const publisher = await join(node);
-    const stalled = await Promise.all([subscriber("own"), ...times(60, () => subscriber("shared"))]);
+    const sockets = {
+        own: [await subscriber("own")],
+        shared: await Promise.all(times(60, () => subscriber("shared"))),
+    };
+    const reader = setInterval(() => sockets[reading].forEach((socket) => socket.read()), 200);
+    t.after(() => {
+        clearInterval(reader);
+        [...sockets.own, ...sockets.shared].forEach((socket) => socket.resetAndDestroy());
+    });
     for (const [name, bytes] of [
         ["shared", 12e6],
         ["own", 6e6],
     ])
         while ((await named(name))[0].pending_bytes < bytes) await say(publisher, pub(name, 100_000));
-    const used = await until(async () => {
-        const { memory_used: bytes } = await condition(node);
-        return bytes > 18e6 && bytes;
-    });
+    await sleep(2100); // a node regards a client as stopped after two seconds
+    const { memory_used: used } = await condition(node);
     await node.reloadAndWait(`max_memory: ${used - 2e6}, write_deadline: "10m"`);
 
-    await until(() => /memory.closed.*name="own"/.test(node.log));
-    assert.equal((await named("shared")).length, 60, node.log);
-    stalled.forEach((socket) => socket.resetAndDestroy());
-});
+    await node.logs("memory.closed");
+    return { own: (await named("own")).length, shared: (await named("shared")).length };
+}
+
+it("closes a stalled subscriber with its own copy, and not readers that share a larger backlog", async (t) =>
+    assert.deepEqual(await survivors(t, "shared"), { own: 0, shared: 60 }));
+
+it("closes stalled subscribers that share a backlog, and not a reader with a smaller one of its own", async (t) =>
+    assert.deepEqual(await survivors(t, "own"), { own: 1, shared: 0 }));
