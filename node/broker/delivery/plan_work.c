@@ -65,7 +65,7 @@ static uint64_t hash_members(const struct plan *p, const struct plan_group *g)
 
 /* Sets the audiences of <count> groups. Neighbours with the same subject and form have one template, whose audience
  * consists of all that share it. */
-static void set_audiences(const struct plan *p, struct plan_group *groups, uint32_t count)
+static void set_audiences(struct plan *p, struct plan_group *groups, uint32_t count)
 {
     for (struct plan_group *first = groups, *end; first < groups + count; first = end) {
         uint64_t of_template = 0;
@@ -78,6 +78,7 @@ static void set_audiences(const struct plan *p, struct plan_group *groups, uint3
                 end->member_count > 0 &&
                 plan_shares_template(p, p->members[end->member_at], end->member_count);
             end->audience = hash_members(p, end);
+            p->audience += end->audience;
             of_template += end->shares_template ? end->audience : 0;
         }
         for (struct plan_group *g = first; g < end; g++) {
@@ -91,6 +92,7 @@ void plan_set_audiences(struct plan *p)
 {
     if (p->group_count == 0)
         return;
+    p->audience = 0;
     set_audiences(p, p->groups, p->group_count);
     set_audiences(p, p->groups + p->group_count, p->unbatched_count);
 }

@@ -182,15 +182,19 @@ static inline bool render_for_group(struct shard *shard, const struct plan_group
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
     const struct peer *from = d->source.peer;
+    /* Finished texts are faster, but up to BATCH_FEW_TEXTS of them multiply a backlog. */
+    bool saves_memory = shard->memory.has_backlog && p->group_count > 1 &&
+                        p->members[g->member_at]->peer->kind->format == NULL &&
+                        suits_template(d, what);
     struct destination to = {.blocks = &shard->blocks,
-                             .audience = g->audience,
+                             .audience = saves_memory ? p->audience : g->audience,
                              .receivers = g->member_count,
                              .is_one_of_many = p->has_many_texts};
 
     /* A publisher without echo may be a member. It must not keep a block with its own messages in memory. */
     if (from != NULL && !from->echo && from->type == PEER_CLIENT)
         to.audience += 2 * from->cid;
-    if (g->shares_template && suits_template(d, what))
+    if (saves_memory || (g->shares_template && suits_template(d, what)))
         return batch_render_template(&d->batch, form, shard->renderer.message.subject, &to);
     if (g->shares_template) /* the audience is that of the template */
         to.audience = AUDIENCE_NONE;

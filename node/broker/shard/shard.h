@@ -84,8 +84,9 @@ struct shard_memory {
     uint64_t limit_bytes;   /* max_memory; 0: none */
     uint64_t message_bytes; /* of pending messages; without a limit, only of those at this shard */
     uint64_t base_bytes;    /* all other memory that is in use */
-    bool is_under_pressure; /* messages have taken the node to 85 % of its limit */
-    bool is_full;           /* and beyond that limit */
+    bool has_backlog;       /* messages use 1/8 of the limit */
+    bool is_under_pressure; /* they have taken the node to 85 % of it */
+    bool is_full;           /* and beyond it */
 };
 
 struct shard {

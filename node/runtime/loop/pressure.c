@@ -52,6 +52,8 @@
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
+#define BACKLOG_PART 8 /* see struct shard_memory */
+
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
 
@@ -281,6 +283,7 @@ static void measure(struct pressure_end *end, struct shard *shard)
         .limit_bytes = end->budget.bytes,
         .message_bytes = blocks,
         .base_bytes = used - min_of(used, messages),
+        .has_backlog = blocks > end->budget.bytes / BACKLOG_PART,
         .is_under_pressure = memory_budget_is_under_pressure(&end->budget, messages)};
     shard->memory.is_full = shard->memory.is_under_pressure && used > end->budget.bytes;
 }

@@ -122,6 +122,18 @@ it("delivers a large burst from another node to ten sids", (t) =>
         size: 1000,
     }));
 
+// Each sid has a twentieth of the readers, so it normally gets a finished text. Those would take 120 MB.
+it("delivers a large burst from another node to slow readers with twenty common sids", (t) =>
+    burstReachesAll(t, {
+        limitMib: 96,
+        count: 80 * SHARDS,
+        open: (node, id) => natsReader(node, Math.floor((id - 1) / (4 * SHARDS))),
+        bytesPerSec: 1e6,
+        hasRoute: true,
+        messages: 2000,
+        size: 3000,
+    }));
+
 // Each subscription id needs its own copy of a short message, so the node may close clients. Its container would have
 // a third more than max_memory. With several shards, most readers get the burst from another shard.
 it("keeps to its limit when short messages go to thousands of stalled MQTT subscription ids", async (t) => {
