@@ -13,7 +13,8 @@
  * shard's queue if the allowance was used up (stored_serve_queue()), or else a timer (refill_in()).
  *
  * Clients that have stopped reading could hold the whole allowance. So even then a shard *overcommits* one more chunk.
- * The next may follow as soon as that one has been written, or otherwise after a delay in proportion to its size.
+ * The next may follow as soon as that one has been written, or otherwise after a delay in proportion to its size. One
+ * end user must not be able to impose that delay on everybody, so a shard has a second place for an end user's chunk.
  *
  * The sections "subscriptions", "interests" and "readers" are not part of this loop. They pass calls between the broker
  * and the store, and write the notices for readers. */
@@ -27,6 +28,7 @@
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
+#include "node/config/tokens.h"
 
 #include <stdio.h>
 
@@ -44,7 +46,42 @@
 
 uint64_t stored_queue_due_ns(const struct shard *shard)
 {
-    return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.overcommit_due_ns;
+    return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.shared.due_ns;
+}
+
+/* Returns the client's end user; NULL for a backend, and for a name that many visitors share. */
+static const struct end_user_usage *single_user_of(const struct client *c)
+{
+    const struct end_user_usage *user = client_end_user(c);
+
+    return user != NULL && atomic_load(&user->connections) <= END_USER_CONNECTIONS ? user : NULL;
+}
+
+/* Returns how long the client has to wait because its own end user has an overcommitted chunk. */
+static uint64_t own_overcommit_wait_ns(const struct client *c)
+{
+    const struct shard *shard = c->peer.shard;
+    const struct overcommit *own = &shard->refills.of_user;
+
+    if (shard->now_ns >= own->due_ns || shard->refills.bytes < shard->refills.bytes_max ||
+        own->user != single_user_of(c))
+        return 0;
+    return own->due_ns - shard->now_ns;
+}
+
+/* Notes that the client has been sent a chunk of <bytes>, although the allowance was used up. */
+static void overcommit(struct client *c, size_t bytes)
+{
+    struct refill_allowance *refills = &c->waiting->shard->refills;
+    const struct end_user_usage *user = single_user_of(c);
+    uint64_t now_ns = c->waiting->shard->now_ns;
+    bool is_own =
+        user != NULL && (now_ns >= refills->of_user.due_ns || refills->of_user.user == user);
+
+    *(is_own ? &refills->of_user : &refills->shared) = (struct overcommit){
+        .chunk = &c->waiting->chunk,
+        .user = user,
+        .due_ns = now_ns + min_of(bytes * OVERCOMMIT_NS_PER_BYTE, OVERCOMMIT_NS_MAX)};
 }
 
 /* Sets how much of the allowance the client uses. */
@@ -52,16 +89,11 @@ static void set_charged_bytes(struct waiting *w, size_t bytes)
 {
     struct refill_allowance *refills = &w->shard->refills;
 
-    if (bytes > w->chunk.charged_bytes && refills->bytes >= refills->bytes_max) {
-        /* The allowance was used up already, so this chunk is overcommitted. The next such chunk has to wait. */
-        refills->overcommit = &w->chunk;
-        refills->overcommit_due_ns =
-            w->shard->now_ns + min_of(bytes * OVERCOMMIT_NS_PER_BYTE, OVERCOMMIT_NS_MAX);
-    } else if (bytes == 0 && refills->overcommit == &w->chunk) {
-        /* The overcommitted chunk has been written or cancelled, which ends that wait. */
-        refills->overcommit = NULL;
-        refills->overcommit_due_ns = 0;
-    }
+    /* An overcommitted chunk that has been written or cancelled delays nobody. */
+    if (bytes == 0 && refills->of_user.chunk == &w->chunk)
+        refills->of_user = (struct overcommit){0};
+    if (bytes == 0 && refills->shared.chunk == &w->chunk)
+        refills->shared = (struct overcommit){0};
     refills->bytes += bytes - w->chunk.charged_bytes;
     w->chunk.charged_bytes = bytes;
 }
@@ -272,9 +304,13 @@ static uint64_t send_chunk(struct client *c)
         end_user_end_work(&c->peer);
     /* Remember where the chunk ends in the output, and charge it to the allowance. */
     if (c->peer.outbox.pending > pending && c->waiting->chunk.pending_max > 0) {
+        const struct refill_allowance *refills = &c->waiting->shard->refills;
+        size_t bytes = c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending;
+
         c->waiting->chunk.end_mark = waiting_mark_outbox(c);
-        set_charged_bytes(c->waiting,
-                          c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending);
+        if (refills->bytes >= refills->bytes_max)
+            overcommit(c, bytes);
+        set_charged_bytes(c->waiting, bytes);
     }
     return wait_ns;
 }
@@ -312,7 +348,7 @@ bool stored_refill(struct client *c, bool is_urgent)
 
     /* A client that has to queue, or is over its limits as an end user, gets no room. The store is called anyway,
      * because only the store knows whether there is anything to wait for. */
-    throttled_ns = end_user_wait_ns(&c->peer, shard->now_ns);
+    throttled_ns = max_of(end_user_wait_ns(&c->peer, shard->now_ns), own_overcommit_wait_ns(c));
     chunk->pending_max = throttled_ns > 0 || must_queue ? 0 : find_outbox_limit(c);
 
     /* The store stops early for a subscription at or near its maximum. Handle that here, where the store is unlocked,

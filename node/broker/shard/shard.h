@@ -33,6 +33,7 @@
 struct broker;
 struct closed_clients;
 struct delivery;
+struct end_user_usage;
 struct route;
 struct stored_chunk;
 struct traffic;
@@ -69,14 +70,21 @@ struct verify_callbacks {
     void (*abandon)(struct verification *verification);
 };
 
+/* An unwritten chunk beyond the allowance below. Zeroed: there is none. */
+struct overcommit {
+    const struct stored_chunk *chunk;
+    const struct end_user_usage *user; /* only for comparison; NULL: of no single end user */
+    uint64_t due_ns;                   /* when another chunk may take its place */
+};
+
 /* Limits the stored messages that wait in the outboxes of a shard: see client/stored.h. */
 struct refill_allowance {
     size_t bytes;                /* of the chunks that have not been written yet */
     size_t bytes_max;            /* set by the runtime in each turn; SIZE_MAX: no limit */
     struct stored_chunk *oldest; /* the clients that wait for the allowance */
     struct stored_chunk *newest;
-    const struct stored_chunk *overcommit; /* the last chunk beyond <bytes_max>, or NULL */
-    uint64_t overcommit_due_ns;            /* when the next such chunk may be sent */
+    struct overcommit of_user; /* delays only the other connections of its end user */
+    struct overcommit shared;  /* delays all clients */
 };
 
 /* The node's memory, as the runtime last measured it. Zeroed: there is no limit. */

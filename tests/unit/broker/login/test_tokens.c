@@ -783,6 +783,36 @@ Test(tokens, end_user_cannot_roll_up_a_history)
     cr_expect_eq(probe_history(ann->account, "c.a")[0], 'a');
 }
 
+/* A stalled reader holds the shard's memory for stored messages, and each further one delays the next by a while. */
+Test(tokens, stalled_readers_of_one_end_user_do_not_delay_another)
+{
+    struct client *readers[20];
+
+    trust("permissions { publish: c.kept, subscribe: c.kept }");
+    say_large(end_user("cy", ""), "c.kept", 'x', 60000);
+    for (int i = 0; i < 2; i++)
+        fixture.shards[i]->refills.bytes_max = 1000;
+    for (int i = 0; i < 20; i++) {
+        readers[i] = end_user("ann", "");
+        say(readers[i], "SUB c.kept 1\r\n");
+    }
+    for (int round = 0; round < 10; round++) {
+        struct client *bob = end_user("bob", "");
+
+        say(bob, "SUB c.kept 1\r\n");
+        cr_assert_gt(heard_bytes(bob).len, 60000, "in round %d", round);
+        pass(0.03);
+    }
+    cr_expect_lt(fixture.shards[0]->refills.bytes + fixture.shards[1]->refills.bytes, 11 * 60000);
+    for (int i = 0; i < 20; i++) {
+        size_t received = 0;
+
+        for (int round = 0; round < 100 && received == 0; round++, pass(0.03))
+            received = heard_bytes(readers[i]).len;
+        cr_assert_gt(received, 60000);
+    }
+}
+
 static struct peer *device_of_ann(const char *id)
 {
     struct peer *p;
