@@ -22,13 +22,13 @@ void revocations_set_limits(struct rule *rule)
     rule->max_age_ns = (REVOCABLE_LIFETIME_S + 60) * CLOCK_NS_PER_SEC;
 }
 
+/* Other stored messages do not count, because they are evicted to make room. */
 static bool has_room(const struct store *store)
 {
     uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
 
     return store->pinned->rule->sets[MESSAGES].used.bytes <
-               min_of(REVOCATIONS_BYTES_MAX, memory / REVOCATIONS_PART) &&
-           store->node->protected_bytes < memory;
+           min_of(REVOCATIONS_BYTES_MAX, memory / REVOCATIONS_PART);
 }
 
 bool revocations_admit(struct store *store, struct arrival *arrival)

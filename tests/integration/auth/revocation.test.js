@@ -272,6 +272,16 @@ it("outlasts a flood of stored messages, and reports a lack of room", async (t) 
     assert.match(JSON.stringify(await node.page("varz")), /Tokens were not revoked/); // for /problems
 });
 
+it("has room although presence values fill the store", async (t) => {
+    const rule = 'last_value: [ { subject: "online.*", presence: true } ]';
+    const node = await startMember(t, `${REVOCABLE.replace("WEB {", `WEB { ${rule}, `)} max_memory: 48mb`);
+    const backend = await logIn(node.port, BACKEND);
+    for (let i = 0; i < 80000; i++) backend.write(`PUB online.${i} 100\r\n${"x".repeat(100)}\r\n`);
+    backend.write("PING\r\n");
+    await backend.hears(/PONG[^]*PONG/);
+    for (let i = 0; i < 40; i++) assert.equal(await revoke(node, `user-${i}`), 204);
+});
+
 it("discards the will of a revoked device", async (t) => {
     const node = await startMember(t, REVOCABLE);
     const watcher = await logIn(node.port, BACKEND);
