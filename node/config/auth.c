@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/text.h"
 #include "lib/login/password.h"
+#include "lib/nats/subject.h"
 #include "node/config/auth_read.h"
 #include "node/config/authority.h"
 #include "node/config/token_keys.h"
@@ -418,7 +419,7 @@ static void read_slow_rules(struct auth_reading *r, const struct conf_value *val
 }
 
 /* Tokens must lead to an existing account. The system account is refused, because its users can see and close all
- * connections. The account of revocable tokens stores their revocations. */
+ * connections. The account of revocable tokens stores their revocations, including those of other nodes. */
 static void check_accounts_of_issuers(struct auth_reading *r)
 {
     const struct auth *auth = r->auth;
@@ -431,6 +432,11 @@ static void check_accounts_of_issuers(struct auth_reading *r)
                         "tokens: account: expected one of accounts, other than the system account");
         else if (issuer->is_revocable && auth_find_account(auth, name) != NULL)
             auth_find_account(auth, name)->last_value.has_revocations = true;
+        if (issuer->is_revocable && auth->of_nodes != NULL &&
+            !permissions_may_publish(auth->of_nodes, bytes_of_str(REVOCATION_PREFIX "name")))
+            auth_report(r, issuer->user.place,
+                        "tokens: revocable needs " REVOCATION_PREFIX
+                        "* in cluster.permissions.import");
     }
 }
 

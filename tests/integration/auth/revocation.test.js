@@ -430,6 +430,10 @@ it("refuses configurations in which it could not work", () => {
         check(entry("revocable: true, allowed_connection_types: [ LEAFNODE ]")),
         /not work for backends or leaf nodes/,
     );
+    const importing = (subjects) =>
+        checkText(`${REVOCABLE} cluster { name: east, port: 6222, permissions { import: [ ${subjects} ] } }`);
+    assert.match(importing('"news.>"'), /revocable needs \$SYS.REVOKE.\* in cluster.permissions.import/);
+    assert.match(importing('"news.>", "$SYS.REVOKE.*"'), /is valid/);
     assert.match(check(admins, entry("account: A")), /must all be revocable/);
     for (const other of ["account: B", "account: A, backends: true", "account: A, revocable: true"])
         assert.match(check(admins, entry(other)), /is valid/);
