@@ -33,9 +33,13 @@ async function reply(message) {
 }
 
 const nc = await connect({ servers: NATS_URL, user: "auth", pass: AUTH_PASSWORD, maxReconnectAttempts: -1 });
-nc.subscribe("$SYS.REQ.USER.AUTH", {
-    queue: "auth", // several instances share the work
-    callback: (_, message) => reply(message).catch((error) => console.error(`cannot reply: ${error.message}`)),
-});
+const requests = nc.subscribe("$SYS.REQ.USER.AUTH", { queue: "auth" }); // several instances share the work
 await nc.flush();
 console.log("ready");
+
+// Signing is slow in JavaScript, so send each reply before starting on the next request.
+for await (const message of requests) {
+    await reply(message)
+        .then(() => nc.flush())
+        .catch((error) => console.error(`cannot reply: ${error.message}`));
+}
