@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/table.h"
+#include "lib/nats/subject.h"
 #include "node/config/permissions.h"
 
 #include <assert.h>
@@ -155,8 +156,9 @@ void permission_cache_allow_response(struct permission_cache *cache, struct byte
     const struct permissions *p = cache->permissions;
     struct allowed_reply *allowed;
 
+    /* A nats-server lets its clients name any reply subject, even one that would revoke a user. */
     if (!p->has_responses || reply.len == 0 || reply.len > UINT16_MAX ||
-        (p->is_strict && permissions_may_publish(p, reply)))
+        subject_is_revocation(reply) || (p->is_strict && permissions_may_publish(p, reply)))
         return;
     remove_stale_replies(cache, now_ns);
     allowed = find_reply(cache, reply);

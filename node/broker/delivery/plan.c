@@ -43,7 +43,7 @@ struct builder {
     bool has_intakes;            /* among the matches */
     bool has_overlaps;           /* a client that takes one copy has several matches */
     bool has_gateway;            /* see subject_has_gateway() */
-    bool is_revocation;          /* it goes only to the store and to other nodes */
+    bool is_revocation;          /* it goes only to the store and to natter nodes */
     bool goes_to_routes;         /* messages may go to other nodes */
     bool depends_on_subject;     /* other subjects may need another plan */
     const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
@@ -318,7 +318,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
         subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
         return true; /* the pattern begins with a wildcard */
     if (builder->is_revocation && sub->peer != &accounts_store_peer &&
-        (route == NULL || !subscription_is_plain(sub)))
+        (route == NULL || !route_is_natter(route) || !subscription_is_plain(sub)))
         return true;
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
         return collect_without_sid(builder, sub);

@@ -206,6 +206,26 @@ it("ignores what a nats-server or a leaf node sends to the subject", async (t) =
     }
 });
 
+it("is neither sent to a nats-server, nor made by answering its request", async (t) => {
+    const responder = "{ user: responder, password: x, permissions { subscribe: ask, allow_responses: true } }";
+    const node = await startMember(t, REVOCABLE.replace("users: [", `users: [ ${responder}, `));
+    const client = await logIn(node.port, { user: "responder", pass: "x" });
+    client.write("SUB ask 1\r\nPING\r\n");
+    await client.hears(/PONG[^]*PONG/);
+    const link = listen(dial(node.routePort));
+    t.after(() => link.destroy());
+    link.write('CONNECT {"name":"other","cluster":"east"}\r\nINFO {"server_id":"other","cluster":"east"}\r\n');
+    link.write("RS+ WEB >\r\nRMSG WEB ask $SYS.REVOKE.bob 0\r\n\r\n");
+    await client.hears(/MSG ask/);
+    client.write("PUB $SYS.REVOKE.bob 0\r\n\r\n");
+    await client.hears(/Permissions Violation/);
+
+    assert.equal(await revoke(node, "ann"), 204);
+    await post(node, "/publish/news.a");
+    await link.hears(/MSG WEB news.a/);
+    assert.doesNotMatch(link.text, /MSG WEB \$SYS.REVOKE/);
+});
+
 it("is read by nobody", async (t) => {
     const node = await startMember(t, REVOCABLE.replace("WEB {", 'WEB { last_value: [ ">" ], '));
     const reader = await logIn(node.port, { ...BACKEND, headers: true });
