@@ -458,8 +458,8 @@ static uint64_t weight_of(const struct connection *conn)
     return usage == NULL ? 1 : min_of(atomic_load(&usage->connections), END_USER_CONNECTIONS);
 }
 
-/* Returns the rank of a connection whose eviction releases <bytes>. Shared output counts proportionally, but in full for
- * a peer that has stopped reading. Otherwise hundreds of stalled subscribers of one subject would each seem to hold
+/* Returns the rank of a connection whose eviction releases <bytes>. Shared output counts proportionally, but in full
+ * for a peer that has stopped reading. Otherwise hundreds of stalled subscribers of one subject would each seem to hold
  * less than a healthy client with a single large message. */
 static uint64_t rank_of(const struct connection *conn, uint64_t bytes)
 {
