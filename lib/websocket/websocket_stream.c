@@ -12,8 +12,9 @@
 #define ANSWER_MAX ((size_t)16 << 10)
 #define PIECES_MAX 64 /* pieces written at once */
 
-/* A receiver may have to buffer a whole frame before it can use it, so keep frames small. */
-#define FRAME_BYTES_MAX ((uint64_t)64 << 10)
+/* A browser sees only whole frames, and takes a long wait on a slow link for a dead connection. With its header, a
+ * frame fills one TLS record. */
+#define FRAME_BYTES_MAX (((uint64_t)16 << 10) - 4)
 
 /* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
 #define DEFLATED_BYTES_PER_WRITE ((uint64_t)32 << 10)

@@ -7,7 +7,7 @@
  *
  * It runs on the transport that the stream had before, plain TCP or TLS.
  *
- * Writing     One stream_write() is sent in frames of at most 64 KiB, but each MQTT packet in its own frame.
+ * Writing     One stream_write() is sent in frames of at most 16 KiB, but each MQTT packet in its own frame.
  * Reading     Payloads are unmasked in place. A frame that violates RFC 6455 gives STREAM_FAILED with EBADMSG.
  * PING        Answered between two frames. If several arrive at once, only the last one is answered. If the socket is
  *             full, the PONG waits for the next read or write.

@@ -582,6 +582,31 @@ describe("natter.js", { concurrency: 3 }, () => {
         await receives(room, ["missed"]);
     });
 
+    it("catches up over a slow link, on which a PONG waits behind frames that take seconds", async (t) => {
+        const site = await Site.start(t);
+        const messages = Array.from({ length: 3 }, (_, i) => String(i).repeat(15000));
+        for (const message of messages) await site.publish("room.a", message);
+        let link = Promise.resolve();
+        let delayMs = 0;
+        const onframe = (socket, bytes, deliver) => {
+            // Each PONG arrives in a later frame, and only the first frame after the login is fast.
+            for (const part of Buffer.from(bytes)
+                .toString("latin1")
+                .split(/(?=PONG\r\n)/)) {
+                const ms = delayMs;
+                link = link.then(() => pause(ms)).then(() => deliver(Buffer.from(part, "latin1")));
+                if (part.startsWith("INFO")) delayMs = 800;
+            }
+        };
+        const natter = await site.connect(
+            undefined,
+            { HEARTBEAT_MS: 20_000, SILENCE_MS: 400 },
+            { WebSocket: watchedSocket({ onframe }) },
+        );
+        await receives(await subscribe(natter, "room.a"), messages);
+        assert.deepEqual(natter.states, ["live"]);
+    });
+
     it("pings an idle node, and stays as long as that answers", async (t) => {
         const site = await Site.start(t);
         let pings = 0;

@@ -418,7 +418,7 @@ static size_t take_payload(char *out, size_t *frame_left)
             *frame_left = size == 0 ? raw[i + 1] : 0;
             for (size_t k = 0; k < size; k++)
                 *frame_left = *frame_left << 8 | raw[i + 2 + (ssize_t)k];
-            cr_assert_leq(*frame_left, 65536);
+            cr_assert_leq(*frame_left, 16384);
             i += 2 + (ssize_t)size;
             continue;
         }

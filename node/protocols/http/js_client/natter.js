@@ -183,10 +183,10 @@ class Connection {
 
     // Resolves when the node has handled all lines so far. The result is an error if the connection has ended, or if
     // the node has denied a publish to <subject>.
-    flush(subject) {
+    flush(subject, silenceMs = SILENCE_MS) {
         if (this.error) return Promise.resolve(this.error);
         this.send("PING\r\n");
-        this.#expectData(SILENCE_MS);
+        this.#expectData(silenceMs);
         return new Promise((resolve) => this.#flushes.push({ resolve, subject }));
     }
 
@@ -264,10 +264,12 @@ class Connection {
         this.#timer = setTimeout(() => this.close(new Error("the node is silent")), ms);
     }
 
+    // A browser reports only whole frames, and a PONG can be behind many of them. On a slow link each takes seconds, so
+    // a PING alone gets as much time as an idle connection. Reconnecting would only fetch the same frames again.
     #noteInput() {
         this.#expectsData = false;
         clearTimeout(this.#timer);
-        if (this.unconfirmed.size > 0 || this.#flushes.length > 0) this.#expectData(SILENCE_MS);
+        if (this.unconfirmed.size > 0) this.#expectData(SILENCE_MS);
         else this.#timer = setTimeout(() => this.flush(), HEARTBEAT_MS);
     }
 
@@ -286,10 +288,10 @@ class Connection {
         }
         if (this.error) return;
         this.#unread = rest;
-        this.#noteInput();
         this.#events.oninput();
         // The node's PING may wait behind many messages, so a busy client does not rely on it.
         if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
+        if (!this.error) this.#noteInput();
     }
 
     #handle(operation, text) {
@@ -387,7 +389,7 @@ class Subscription {
         const reason = message.data === "" ? headers[DELETED_HEADER] : undefined;
         if (id) {
             this.#setId(id);
-            this.#values?.delete(subject); // it may have had a last value before its rule got keep
+            this.#values?.delete(subject); // it may have had a last value before its rule got history
         }
         if (reason && (!id || headers["Nats-Rollup"])) {
             // other empty history messages may be parts of a text
@@ -397,7 +399,7 @@ class Subscription {
         }
     }
 
-    // If the first id comes after an interruption, the subjects have got keep meanwhile. The subscription had no id to
+    // If the first id comes after an interruption, the rule has got history meanwhile. The subscription had no id to
     // resume from, so the node cannot know what it has missed.
     #setId(id) {
         if (id && !this.#id && this.wasLive) this.notify("ongap");
@@ -841,7 +843,7 @@ class Client {
         options.publish_acks = true;
         if (!login.token) Object.assign(options, { user: this.#options.user, pass: this.#options.pass });
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
-        const accepted = connection.flush();
+        const accepted = connection.flush(undefined, HEARTBEAT_MS + SILENCE_MS); // the PONG can be in a full frame
         this.#sentNumber = login.number;
         for (const hold of this.#holds.values()) {
             if (hold.tokenNumber >= login.number) hold.isSent = false; // this token may no longer allow it
