@@ -922,13 +922,16 @@ void waiting_follow_client(struct client *c)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
-static size_t proportional_shared_bytes(const struct entries *list)
+/* Like outbox_memory_bytes(), this takes the oldest entries as typical. */
+static size_t proportional_shared_bytes(const struct waiting_queue *q)
 {
-    size_t bytes = 0;
+    const struct waiting_entry *e = oldest_entry(q);
 
-    for (const struct waiting_entry *e = list->oldest; e != NULL; e = e->newer)
-        bytes += e->shared == NULL ? 0 : e->shared->capacity / e->shared->refs;
-    return bytes;
+    for (int i = 0; i < OUTBOX_SAMPLED_SLICES && e != NULL; i++, e = e->newer) {
+        if (e->shared != NULL)
+            return (q->bytes - q->own_bytes) / e->shared->refs;
+    }
+    return q->bytes - q->own_bytes;
 }
 
 size_t waiting_memory_bytes(const struct client *c)
@@ -939,7 +942,7 @@ size_t waiting_memory_bytes(const struct client *c)
 
     for (uint32_t at = 0; w->bytes > w->own_bytes && (state = table_next(&w->subs, &at)) != NULL;) {
         for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next)
-            bytes += proportional_shared_bytes(&q->ready) + proportional_shared_bytes(&q->delayed);
+            bytes += proportional_shared_bytes(q);
     }
     return bytes;
 }

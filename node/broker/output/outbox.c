@@ -373,13 +373,16 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
 
 size_t outbox_memory_bytes(const struct outbox *o)
 {
+    const struct slice *s = o->first;
     size_t bytes = 0;
+    size_t len = 0;
 
-    for (const struct slice *s = o->first; s != NULL; s = s->next) {
+    for (int i = 0; i < OUTBOX_SAMPLED_SLICES && s != NULL; i++, s = s->next) {
         bytes += SLICE_BYTES + s->block->bytes / s->block->refs +
                  (has_long_sid(s) ? s->sid.block->bytes : 0);
+        len += s->len;
     }
-    return bytes;
+    return s == NULL ? bytes : (size_t)((double)bytes / (double)len * (double)o->pending);
 }
 
 void outbox_clear(struct outbox *o, struct slice_pool *slices)

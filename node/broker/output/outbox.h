@@ -123,7 +123,9 @@ void outbox_take_all(struct outbox *o, struct slice_pool *slices, char *out);
 size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 
 /* Estimates the memory that the outbox is responsible for. Unlike in <pending>, a block that a thousand outboxes share
- * counts a thousandth for each of them. Visits each slice. */
+ * counts a thousandth for each of them. It extrapolates from the oldest slices, because a full node can have millions,
+ * and visiting them all would take seconds. */
+#define OUTBOX_SAMPLED_SLICES 16
 size_t outbox_memory_bytes(const struct outbox *o);
 
 /* Discards all pending bytes. */

@@ -93,7 +93,7 @@ bool connection_flush(struct connection *connection);
 void connection_abort(struct connection *connection);
 
 /* Estimates the memory of the connection's unfinished input and pending output. Output that several connections share
- * counts proportionally. The time grows with the number of pending messages. */
+ * counts proportionally. */
 size_t connection_message_bytes(const struct connection *connection);
 
 /* Estimates the rest of its memory, such as caches and the buffers of TLS and compression, but not subscriptions. */

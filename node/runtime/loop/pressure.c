@@ -40,6 +40,9 @@
 #define RELEASABLE_PART_MIN 16
 #define EXCESS_STEPS 256 /* see victim_bytes_min() */
 
+/* The pause after a search that has found no victim. It is a few times as long as the search. */
+#define SEARCH_NS_PER_CONNECTION UINT64_C(10000)
+
 /* A route without queued messages is only closed if it holds 1/8 of the budget. */
 #define ROUTE_PART 8
 
@@ -566,16 +569,6 @@ static uint64_t victim_bytes_min(const struct pressure_end *end)
            min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63);
 }
 
-/* Returns how long to wait after a search without a result. It has visited each connection and pending message. A
- * nanosecond per byte is about 50 ns per slice. */
-static uint64_t search_interval_ns(const struct shard *shard)
-{
-    return max_of(SAMPLE_NS_MIN,
-                  table_count(&shard->by_cid) * UINT64_C(500) +
-                      (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES +
-                      shard->waiting_bytes / 4);
-}
-
 /* Frees all discarded output now, and returns whether the node is still above its budget. */
 static bool is_still_full(struct pressure_end *end, struct shard *shard)
 {
@@ -604,7 +597,8 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
         return;
     count = list_victims(end, worker, bytes_min);
     if (count == 0) {
-        end->search_due_ns = shard->now_ns + search_interval_ns(shard);
+        end->search_due_ns = shard->now_ns + max_of(SAMPLE_NS_MIN, table_count(&shard->by_cid) *
+                                                                       SEARCH_NS_PER_CONNECTION);
         end->searched_bytes_min = bytes_min;
         return;
     }

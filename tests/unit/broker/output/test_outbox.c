@@ -459,3 +459,24 @@ Test(outbox, random_operations_keep_all_bytes_in_order)
     while (outbox.pending > 0)
         write_some();
 }
+
+/* A full node estimates all its outboxes in one turn, during which it answers no health check. */
+Test(outbox, memory_of_a_long_backlog_is_estimated_without_visiting_all_of_it)
+{
+    const size_t count = 10000;
+    size_t exact = 0;
+    struct block *last;
+
+    for (size_t i = 0; i < count; i++) {
+        struct block *b = new_block("", 100);
+
+        cr_assert(append_to(&outbox, b, 0, 100, true));
+        exact += SLICE_BYTES + b->bytes;
+        block_unref(b);
+    }
+    last = outbox.last->block;
+    outbox.last->block = NULL; /* visiting it would crash */
+    cr_expect_lt(llabs((long long)outbox_memory_bytes(&outbox) - (long long)exact),
+                 (long long)exact / 100);
+    outbox.last->block = last;
+}
