@@ -184,7 +184,7 @@ it("refuses end users first, then backends, but no operator, node or request", a
     await notify(backends[0], 100_000, 200, people.length); // the store still has its room
     const { last_values: store } = await condition(node);
     assert.ok(store.evicted > 0 && store.refused === 0 && store.bytes > 6 * MIB, JSON.stringify(store));
-    assert.ok([...people, ...backends].every((socket) => !socket.destroyed));
+    assert.equal([...people, ...backends].filter((socket) => socket.destroyed).length, 0, node.log);
     closeAll([...people, ...backends]);
 });
 
