@@ -12,8 +12,8 @@
 #define ANSWER_MAX ((size_t)16 << 10)
 #define PIECES_MAX 64 /* pieces written at once */
 
-/* A browser sees only whole frames, and takes a long wait on a slow link for a dead connection. With its header, a
- * frame fills one TLS record. */
+/* A browser reports only whole frames, so a large one makes a slow link look dead. With its header, a frame fills one
+ * TLS record. */
 #define FRAME_BYTES_MAX (((uint64_t)16 << 10) - 4)
 
 /* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
