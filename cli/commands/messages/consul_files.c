@@ -5,6 +5,7 @@
 #include "cli/commands/messages/micro_service.h"
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
+#include "lib/base/suggest.h"
 #include "lib/json/read.h"
 
 #include <ctype.h>
@@ -19,6 +20,7 @@
 enum field_kind {
     IGNORED,
     UNSUPPORTED,
+    MISPLACED,
     TEXT,
     TEXT_LIST,
     TEXT_MAP,
@@ -43,9 +45,11 @@ struct field {
 };
 
 /* clang-format off */
-/* Checks outside of a service can fail services. All other fields configure Consul's agent. */
+/* Checks outside of a service can fail services. The fields without a row configure Consul's agent. */
 static const struct field file_fields[] = {
-    {"service", OBJECTS}, {"services", OBJECTS}, {"check", UNSUPPORTED}, {"checks", UNSUPPORTED}, {NULL, IGNORED}};
+    {"service", OBJECTS}, {"services", OBJECTS}, {"check", UNSUPPORTED}, {"checks", UNSUPPORTED},
+    {"name", MISPLACED}, {"id", MISPLACED}, {"address", MISPLACED}, {"port", MISPLACED}, {"tags", MISPLACED},
+    {"meta", MISPLACED}, {NULL, IGNORED}};
 
 static const struct field service_fields[] = {
     {"name", TEXT}, {"id", TEXT}, {"address", TEXT}, {"port", NUMBER}, {"tags", TEXT_LIST}, {"meta", TEXT_MAP},
@@ -78,6 +82,12 @@ static bool is_same_key(const char *a, const char *b)
         if (*a == '\0' || tolower((unsigned char)*a) != tolower((unsigned char)*b))
             return *a == *b;
     }
+}
+
+static bool resembles_service(struct bytes key)
+{
+    return word_is_similar(bytes_of_str("service"), key) ||
+           word_is_similar(bytes_of_str("services"), key);
 }
 
 static bool is_empty(const json_t *value)
@@ -137,8 +147,13 @@ static bool read_fields(struct reader *r, json_t *object, const struct field *ta
         snprintf(name, sizeof name, "%s%s", prefix, key);
         if (is_empty(value))
             continue;
+        /* If this typing error were ignored, a reload would deregister the service. */
+        if (field->kind == IGNORED && table == file_fields && resembles_service(bytes_of_str(key)))
+            return report_error("%s: unknown field %s; did you mean service?", r->path, name);
         if (field->kind == IGNORED)
             json_object_set_new(r->ignored, name, json_true());
+        else if (field->kind == MISPLACED)
+            return report_error("%s: %s must be inside a service", r->path, name);
         else if (field->kind == UNSUPPORTED)
             return report_error("%s: %s is not supported", r->path, name);
         else if (json_object_get(out, field->name) != NULL)
