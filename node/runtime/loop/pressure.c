@@ -463,11 +463,17 @@ static uint64_t weight_of(const struct connection *conn)
 
 /* Returns the rank of a connection whose eviction releases <bytes>. Shared output counts proportionally, but in full
  * for a peer that has stopped reading. Otherwise hundreds of stalled subscribers of one subject would each seem to hold
- * less than a healthy client with a single large message. */
+ * less than a healthy client with a single large message. For the same reason, a peer that reads but is behind ranks
+ * above a publisher or link whose large message is just arriving, by one step of victim_bytes_min(). */
 static uint64_t rank_of(const struct connection *conn, uint64_t bytes)
 {
-    if (bytes > 0 && conn->peer != NULL && peer_has_stopped(conn->peer))
-        bytes = max_of(bytes, conn->peer->outbox.pending);
+    const struct peer *p = bytes > 0 ? conn->peer : NULL;
+
+    if (p != NULL && peer_has_stopped(p))
+        bytes = max_of(bytes, p->outbox.pending);
+    else if (p != NULL && p->outbox.pending >= pace_behind_bytes(p))
+        bytes = max_of(
+            bytes, min_of(p->outbox.pending, bytes + 2 * (uint64_t)p->shard->options->max_payload));
     return bytes * weight_of(conn);
 }
 

@@ -45,3 +45,22 @@ it("closes a stalled subscriber with its own copy, and not readers that share a 
 
 it("closes stalled subscribers that share a backlog, and not a reader with a smaller one of its own", async (t) =>
     assert.deepEqual(await survivors(t, "own"), { own: 1, shared: 0 }));
+
+it("closes readers that are behind, and not the publisher whose large message is arriving", async (t) => {
+    const node = await startMember(t, 'max_memory: 128mb, write_deadline: "10m"');
+    const readers = await Promise.all(times(100, async () => (await join(node, {}, "SUB shared 1\r\n")).pause()));
+    const publisher = await join(node);
+    const timer = setInterval(() => readers.forEach((socket) => socket.read()), 200);
+    t.after(() => {
+        clearInterval(timer);
+        readers.forEach((socket) => socket.resetAndDestroy());
+    });
+    while ((await node.page("connz")).connections[0].pending_bytes < 12e6) await say(publisher, pub("shared", 100_000));
+    const message = pub("other", 1_000_000);
+    await new Promise((resolve) => publisher.write(message.slice(0, -10), resolve));
+    const { memory_used: used } = await condition(node);
+    await node.reloadAndWait(`max_memory: ${used - 3e6}, write_deadline: "10m"`);
+
+    await node.logs("memory.closed");
+    assert.ok(await say(publisher, message.slice(-10)));
+});
