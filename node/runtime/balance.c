@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/waiting.h"
@@ -17,6 +18,10 @@
 #define TICKS_PER_CPU_CHECK 8 /* ticks between two calls of follow_cpus() */
 /* The most passes that form_groups() makes. Each pass spreads a group by at least one more connection. */
 #define GROUP_ROUNDS 8
+
+/* Each busy shard has its own copy of a backlog, and messages on their way to all others. So by default the node uses
+ * one shard for so much of its memory limit, even if the machine has more CPUs. */
+#define MEMORY_BYTES_PER_SHARD ((uint64_t)24 << 20)
 
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)
@@ -190,7 +195,18 @@ static void sample_loads(struct balance *balance, struct placement_load *loads)
     }
 }
 
-/* The affinity or the control group's limit may have changed. */
+/* Limits the shards in use by <cpus> and by the memory limit. Returns whether their number has changed. */
+static bool limit_shards(struct balance *balance, unsigned cpus)
+{
+    uint64_t bytes = atomic_load(&balance->node->pressure.budget_bytes);
+    uint64_t fitting =
+        bytes == MEMORY_BUDGET_NONE ? cpus : max_of(bytes / MEMORY_BYTES_PER_SHARD, 1);
+
+    return balance->placement.policy == PLACEMENT_FILL &&
+           placement_limit(&balance->placement, (unsigned)min_of(cpus, fitting));
+}
+
+/* The affinity, the control group's limits or max_memory may have changed. */
 static void follow_cpus(struct balance *balance)
 {
     unsigned usable = cpus_usable(&system_dirs_usual);
@@ -201,7 +217,7 @@ static void follow_cpus(struct balance *balance)
         load_machine_close(&balance->machine);
         load_machine_open(&balance->machine, &allowed, &system_dirs_usual);
     }
-    if (balance->placement.policy == PLACEMENT_FILL && placement_limit(&balance->placement, usable))
+    if (limit_shards(balance, usable))
         log_event(LOG_INFO, "cpus.changed", "usable=%u shards=%u of=%u", usable,
                   balance->placement.usable, balance->node->worker_count);
 }
@@ -237,8 +253,7 @@ bool balance_start(struct balance *balance, struct node *node, enum placement_po
 
     *balance = (struct balance){.node = node, .sampled_at_ns = clock_now_ns()};
     placement_init(&balance->placement, node->worker_count, policy);
-    if (policy == PLACEMENT_FILL)
-        placement_limit(&balance->placement, cpus_usable(&system_dirs_usual));
+    limit_shards(balance, cpus_usable(&system_dirs_usual));
     balance->threads = calloc(node->worker_count, sizeof *balance->threads);
     if (balance->threads == NULL)
         return false;

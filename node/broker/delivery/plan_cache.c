@@ -130,11 +130,11 @@ static struct plan *find_slot(struct plan_cache *cache, const struct source *fro
 /* Shards that have never had a connection need no share: a container may get only one of a machine's many CPUs. */
 static size_t cache_bytes_max(const struct shard *shard)
 {
-    uint64_t shards = (uint64_t)__builtin_popcountll(atomic_load(&shard->broker->used_shards));
+    uint64_t shards = broker_used_shard_count(shard->broker);
 
     if (shard->memory.limit_bytes == 0)
         return PLAN_CACHE_BYTES_MAX;
-    return min_of(shard->memory.limit_bytes / PLAN_CACHE_MEMORY_PART / max_of(shards, 1),
+    return min_of(shard->memory.limit_bytes / PLAN_CACHE_MEMORY_PART / shards,
                   PLAN_CACHE_BYTES_MAX);
 }
 

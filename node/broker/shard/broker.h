@@ -210,4 +210,10 @@ uint64_t broker_wall_ns(const struct shard *shard);
 const char *broker_find_unready_module(const struct shard *home);
 bool broker_drain_modules(struct shard *home, enum drain_stage stage);
 
+/* Returns the number of shards that have ever had a connection, including the home shard. Any thread. */
+static inline unsigned broker_used_shard_count(const struct broker *broker)
+{
+    return (unsigned)__builtin_popcountll(atomic_load(&broker->used_shards) | 1);
+}
+
 #endif

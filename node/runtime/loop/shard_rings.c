@@ -1,7 +1,9 @@
 #include "node/runtime/loop/shard_rings.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/delivery/delivery.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
 
@@ -10,9 +12,10 @@
 
 #define RING_BYTES ((size_t)1 << 20)
 #define RING_RECORDS 1024
-/* Large messages travel in blocks outside the ring, where each 4 KiB count as a record. Otherwise a publisher could be
- * a gigabyte ahead of the other shard, and of its backpressure. */
-#define BLOCK_BYTES_PER_RECORD 4096
+/* At most this many bytes count as one record, including those of large messages, which travel in blocks outside the
+ * ring. Otherwise a publisher could be a gigabyte ahead of the other shard, and of its backpressure. */
+#define BYTES_PER_RECORD_MAX 4096
+#define RINGS_MEMORY_PART 16 /* of the node's memory limit, for all rings together */
 #define TRIM_SECONDS 1.0
 
 /* Receiving takes about this long at most, then other connections have their turn. */
@@ -75,12 +78,23 @@ static char *reserve_record(void *arg, unsigned to, size_t len)
     return ring_reserve(ring_between(end->shard_rings, end->shard->index, to), len);
 }
 
+/* The number of rings grows with the square of the shards in use, so each ring must then be full earlier. */
+static uint64_t bytes_per_record(const struct shard *shard)
+{
+    uint64_t shards = broker_used_shard_count(shard->broker);
+    uint64_t bytes = shard->memory.limit_bytes / RINGS_MEMORY_PART / RING_RECORDS;
+
+    if (shard->memory.limit_bytes == 0)
+        return BYTES_PER_RECORD_MAX;
+    return min_of(1 + bytes / (shards * shards), BYTES_PER_RECORD_MAX);
+}
+
 static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes)
 {
     struct shard_rings_end *end = arg;
 
     ring_commit(ring_between(end->shard_rings, end->shard->index, to), len,
-                (uint32_t)(1 + block_bytes / BLOCK_BYTES_PER_RECORD));
+                (uint32_t)(1 + (len + block_bytes) / bytes_per_record(end->shard)));
     end->has_sent |= UINT64_C(1) << to;
 }
 

@@ -4,7 +4,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { assertInTime, dial, programs, startMember, until, withCluster } = require("../../support/harness");
+const { assertInTime, dial, programs, startMember, startServer, until, withCluster } = require("../../support/harness");
 const {
     BACKEND,
     GUIDE,
@@ -186,6 +186,14 @@ it("refuses end users first, then backends, but no operator, node or request", a
     assert.ok(store.evicted > 0 && store.refused === 0 && store.bytes > 6 * MIB, JSON.stringify(store));
     assert.equal([...people, ...backends].filter((socket) => socket.destroyed).length, 0, node.log);
     closeAll([...people, ...backends]);
+});
+
+it("uses fewer shards by default if its memory limit is small", async (t) => {
+    const config = (node, limit = "1gb") => `max_memory: ${limit}`;
+    const node = await startServer({ config, args: ["--shards", "0"], killAfter: t });
+    if (/node.ready.* shards=1\b/.test(node.log)) return t.skip("this machine has only one CPU");
+    await node.reloadAndWait("32mb");
+    await node.logs(/cpus.changed.* shards=1 /);
 });
 
 // --- the store

@@ -127,6 +127,19 @@ Test(shard_rings, sender_does_not_sleep_while_there_is_room)
     cr_expect_not(shard_rings_may_sleep(ends[WRITER]));
 }
 
+Test(shard_rings, full_rings_of_many_shards_fit_into_the_memory_limit)
+{
+    struct shard *writer = &shards[WRITER];
+    uint64_t bytes = 0;
+
+    broker.used_shards = 0xffff;
+    writer->memory.limit_bytes = 384 << 20;
+    for (; writer->callbacks.reserve(ends[WRITER], READER, 8000) != NULL; bytes += 8000)
+        writer->callbacks.commit(ends[WRITER], READER, 8000, 0);
+    cr_expect_gt(bytes, 0);
+    cr_expect_lt(16 * 15 * bytes, writer->memory.limit_bytes / 8);
+}
+
 Test(shard_rings, idle_sender_returns_the_pages_of_its_rings_and_then_sleeps)
 {
     ev_timer *trimmer = &ends[WRITER]->trimmer;
