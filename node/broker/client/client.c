@@ -29,7 +29,7 @@
 #define REGROUP_SINGLY_MAX 64
 
 /* Each idle connection has one, and malloc() rounds up in steps of 16 bytes. */
-static_assert(sizeof(struct client) <= 768, "keep idle connections small");
+static_assert(sizeof(struct client) <= 776, "keep idle connections small");
 
 /* --- +OK and -ERR ---------------------------------------------------------------------------- */
 

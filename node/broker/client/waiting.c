@@ -922,27 +922,30 @@ void waiting_follow_client(struct client *c)
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
-/* Like outbox_memory_bytes(), this takes the oldest entries as typical. */
-static size_t proportional_shared_bytes(const struct waiting_queue *q)
+/* Returns the part of the payloads in <list> that others are responsible for. Counts down *visits, and stops at 0. */
+static size_t bytes_of_other_sharers(const struct entries *list, size_t *visits)
 {
-    const struct waiting_entry *e = oldest_entry(q);
+    size_t bytes = 0;
 
-    for (int i = 0; i < OUTBOX_SAMPLED_SLICES && e != NULL; i++, e = e->newer) {
-        if (e->shared != NULL)
-            return (q->bytes - q->own_bytes) / e->shared->refs;
+    for (const struct waiting_entry *e = list->oldest; e != NULL && *visits > 0; e = e->newer) {
+        bytes += e->shared == NULL ? 0 : shared_bytes(e) - shared_bytes(e) / e->shared->refs;
+        --*visits;
     }
-    return q->bytes - q->own_bytes;
+    return bytes;
 }
 
 size_t waiting_memory_bytes(const struct client *c)
 {
     const struct waiting *w = c->waiting;
     const struct sub_state *state;
-    size_t bytes = w->own_bytes;
+    size_t visits = w->bytes > w->own_bytes ? outbox_visits_max(w->shard->waiting_bytes) : 0;
+    size_t bytes = w->bytes;
 
-    for (uint32_t at = 0; w->bytes > w->own_bytes && (state = table_next(&w->subs, &at)) != NULL;) {
-        for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next)
-            bytes += proportional_shared_bytes(q);
+    for (uint32_t at = 0; visits > 0 && (state = table_next(&w->subs, &at)) != NULL;) {
+        for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next) {
+            bytes -= bytes_of_other_sharers(&q->ready, &visits);
+            bytes -= bytes_of_other_sharers(&q->delayed, &visits);
+        }
     }
     return bytes;
 }

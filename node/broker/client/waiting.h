@@ -169,7 +169,7 @@ void waiting_rules_changed(struct client *c);
 /* Call this when the client may have moved to another shard. */
 void waiting_follow_client(struct client *c);
 
-/* Estimates the memory of the client's queues, with a proportional part of each shared payload. */
+/* Estimates the memory of the client's queues. Shared payloads count as in outbox_memory_bytes(). */
 size_t waiting_memory_bytes(const struct client *c);
 
 /* Describes the rule that applied last, for monitoring; "" if there is none. Valid until the next reload. */

@@ -70,6 +70,7 @@ static void add_slice(struct outbox *o, struct slice *s)
         o->last->next = s;
     o->last = s;
     o->pending += s->len;
+    o->slice_count++;
 }
 
 /* A template has only whole messages, so its slices can always be merged. */
@@ -312,6 +313,7 @@ void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n)
     while (n > 0 && n >= s->len) {
         n -= s->len;
         o->first = s->next;
+        o->slice_count--;
         slice_drop(slices, s);
         s = o->first;
     }
@@ -361,6 +363,7 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
         struct slice *s = from->first;
 
         from->first = s->next;
+        from->slice_count--;
         add_slice(to, s);
         moved += s->len;
         is_end = s->is_end;
@@ -371,18 +374,17 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
     return moved;
 }
 
-size_t outbox_memory_bytes(const struct outbox *o)
+size_t outbox_memory_bytes(const struct outbox *o, const struct slice_pool *slices)
 {
-    const struct slice *s = o->first;
-    size_t bytes = 0;
-    size_t len = 0;
+    size_t visits = outbox_visits_max((slices->count - slices->spare_count) * SLICE_BYTES);
+    size_t bytes = o->slice_count * SLICE_BYTES;
+    size_t unvisited = o->pending;
 
-    for (int i = 0; i < OUTBOX_SAMPLED_SLICES && s != NULL; i++, s = s->next) {
-        bytes += SLICE_BYTES + s->block->bytes / s->block->refs +
-                 (has_long_sid(s) ? s->sid.block->bytes : 0);
-        len += s->len;
+    for (const struct slice *s = o->first; s != NULL && visits-- > 0; s = s->next) {
+        bytes += s->block->bytes / s->block->refs + (has_long_sid(s) ? s->sid.block->bytes : 0);
+        unvisited -= s->len;
     }
-    return s == NULL ? bytes : (size_t)((double)bytes / (double)len * (double)o->pending);
+    return bytes + unvisited;
 }
 
 void outbox_clear(struct outbox *o, struct slice_pool *slices)
@@ -400,15 +402,17 @@ void outbox_move_all(struct outbox *to, struct outbox *from)
         to->last->next = from->first;
     to->last = from->last;
     to->pending += from->pending;
+    to->slice_count += from->slice_count;
     *from = (struct outbox){0};
 }
 
 void outbox_check(const struct outbox *o)
 {
     size_t pending = 0;
+    size_t count = 0;
     const struct slice *last = NULL;
 
-    for (const struct slice *s = o->first; s != NULL; s = s->next) {
+    for (const struct slice *s = o->first; s != NULL; s = s->next, count++) {
         assert(s->len > 0);
         assert(s->block->refs > 0);
         assert(s->data >= s->block->data);
@@ -418,5 +422,5 @@ void outbox_check(const struct outbox *o)
         last = s;
     }
     assert(last == o->last);
-    assert(pending == o->pending);
+    assert(pending == o->pending && count == o->slice_count);
 }

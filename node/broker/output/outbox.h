@@ -73,6 +73,7 @@ struct outbox {
     struct slice *first;
     struct slice *last;
     size_t pending; /* total bytes */
+    size_t slice_count;
 };
 
 /* Appends a piece that is not empty, and takes a reference to its block. <is_end>: it completes a message or a line,
@@ -122,11 +123,17 @@ void outbox_take_all(struct outbox *o, struct slice_pool *slices, char *out);
  * same shard. It stops only behind a piece that was appended with <is_end>. Returns the number of bytes moved. */
 size_t outbox_move(struct outbox *to, struct outbox *from, size_t n);
 
+/* Returns how many items of one backlog an estimate of its memory may visit, if the lists of all backlogs at the shard
+ * take <list_bytes>. A full node can have millions of items, and visiting them all would take seconds. */
+static inline size_t outbox_visits_max(size_t list_bytes)
+{
+    return list_bytes <= (size_t)8 << 20 ? SIZE_MAX : 16;
+}
+
 /* Estimates the memory that the outbox is responsible for. Unlike in <pending>, a block that a thousand outboxes share
- * counts a thousandth for each of them. It extrapolates from the oldest slices, because a full node can have millions,
- * and visiting them all would take seconds. */
-#define OUTBOX_SAMPLED_SLICES 16
-size_t outbox_memory_bytes(const struct outbox *o);
+ * counts a thousandth for each of them. Slices beyond outbox_visits_max() count as unshared, because a client can
+ * choose how its backlog begins. */
+size_t outbox_memory_bytes(const struct outbox *o, const struct slice_pool *slices);
 
 /* Discards all pending bytes. */
 void outbox_clear(struct outbox *o, struct slice_pool *slices);

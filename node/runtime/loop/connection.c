@@ -246,8 +246,9 @@ size_t connection_message_bytes(const struct connection *conn)
     struct peer *p = conn->peer;
 
     if (p == NULL)
-        return outbox_memory_bytes(&conn->ending->unsent.outbox) + conn->ending->kernel_bytes;
-    return conn->cut_len + outbox_memory_bytes(&p->outbox) +
+        return outbox_memory_bytes(&conn->ending->unsent.outbox, &conn->worker->shard.slices) +
+               conn->ending->kernel_bytes;
+    return conn->cut_len + outbox_memory_bytes(&p->outbox, &p->shard->slices) +
            (client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p))) +
            (route_of(p) == NULL ? 0 : route_of(p)->queue.pending);
 }

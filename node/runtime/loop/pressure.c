@@ -40,8 +40,8 @@
 #define RELEASABLE_PART_MIN 16
 #define EXCESS_STEPS 256 /* see victim_bytes_min() */
 
-/* The pause after a search that has found no victim. It is a few times as long as the search. */
-#define SEARCH_NS_PER_CONNECTION UINT64_C(10000)
+/* After a search that has found no victim, the shard pauses this many times as long as the search took. */
+#define SEARCH_PAUSE_FACTOR 10
 
 /* A route without queued messages is only closed if it holds 1/8 of the budget. */
 #define ROUTE_PART 8
@@ -592,6 +592,7 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
     struct shard *shard = &worker->shard;
     uint64_t used;
     uint64_t bytes_min;
+    uint64_t begun_ns;
     uint32_t count;
     uint32_t evicted = 0;
 
@@ -601,10 +602,11 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
     bytes_min = victim_bytes_min(end);
     if (shard->now_ns < end->search_due_ns && bytes_min >= end->searched_bytes_min)
         return;
+    begun_ns = clock_thread_ns();
     count = list_victims(end, worker, bytes_min);
     if (count == 0) {
-        end->search_due_ns = shard->now_ns + max_of(SAMPLE_NS_MIN, table_count(&shard->by_cid) *
-                                                                       SEARCH_NS_PER_CONNECTION);
+        end->search_due_ns =
+            shard->now_ns + SAMPLE_NS_MIN + (clock_thread_ns() - begun_ns) * SEARCH_PAUSE_FACTOR;
         end->searched_bytes_min = bytes_min;
         return;
     }

@@ -34,7 +34,8 @@ static size_t input_bytes(struct connection *conn)
 
 static size_t output_bytes(const struct peer *p)
 {
-    return p->blocked_ns == 0 ? p->outbox.pending : outbox_memory_bytes(&p->outbox);
+    return p->blocked_ns == 0 ? p->outbox.pending
+                              : outbox_memory_bytes(&p->outbox, &p->shard->slices);
 }
 
 static size_t credential_bytes(struct peer *p)
@@ -52,7 +53,7 @@ size_t unfinished_logins_bytes(struct connection *conn)
     struct peer *p = conn->peer;
 
     if (p == NULL && conn->ending->lacks_login && conn->ending->unsent.outbox.pending > 0)
-        return outbox_memory_bytes(&conn->ending->unsent.outbox) +
+        return outbox_memory_bytes(&conn->ending->unsent.outbox, &conn->worker->shard.slices) +
                stream_memory_bytes(&conn->stream);
     if (p == NULL || has_logged_in(p))
         return 0;

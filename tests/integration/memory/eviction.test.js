@@ -116,3 +116,17 @@ it("closes the 50 stalled connections of an end user, but no route and no backen
     backend.resume();
     await until(() => backend.tail.includes("end"), "the backend gets its last message");
 });
+
+it("closes an end user whose backlog begins with shared messages, and goes on with its own errors", async (t) => {
+    const node = await startMember(t, `max_memory: 32mb, write_deadline: "10m"\n${USERS}`);
+    const backend = await join(node);
+    const eve = await join(node, { ...person("eve"), name: "eve" }, times(90, (i) => `SUB feed ${i}\r\n`).join(""));
+    t.after(() => eve.destroy());
+    eve.pause();
+    await say(backend, pub("feed", 20_000).repeat(2));
+    eve.write(`SUB ${"x".repeat(3000)} denied\r\n`.repeat(30_000));
+
+    await node.logs(/(memory.closed|peer.slow).*name="eve"/);
+    assert.match(node.log, /memory.closed/);
+    assert.ok(await say(backend));
+});

@@ -231,7 +231,8 @@ Test(plan, another_subscriber_does_not_fragment_the_outboxes_of_a_large_fanout)
         say(c = join(0), "SUB a.* 1\r\n");
     for (int i = 0; i < 100; i++)
         say(from, "PUB a.x 0\r\n\r\nPUB a.y 0\r\n\r\n");
-    cr_expect_lt(outbox_memory_bytes(&c->peer.outbox), c->peer.outbox.pending / 4);
+    cr_expect_lt(outbox_memory_bytes(&c->peer.outbox, &c->peer.shard->slices),
+                 c->peer.outbox.pending / 4);
     cr_expect_eq(count_of(heard(c), "MSG a."), 200);
 }
 

@@ -460,23 +460,57 @@ Test(outbox, random_operations_keep_all_bytes_in_order)
         write_some();
 }
 
+/* Appends <count> slices of 100 bytes, each with a block of its own. Returns their memory. */
+static size_t append_unshared(size_t count)
+{
+    size_t bytes = 0;
+
+    while (count-- > 0) {
+        struct block *b = block_take(&blocks, 100);
+
+        append_to(&outbox, b, 0, 100, true);
+        bytes += SLICE_BYTES + b->bytes;
+        block_unref(b);
+    }
+    return bytes;
+}
+
+static void expect_memory_near(size_t bytes)
+{
+    cr_expect_gt(outbox_memory_bytes(&outbox, &slices), bytes / 2);
+    cr_expect_lt(outbox_memory_bytes(&outbox, &slices), bytes * 2);
+}
+
 /* A full node estimates all its outboxes in one turn, during which it answers no health check. */
 Test(outbox, memory_of_a_long_backlog_is_estimated_without_visiting_all_of_it)
 {
-    const size_t count = 10000;
-    size_t exact = 0;
-    struct block *last;
+    size_t bytes = append_unshared(300000);
+    struct block *last = outbox.last->block;
 
-    for (size_t i = 0; i < count; i++) {
-        struct block *b = new_block("", 100);
-
-        cr_assert(append_to(&outbox, b, 0, 100, true));
-        exact += SLICE_BYTES + b->bytes;
-        block_unref(b);
-    }
-    last = outbox.last->block;
     outbox.last->block = NULL; /* visiting it would crash */
-    cr_expect_lt(llabs((long long)outbox_memory_bytes(&outbox) - (long long)exact),
-                 (long long)exact / 100);
+    expect_memory_near(bytes);
     outbox.last->block = last;
+}
+
+Test(outbox, shared_beginning_does_not_hide_the_rest_of_a_backlog)
+{
+    struct block *b = block_take(&blocks, 4000);
+    size_t bytes;
+
+    for (int i = 0; i < 100; i++)
+        append(b, 0, 4000);
+    block_unref(b);
+    bytes = append_unshared(1000);
+    expect_memory_near(bytes);
+    expect_memory_near(bytes + append_unshared(300000));
+}
+
+Test(outbox, short_slices_at_the_beginning_do_not_inflate_the_rest_of_a_backlog)
+{
+    struct block *b = block_take(&blocks, 4000);
+
+    for (int i = 0; i < 100; i++)
+        append(b, 0, 1);
+    block_unref(b);
+    expect_memory_near(append_unshared(300000));
 }
