@@ -6,15 +6,18 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define POOLED_SLICES_MAX 32 /* of one outbox */
+#define SLAB_SLICES_MAX 1024
+
 /* --- slices ----------------------------------------------------------------------------------- */
 
 /* Returns NULL when out of memory. */
-static struct slice *slice_take(struct slice_pool *pool)
+static struct slice *take_from_pool(struct slice_pool *pool)
 {
     struct slice *s = pool->spare;
 
     if (s == NULL) {
-        s = malloc(sizeof *s);
+        s = calloc(1, sizeof *s);
         pool->count += s != NULL;
         return s;
     }
@@ -27,7 +30,39 @@ static struct slice *slice_take(struct slice_pool *pool)
 void slice_pool_trim(struct slice_pool *pool, size_t max)
 {
     for (; pool->spare != NULL && max-- > 0; pool->count--)
-        free(slice_take(pool));
+        free(take_from_pool(pool));
+}
+
+static struct block *slab_of(struct slice *s)
+{
+    return (struct block *)(void *)((char *)s - s->slab_offset);
+}
+
+/* Each slice holds a reference to its slab. Slabs grow with the backlog. Returns NULL when out of memory. */
+__attribute__((noinline)) static struct slice *take_from_slab(const struct outbox *o,
+                                                              struct slice_pool *pool)
+{
+    struct block *slab = o->last->slab_offset == 0 ? NULL : slab_of(o->last);
+    struct slice *s;
+
+    if (slab != NULL && slab->used < slab->capacity)
+        block_ref(slab);
+    else
+        slab = block_take(o->last->block->pool,
+                          min_of(o->slice_count / 4, SLAB_SLICES_MAX) * sizeof *s);
+    if (slab == NULL)
+        return NULL;
+    s = (struct slice *)(void *)(slab->data + slab->used);
+    s->slab_offset = (uint32_t)((char *)s - (char *)slab);
+    slab->used += (uint32_t)sizeof *s;
+    pool->in_slabs++;
+    return s;
+}
+
+/* Returns the next slice for <o>, of which only <slab_offset> is set. NULL when out of memory. */
+static inline struct slice *slice_take(const struct outbox *o, struct slice_pool *pool)
+{
+    return o->slice_count < POOLED_SLICES_MAX ? take_from_pool(pool) : take_from_slab(o, pool);
 }
 
 static bool has_long_sid(const struct slice *s)
@@ -45,6 +80,11 @@ static inline void slice_drop(struct slice_pool *pool, struct slice *s)
     if (has_long_sid(s))
         block_unref(s->sid.block);
     block_unref(s->block);
+    if (s->slab_offset != 0) {
+        pool->in_slabs--;
+        block_unref(slab_of(s));
+        return;
+    }
     s->next = pool->spare;
     pool->spare = s;
     pool->spare_count++;
@@ -93,7 +133,7 @@ static bool append_template(struct outbox *o, struct slice_pool *slices, const s
     if (sid.len > sizeof s->sid.text &&
         (long_sid = block_take(piece->block->pool, sid.len)) == NULL)
         return false;
-    s = slice_take(slices);
+    s = slice_take(o, slices);
     if (s == NULL) {
         if (long_sid != NULL)
             block_unref(long_sid);
@@ -103,6 +143,7 @@ static bool append_template(struct outbox *o, struct slice_pool *slices, const s
     *s = (struct slice){.block = piece->block,
                         .data = piece->data,
                         .len = (uint32_t)len,
+                        .slab_offset = s->slab_offset,
                         .is_end = true,
                         .sid_len = (uint16_t)sid.len,
                         .template_len = piece->len,
@@ -127,7 +168,7 @@ bool outbox_append(struct outbox *o, struct slice_pool *slices, const struct pie
         o->pending += piece->len;
         return true;
     }
-    s = slice_take(slices);
+    s = slice_take(o, slices);
     if (s == NULL)
         return false;
     block_ref(piece->block);
@@ -376,7 +417,8 @@ size_t outbox_move(struct outbox *to, struct outbox *from, size_t n)
 
 size_t outbox_memory_bytes(const struct outbox *o, const struct slice_pool *slices)
 {
-    size_t visits = outbox_visits_max((slices->count - slices->spare_count) * SLICE_BYTES);
+    size_t visits =
+        outbox_visits_max((slices->count - slices->spare_count + slices->in_slabs) * SLICE_BYTES);
     size_t bytes = o->slice_count * SLICE_BYTES;
     size_t unvisited = o->pending;
 

@@ -44,8 +44,9 @@ struct slice {
     const char *data; /* in a template: the head of the first message that is not fully written */
     uint32_t len;     /* bytes to write */
     uint32_t number;  /* of the marked message */
-    bool is_end;      /* a message ends here: see outbox_move() */
-    bool is_marked;   /* a message begins here, and nothing of it was written: see outbox_mark() */
+    uint32_t slab_offset; /* in bytes from the beginning of its slab; 0: it is from the pool */
+    bool is_end;          /* a message ends here: see outbox_move() */
+    bool is_marked; /* a message begins here, and nothing of it was written: see outbox_mark() */
 
     /* These are for templates only. */
     uint16_t sid_len;      /* 0: the slice is no template */
@@ -57,16 +58,20 @@ struct slice {
     } sid;
 };
 
-/* The shard's spare slices, so that appending rarely allocates. */
+/* The shard's spare slices, so that appending rarely allocates.
+ *
+ * Only the first slices of a backlog come from this pool. The others are in *slabs*, which are blocks with consecutive
+ * slices of one outbox. So closing a stalled subscriber frees large pieces of memory, which messages can use. */
 struct slice_pool {
     struct slice *spare;
     size_t spare_count;
-    size_t count; /* spare, and in outboxes */
+    size_t count;    /* spare, and in outboxes, without those in slabs */
+    size_t in_slabs; /* their memory counts as that of blocks */
 };
 
 #define SLICE_BYTES (sizeof(struct slice) + sizeof(size_t)) /* with the allocator's header */
 
-/* Frees up to <max> spare slices. Many stalled subscribers can leave millions of them. */
+/* Frees up to <max> spare slices. */
 void slice_pool_trim(struct slice_pool *pool, size_t max);
 
 struct outbox {

@@ -514,3 +514,12 @@ Test(outbox, short_slices_at_the_beginning_do_not_inflate_the_rest_of_a_backlog)
     block_unref(b);
     expect_memory_near(append_unshared(300000));
 }
+
+/* The node regards spare slices as free memory, but large messages and other shards cannot use them. */
+Test(outbox, discarding_a_long_backlog_frees_its_slices)
+{
+    append_unshared(100000);
+    outbox_clear(&outbox, &slices);
+    cr_expect_lt(slices.spare_count, 1000);
+    cr_expect_eq(blocks.bytes_in_use, 0);
+}
