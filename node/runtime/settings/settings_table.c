@@ -199,7 +199,8 @@ static const struct option options_table[] = {
     /* threads and memory */
     {"shards", NULL, "shards", "<number>", SECTION_RESOURCES, OPTION_INTEGER, FIELD(shards),
      .min = 0, .max = SHARDS_MAX, .default_label = "one per available CPU",
-     .help = "Number of shards (threads that route messages). 0 means one per available CPU, but at most "
+     .help = "Number of shards (threads that route messages). 0 means one per available CPU, but "
+             "at most "
              "one per 24 MiB of max_memory, and follows changes of a container's limits"},
     {"no_polling", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_BOOL, FIELD(no_polling),
      .is_reloadable = true, .is_unstable = true,
@@ -349,7 +350,7 @@ static const struct option options_table[] = {
      .default_number = 10 * SECONDS, .min = MILLISECONDS, .max = DURATION_MAX,
      .zero_is_default = true, .seconds = SECONDS_WARNED, .is_reloadable = true,
      .help = "Disconnect a client as a slow consumer if it has received nothing for this long "
-             "while data is pending. Redis and MQTT clients are exempt"},
+             "while data is pending. Redis and MQTT clients and natter.js are exempt"},
     {"lame_duck_duration", NULL, NULL, NULL, SECTION_TIME, OPTION_DURATION,
      FIELD(lame_duck_duration_ns), .default_number = 2 * MINUTES, .min = SECONDS,
      .max = DURATION_MAX, .zero_is_default = true,

@@ -420,6 +420,21 @@ Test(keepalive, blocked_client_is_closed_after_write_deadline)
     cr_expect_eq(fixture.shards[0]->stats.slow_consumers, 1);
 }
 
+Test(keepalive, blocked_client_with_heartbeats_stays_until_they_end)
+{
+    struct client *c = join_and_block();
+
+    say(c, "CONNECT {\"heartbeats\":true}\r\n");
+    for (int i = 0; i < 8; i++) {
+        pass(15);
+        cr_assert_not(peer_is_closing(&c->peer));
+        say(c, "PING\r\n");
+    }
+    for (int i = 0; i < 45; i++)
+        pass(1);
+    cr_expect(peer_is_closing(&c->peer));
+}
+
 Test(keepalive, progress_extends_write_deadline)
 {
     struct client *c;
