@@ -293,10 +293,10 @@ it("keeps to its limit when bursts go to stalled queue group members", (t) =>
 it("keeps to its limit while reloads stop its shards", (t) => staysInContainer(t, { size: 2000, reloads: true }));
 
 // The sids share the messages, but each of them needs some memory for each batch.
-it("keeps to its limit when one batch goes to 100,000 sids", async (t) => {
+it("keeps to its limit when one batch goes to 200,000 sids", async (t) => {
     const node = await startMember(t, "max_memory: 192mb");
     const subs = (client) => times(10_000, (i) => `SUB flood ${client * 10_000 + i}\r\n`).join("");
-    const stalled = await Promise.all(times(10, async (i) => (await join(node, BACKEND, subs(i))).pause()));
+    const stalled = await Promise.all(times(20, async (i) => (await join(node, BACKEND, subs(i))).pause()));
     const publishers = await Promise.all(times(4, () => join(node)));
     await Promise.all(publishers.map((publisher) => say(publisher, pub("flood", 240).repeat(250))));
     await node.logs("memory.closed");
