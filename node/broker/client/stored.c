@@ -28,7 +28,6 @@
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
-#include "node/config/tokens.h"
 
 #include <stdio.h>
 
@@ -49,22 +48,14 @@ uint64_t stored_queue_due_ns(const struct shard *shard)
     return shard->refills.bytes < shard->refills.bytes_max ? 0 : shard->refills.shared.due_ns;
 }
 
-/* Returns the client's end user; NULL for a backend, and for a name that many visitors share. */
-static const struct end_user_usage *single_user_of(const struct client *c)
-{
-    const struct end_user_usage *user = client_end_user(c);
-
-    return user != NULL && atomic_load(&user->connections) <= END_USER_CONNECTIONS ? user : NULL;
-}
-
 /* Returns how long the client has to wait because its own end user has an overcommitted chunk. */
-static uint64_t own_overcommit_wait_ns(const struct client *c)
+static uint64_t own_overcommit_wait_ns(struct client *c)
 {
     const struct shard *shard = c->peer.shard;
     const struct overcommit *own = &shard->refills.of_user;
 
     if (shard->now_ns >= own->due_ns || shard->refills.bytes < shard->refills.bytes_max ||
-        own->user != single_user_of(c))
+        own->user != end_user_unless_shared(&c->peer))
         return 0;
     return own->due_ns - shard->now_ns;
 }
@@ -73,7 +64,7 @@ static uint64_t own_overcommit_wait_ns(const struct client *c)
 static void overcommit(struct client *c, size_t bytes)
 {
     struct refill_allowance *refills = &c->waiting->shard->refills;
-    const struct end_user_usage *user = single_user_of(c);
+    const struct end_user_usage *user = end_user_unless_shared(&c->peer);
     uint64_t now_ns = c->waiting->shard->now_ns;
     bool is_own =
         user != NULL && (now_ns >= refills->of_user.due_ns || refills->of_user.user == user);

@@ -10,8 +10,10 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
+#include "node/config/auth.h"
 #include "node/config/tokens.h"
 #include "node/runtime/loop/connection.h"
 #include "node/runtime/loop/ending.h"
@@ -40,7 +42,7 @@
 #define RELEASABLE_PART_MIN 16
 #define EXCESS_STEPS 256 /* see victim_bytes_min() */
 
-/* After a search that has found no victim, the shard pauses this many times as long as the search took. */
+/* The pause between two searches through all connections, as a multiple of the time that one takes. */
 #define SEARCH_PAUSE_FACTOR 10
 
 /* A route without queued messages is only closed if it holds 1/8 of the budget. */
@@ -55,7 +57,7 @@
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
-#define BACKLOG_PART 8 /* see struct shard_memory */
+#define BACKLOG_PART 8 /* see struct shard_memory, and limit_end_user_backlogs() */
 
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
@@ -575,6 +577,12 @@ static uint64_t victim_bytes_min(const struct pressure_end *end)
            min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63);
 }
 
+/* Returns when to repeat a search through all connections. <begun_ns> is the thread's CPU time at its start. */
+static uint64_t next_search_ns(const struct shard *shard, uint64_t begun_ns)
+{
+    return shard->now_ns + SAMPLE_NS_MIN + (clock_thread_ns() - begun_ns) * SEARCH_PAUSE_FACTOR;
+}
+
 /* Frees all discarded output now, and returns whether the node is still above its budget. */
 static bool is_still_full(struct pressure_end *end, struct shard *shard)
 {
@@ -605,8 +613,7 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
     begun_ns = clock_thread_ns();
     count = list_victims(end, worker, bytes_min);
     if (count == 0) {
-        end->search_due_ns =
-            shard->now_ns + SAMPLE_NS_MIN + (clock_thread_ns() - begun_ns) * SEARCH_PAUSE_FACTOR;
+        end->search_due_ns = next_search_ns(shard, begun_ns);
         end->searched_bytes_min = bytes_min;
         return;
     }
@@ -637,6 +644,53 @@ void pressure_end_fini(struct pressure_end *end)
 {
     free(end->victims);
     *end = (struct pressure_end){.pressure = end->pressure};
+}
+
+/* --- the backlog of one end user --------------------------------------------------------------- */
+
+/* Returns the memory of the live messages that wait for the client. A chunk of stored messages does not count, because
+ * it has its own flow control (client/stored.h), and a closed client would only fetch it again. */
+static uint64_t live_backlog_bytes(const struct client *c)
+{
+    const struct outbox *o = &c->peer.outbox;
+    uint64_t bytes = outbox_memory_bytes(o, &c->peer.shard->slices);
+    uint64_t stored = c->waiting == NULL ? 0 : min_of(c->waiting->chunk.charged_bytes, o->pending);
+
+    if (stored > 0)
+        bytes = min_of(bytes, o->pending - stored + o->slice_count * SLICE_BYTES);
+    return bytes + (c->waiting == NULL ? 0 : waiting_memory_bytes(c));
+}
+
+/* Limits the backlog of each end user to 1/BACKLOG_PART of the budget, which its connections share equally. Evicting it
+ * only from a full node would be too late: small messages leave holes between long-lived data, which large ones cannot
+ * use, so the node would stay full and evict others too. */
+static void limit_end_user_backlogs(struct pressure_end *end, struct worker *worker)
+{
+    struct shard *shard = &worker->shard;
+    uint64_t bytes_max = end->budget.bytes / BACKLOG_PART;
+    uint64_t ended_bytes = 0;
+    uint64_t begun_ns;
+
+    if (!shard->memory.has_backlog || shard->now_ns < end->end_users_due_ns ||
+        shard->options->auth == NULL || shard->options->auth->issuers == NULL)
+        return;
+    begun_ns = clock_thread_ns();
+    for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
+        const struct client *c = conn->peer == NULL ? NULL : client_of(conn->peer);
+
+        next = conn->next;
+        if (c != NULL && end_user_unless_shared(conn->peer) != NULL && !peer_is_closing(&c->peer)) {
+            if (live_backlog_bytes(c) * weight_of(conn) > bytes_max)
+                evict_connection(end->pressure, conn);
+        } else if (conn->peer == NULL && conn->ending->is_of_end_user &&
+                   conn->ending->unsent.outbox.pending > 0) {
+            /* Ended connections no longer know their users, so all of them count as one. */
+            ended_bytes += outbox_memory_bytes(&conn->ending->unsent.outbox, &shard->slices);
+            if (ended_bytes > bytes_max / broker_used_shard_count(shard->broker))
+                evict_connection(end->pressure, conn);
+        }
+    }
+    end->end_users_due_ns = next_search_ns(shard, begun_ns);
 }
 
 /* --- each turn --------------------------------------------------------------------------------- */
@@ -686,6 +740,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     measure(end, shard);
     log_pressure(end, shard);
     trim_if_underestimated(end, shard);
+    limit_end_user_backlogs(end, worker);
     evict_largest(end, worker);
     close_leaking_subscriber(end, shard);
     set_refill_allowance(end, shard);

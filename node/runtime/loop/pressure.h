@@ -9,6 +9,7 @@
  *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.
  *     wait     From 85 % (memory_budget.h), shard/pace.h slows down messages whose consumers all lag.
  *     evict    From 100 %, the node closes the connections that hold the most. A route first loses its queued messages.
+ *              An end user loses connections earlier, once its own backlog takes 1/8 of the budget.
  *
  * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
  * one batch makes (plan.h).
@@ -47,7 +48,8 @@ struct pressure_end {
     /* After a search without victims, the next one waits until this time, unless it is for smaller connections. */
     uint64_t search_due_ns;
     uint64_t searched_bytes_min;
-    struct victim *victims; /* the result of a search */
+    uint64_t end_users_due_ns; /* when their backlogs may be checked again */
+    struct victim *victims;    /* the result of a search */
     uint32_t victim_cap;
     unsigned base_percent; /* the base memory at the last search for a leaking subscriber */
     uint32_t socket_bytes; /* what the kernel may hold for a client; 0: it decides */

@@ -100,7 +100,7 @@ it("closes the 50 stalled connections of an end user, but no route and no backen
     const remote = await addRemoteNode(t, node);
     const publisher = await join(remote);
 
-    // When the memory is full, each connection of the end user accounts for about 1 MB.
+    // Each connection of the end user accounts for far less than the backend.
     while ((await connections()).find(({ name }) => name === "late").pending_bytes < 5 * MB)
         await say(publisher, pub("orders", 1000).repeat(500));
     await until(
@@ -129,4 +129,31 @@ it("closes an end user whose backlog begins with shared messages, and goes on wi
     await node.logs(/(memory.closed|peer.slow).*name="eve"/);
     assert.match(node.log, /memory.closed/);
     assert.ok(await say(backend));
+});
+
+it("closes an end user before its backlog fills the node, but not users that share a backlog", async (t) => {
+    const node = await startMember(t, `max_memory: 128mb, write_deadline: "10m"\n${USERS}`);
+    const stall = async (name) => (await join(node, { ...person(name), name }, "SUB feed 1\r\n")).pause();
+    const backend = await join(node);
+    const others = await Promise.all(times(40, (i) => stall(`u${i}`)));
+    const eve = await Promise.all(times(10, () => stall("eve")));
+    t.after(() => [...others, ...eve].forEach((socket) => socket.destroy()));
+    await say(backend, pub("feed", 100_000).repeat(100));
+    for (const socket of eve) socket.write(`SUB ${"x".repeat(3000)} denied\r\n`.repeat(1000));
+
+    await node.logs(/memory.closed.*name="eve"/);
+    assert.doesNotMatch(node.log, /memory.pressure|memory.closed(?!.*name="eve")/);
+});
+
+it("lets an end user fetch a large stored message slowly in many tabs", async (t) => {
+    const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m", last_value: [ feed ]\n${USERS}`);
+    await say(await join(node), `PUB feed 1000000\r\n${"end".padStart(MB)}\r\n`);
+    const tabs = await Promise.all(times(20, async () => (await join(node, person("bob"))).pause()));
+    t.after(() => tabs.forEach((socket) => socket.destroy()));
+    for (const tab of tabs) tab.write("SUB feed 1\r\n");
+    const isStalled = ({ pending_bytes }) => pending_bytes > 0;
+    await until(async () => (await node.page("connz")).connections.filter(isStalled).length === tabs.length);
+
+    for (const tab of tabs) await until(() => tab.resume().tail.includes("end"));
+    assert.doesNotMatch(node.log, /memory.closed/);
 });
