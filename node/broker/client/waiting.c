@@ -458,6 +458,11 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
 
     if (!batch_fits(what->form, m))
         return true; /* the caller has counted it */
+    /* A plan does not know which subscriptions wait for stored messages. If thousands do, their copies of one batch
+     * could exhaust the memory before the node evicts anybody. */
+    if (what->rule == NULL && shard->memory.waiting_bytes_max != 0 &&
+        shard->waiting_bytes > shard->memory.waiting_bytes_max)
+        return false;
     if (is_shared && what->payloads[at] == NULL)
         what->payloads[at] = is_whole ? batch_render_alone(what->form, m, &shard->blocks)
                                       : copy_to_block(shard, end - m->size - 2, m->size + 2);

@@ -11,6 +11,7 @@
 #include "node/broker/output/batch.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/slow_rules.h"
 
 #define RECEIVERS_COUNTED_MIN 32 /* for fewer, an input is too short to need the clock */
 #define COPIES_SEEN_BITS 65536
@@ -98,13 +99,19 @@ void plan_set_audiences(struct plan *p)
 }
 
 /* Returns how many copies of a message the shard may have to make. A message that waits under a rule is copied even if
- * its group shares a template. */
+ * its group shares a template. With `drop: oldest`, each member may keep a copy of the whole batch. */
 static uint32_t count_texts(const struct plan *p)
 {
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < p->group_count + p->unbatched_count; i++)
-        count += !p->groups[i].shares_template || p->groups[i].rule != NULL;
+    for (uint32_t i = 0; i < p->group_count + p->unbatched_count; i++) {
+        const struct plan_group *g = &p->groups[i];
+
+        if (g->rule != NULL && g->rule->action == SLOW_DROP_OLDEST)
+            count += g->member_count;
+        else
+            count += !g->shares_template || g->rule != NULL;
+    }
     for (uint32_t i = 0; i < p->queue_count; i++) {
         const struct plan_queue *q = &p->queues[i];
 

@@ -92,9 +92,10 @@ struct shard_memory {
     uint64_t limit_bytes;   /* max_memory; 0: none */
     uint64_t message_bytes; /* of pending messages; without a limit, only of those at this shard */
     uint64_t base_bytes;    /* all other memory that is in use */
-    bool has_backlog;       /* messages use 1/8 of the limit */
-    bool is_under_pressure; /* they have taken the node to 85 % of it */
-    bool is_full;           /* and beyond it */
+    uint64_t waiting_bytes_max; /* for <waiting_bytes>, until the next measurement; 0: none */
+    bool has_backlog;           /* messages use 1/8 of the limit */
+    bool is_under_pressure;     /* they have taken the node to 85 % of it */
+    bool is_full;               /* and beyond it */
 };
 
 struct shard {

@@ -266,6 +266,18 @@ static void report_bytes(const struct pressure_end *end, _Atomic uint64_t *repor
         atomic_store_explicit(reported, bytes, memory_order_release);
 }
 
+/* Returns the shard's part of the memory up to the hard limit. What the budget has left is divided by connections, and
+ * the rest equally. So even a full node has some, and eviction can choose the victims. */
+static uint64_t free_bytes_of(const struct pressure_end *end, const struct shard *shard,
+                              uint64_t used)
+{
+    uint64_t own = table_count(&shard->by_cid) + 1;
+    uint64_t all = max_of(atomic_load(&shard->broker->connections), own);
+
+    return (end->budget.bytes - min_of(used, end->budget.bytes)) / all * own +
+           end->budget.bytes / HARD_LIMIT_PART / broker_used_shard_count(shard->broker);
+}
+
 static void measure(struct pressure_end *end, struct shard *shard)
 {
     struct pressure *pressure = end->pressure;
@@ -288,6 +300,7 @@ static void measure(struct pressure_end *end, struct shard *shard)
         .limit_bytes = end->budget.bytes,
         .message_bytes = blocks,
         .base_bytes = used - min_of(used, messages),
+        .waiting_bytes_max = shard->waiting_bytes + free_bytes_of(end, shard, used),
         .has_backlog = blocks > end->budget.bytes / BACKLOG_PART,
         .is_under_pressure = memory_budget_is_under_pressure(&end->budget, messages)};
     shard->memory.is_full = shard->memory.is_under_pressure && used > end->budget.bytes;

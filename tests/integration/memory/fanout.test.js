@@ -149,6 +149,31 @@ it("keeps to its limit when short messages go to thousands of stalled MQTT subsc
     assert.ok(peakMib(node) < (4 / 3) * 48, `${peakMib(node)} MiB`);
 });
 
+// A message that waits behind a rule or behind stored values is copied for each subscriber, whatever its sid.
+async function burstWaitsWithinLimit(t, rules) {
+    const node = await startMember(t, `max_memory: 96mb\n${rules}\n${PATIENT}`);
+    const publisher = await join(node);
+    await say(publisher, times(1000, (i) => pub(`feed.${i}`, 1000)).join(""));
+    const readers = [];
+    t.after(() => readers.forEach((reader) => reader.resetAndDestroy()));
+    while (readers.length < 2000) readers.push((await join(node)).pause());
+    const before = (await node.page("varz")).subscriptions;
+    readers.forEach((reader) => reader.write("SUB feed.* 1\r\n"));
+    await until(async () => (await node.page("varz")).subscriptions === before + readers.length);
+
+    await say(publisher, pub("feed.0", 30).repeat(10_000));
+    await node.logs("memory.closed");
+    await node.page("connz");
+    t.diagnostic(`at most ${peakMib(node).toFixed(0)} MiB`);
+    assert.ok(peakMib(node) < (4 / 3) * 96, `${peakMib(node)} MiB`);
+}
+
+it("keeps to its limit when a burst waits for thousands of subscribers with a rule", (t) =>
+    burstWaitsWithinLimit(t, 'slow_subscribers: [ { subject: "feed.*", drop: oldest, max_pending: 4mb } ]'));
+
+it("keeps to its limit when a burst waits for thousands of subscribers that fetch last values", (t) =>
+    burstWaitsWithinLimit(t, 'last_value: [ "feed.*" ]'));
+
 // A node caches the receivers of each subject. For all of these subjects, that would take 50 MB in each shard.
 it("stays small while single messages with different subjects reach many sids", async (t) => {
     const node = await startMember(t, `max_memory: 32mb\n${PATIENT}`);
