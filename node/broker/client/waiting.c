@@ -449,7 +449,8 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     uint32_t payload_bytes = m->size - (what->form->headers ? 0 : m->header_len);
     struct shard *shard = q->state->sub->peer->shard;
     bool is_whole = what->form->shape == FORM_WHOLE;
-    bool is_shared = is_whole || m->size >= BATCH_SHARE_BYTES;
+    bool is_shared = is_whole || m->size >= (what->is_one_of_many ? BATCH_SHARE_BYTES_OF_MANY
+                                                                  : BATCH_SHARE_BYTES);
     uint32_t copied = is_shared ? 0 : payload_bytes + 2;
     uint32_t kept = what->form->shape == FORM_FRAMED && !is_shared ? payload_bytes : copied;
     size_t room = is_whole ? 0 : batch_line_room(what->form, m) + kept;
@@ -458,9 +459,9 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
 
     if (!batch_fits(what->form, m))
         return true; /* the caller has counted it */
-    /* A plan does not know which subscriptions wait for stored messages. If thousands do, their copies of one batch
-     * could exhaust the memory before the node evicts anybody. */
-    if (what->rule == NULL && shard->memory.waiting_bytes_max != 0 &&
+    /* If thousands of subscriptions wait, the copies of one turn could exhaust the memory before the node evicts
+     * anybody. */
+    if (shard->memory.waiting_bytes_max != 0 &&
         shard->waiting_bytes > shard->memory.waiting_bytes_max)
         return false;
     if (is_shared && what->payloads[at] == NULL)

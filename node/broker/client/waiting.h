@@ -118,7 +118,8 @@ struct waiting_messages {
      * can share them. The caller releases them after the last subscription. */
     struct block **payloads;
     uint32_t count;
-    size_t bytes; /* about as many as they need in the outbox */
+    size_t bytes;        /* about as many as they need in the outbox */
+    bool is_one_of_many; /* shorter payloads are shared too; the same for all users of <payloads> */
 };
 
 /* Whether the caller must now append the messages to the outbox; with `every`, only the last one. Otherwise it calls

@@ -359,14 +359,15 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
     struct delivery *d = shard->delivery;
     struct form form = {.headers = g->headers, .reply_cut = reply_cut(d, g->hides_replies)};
     struct selection passing = batch_select_all(&d->batch, &form);
-    struct waiting_messages what = {.rule = g->rule,
-                                    .subject = d->source.stored_subject.len > 0
-                                                   ? d->source.stored_subject
-                                                   : plan_subject_for(d->current.plan, g->name),
-                                    .form = &form,
-                                    .messages = d->batch.messages,
-                                    .payloads = payloads,
-                                    .count = count};
+    struct waiting_messages what = {
+        .rule = g->rule,
+        .subject = d->source.stored_subject.len > 0 ? d->source.stored_subject
+                                                    : plan_subject_for(d->current.plan, g->name),
+        .form = &form,
+        .messages = d->batch.messages,
+        .payloads = payloads,
+        .count = count,
+        .is_one_of_many = d->current.plan->member_count > BATCH_FEW_TEXTS};
     uint32_t reached = 0;
 
     if (!set_form(d, d->current.plan->members[g->member_at], g->name, &form)) {

@@ -105,6 +105,16 @@ it("delivers a burst to 1,200 history readers", (t) =>
         open: historyReader,
     }));
 
+it("delivers a burst to 300 slow readers whose messages wait under a rule", (t) =>
+    burstReachesAll(t, {
+        limitMib: 64,
+        rules: "slow_subscribers: [ { subject: feed, drop: oldest, max_pending: 4mb } ]",
+        count: 300,
+        bytesPerSec: 500_000,
+        messages: 400,
+        size: 3000,
+    }));
+
 it("delivers short messages to 8,000 sids", (t) =>
     burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
 
