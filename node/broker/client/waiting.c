@@ -591,8 +591,12 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting
         return false;
     pieces[0].data = memcpy(block->data + block->used, e->text + e->subject_len, e->len);
     block->used += e->len;
-    if (shared_bytes(e) > 0)
-        pieces[rendered.piece_count++] = shared_piece(c->peer.kind->format, e);
+    if (e->shared != NULL) {
+        struct piece rest = shared_piece(c->peer.kind->format, e);
+
+        if (rest.len > 0) /* MQTT gets nothing from a block that has only headers */
+            pieces[rendered.piece_count++] = rest;
+    }
     has_memory =
         (c->waiting->has_new_user && !client_may_receive(q->state->sub, subject)) ||
         subscriber_append(q->state->sub, &subject, &rendered,

@@ -100,6 +100,24 @@ Test(mqtt_messages, headers_that_would_be_invalid_properties_are_left_out)
     EXPECT_PACKETS(p, "\x30\x09\0\1t\4\3\0\1xm");
 }
 
+Test(mqtt_messages, message_with_long_headers_and_no_payload_can_wait_under_a_rule)
+{
+    const char *headers = text_of("NATS/1.0\r\nA: %05000d\r\n\r\n", 1);
+    struct client *service;
+    struct peer *p;
+
+    configure("slow_subscribers: [ { keep: latest, every: 1s } ]");
+    service = open_service();
+    p = open_device(false, "t");
+    for (int i = 0; i < 2; i++) {
+        say(service,
+            text_of("HPUB t %zu %zu\r\n%s\r\n", strlen(headers), strlen(headers), headers));
+        pass(1.1 * i);
+        EXPECT_PACKETS(p, "\x30\3\0\1t");
+    }
+    cr_expect_null(p->outbox.first);
+}
+
 Test(mqtt_messages, properties_count_for_the_largest_packet_of_a_subscriber)
 {
     struct peer *p = open_silent();
