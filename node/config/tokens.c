@@ -29,6 +29,7 @@ struct token_user {
     struct end_user *end_user; /* NULL: it has not entered yet */
     uint32_t subscriptions;    /* this connection's part of end_user->usage.subscriptions */
     uint32_t duplicates;       /* likewise */
+    uint64_t backlog_bytes;    /* likewise */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
     int64_t issued_s;                  /* the claim "iat"; -1: none */
@@ -156,6 +157,16 @@ enum status tokens_enter(const struct user *user, const struct user *replaced, b
     return STATUS_OK;
 }
 
+const struct end_user_usage *tokens_single_end_user(const struct user *user)
+{
+    int32_t max;
+
+    if (user == NULL || !user->is_end_user || user->usage == NULL)
+        return NULL;
+    max = limit_for(user, tokens_issuer_of(user)->limits.connections, END_USER_CONNECTIONS);
+    return max >= 0 && max <= END_USER_CONNECTIONS ? user->usage : NULL;
+}
+
 bool tokens_may_delay_will(const struct user *user)
 {
     uint32_t max;
@@ -177,6 +188,15 @@ void tokens_count_subscriptions(const struct user *user, uint32_t count)
     t->subscriptions = count;
     if (t->duplicates > count)
         set_duplicates(t, count);
+}
+
+uint64_t tokens_count_backlog(const struct user *user, uint64_t bytes)
+{
+    struct token_user *t = token_user_of(user);
+    uint64_t change = bytes - t->backlog_bytes;
+
+    t->backlog_bytes = bytes;
+    return user->usage == NULL ? 0 : atomic_fetch_add(&user->usage->backlog_bytes, change) + change;
 }
 
 bool tokens_admit_duplicates(const struct user *user, uint32_t count)
@@ -208,6 +228,7 @@ static void free_user(struct user_owner *owner)
     struct token_user *t = (struct token_user *)owner;
 
     tokens_count_subscriptions(&t->user, 0);
+    tokens_count_backlog(&t->user, 0);
     if (t->end_user != NULL)
         atomic_fetch_sub(&t->end_user->usage.connections, 1);
     user_unref(&t->issuer->user);

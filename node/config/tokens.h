@@ -107,6 +107,10 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
 enum status tokens_enter(const struct user *user, const struct user *replaced, bool takes_over,
                          uint64_t now_ns);
 
+/* Returns the usage of <user>, which may be NULL, if its name stands for one end user. NULL for a backend, and if its
+ * issuer allows more than END_USER_CONNECTIONS, so that many visitors may share a name. */
+const struct end_user_usage *tokens_single_end_user(const struct user *user);
+
 /* Whether <user>, which may be NULL, may leave another delayed MQTT will. All wills can fall due at once, so an end
  * user may have as many as connections, or END_USER_CONNECTIONS if that is more. */
 bool tokens_may_delay_will(const struct user *user);
@@ -114,6 +118,10 @@ bool tokens_may_delay_will(const struct user *user);
 /* Notes that the connection of <user> now has <count> subscriptions. Call it on that connection's thread. Ignores NULL,
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);
+
+/* Likewise for the memory of the connection's backlog, but <user> must have a token. Returns the sum of what all
+ * connections of that user have noted last. */
+uint64_t tokens_count_backlog(const struct user *user, uint64_t bytes);
 
 /* Whether the connection of an end user may add a subscription that duplicates <count> of its others. Each duplicate
  * adds work to a publisher's messages, so the highest counts of the user's connections may add up to a tenth of

@@ -55,8 +55,9 @@ struct end_user_usage {
     _Atomic uint32_t connections; /* grows only in tokens_enter() */
     _Atomic uint32_t held; /* those of them that have ended, and only wait to publish a will */
     _Atomic uint32_t subscriptions;
-    _Atomic uint32_t duplicates; /* see tokens_admit_duplicates() */
-    struct token_bucket cpu;     /* these three: see node/broker/login/end_user_limits.h */
+    _Atomic uint32_t duplicates;    /* see tokens_admit_duplicates() */
+    _Atomic uint64_t backlog_bytes; /* see tokens_count_backlog() */
+    struct token_bucket cpu;        /* these three: see node/broker/login/end_user_limits.h */
     struct token_bucket deliveries;
     struct token_bucket messages;
 };

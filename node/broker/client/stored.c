@@ -28,6 +28,7 @@
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
+#include "node/config/tokens.h"
 
 #include <stdio.h>
 
@@ -49,13 +50,13 @@ uint64_t stored_queue_due_ns(const struct shard *shard)
 }
 
 /* Returns how long the client has to wait because its own end user has an overcommitted chunk. */
-static uint64_t own_overcommit_wait_ns(struct client *c)
+static uint64_t own_overcommit_wait_ns(const struct client *c)
 {
     const struct shard *shard = c->peer.shard;
     const struct overcommit *own = &shard->refills.of_user;
 
     if (shard->now_ns >= own->due_ns || shard->refills.bytes < shard->refills.bytes_max ||
-        own->user != end_user_unless_shared(&c->peer))
+        own->user != tokens_single_end_user(c->login.user))
         return 0;
     return own->due_ns - shard->now_ns;
 }
@@ -64,7 +65,7 @@ static uint64_t own_overcommit_wait_ns(struct client *c)
 static void overcommit(struct client *c, size_t bytes)
 {
     struct refill_allowance *refills = &c->waiting->shard->refills;
-    const struct end_user_usage *user = end_user_unless_shared(&c->peer);
+    const struct end_user_usage *user = tokens_single_end_user(c->login.user);
     uint64_t now_ns = c->waiting->shard->now_ns;
     bool is_own =
         user != NULL && (now_ns >= refills->of_user.due_ns || refills->of_user.user == user);

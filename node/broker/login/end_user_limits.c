@@ -17,17 +17,6 @@ static struct end_user_usage *usage_of(struct peer *p)
     return user == NULL ? NULL : user->usage;
 }
 
-const struct end_user_usage *end_user_unless_shared(struct peer *p)
-{
-    const struct end_user_usage *usage = usage_of(p);
-
-    /* Connections that only hold a will do not count, or any MQTT user could pass for a shared name. */
-    if (usage == NULL ||
-        atomic_load(&usage->connections) > END_USER_CONNECTIONS + atomic_load(&usage->held))
-        return NULL;
-    return usage;
-}
-
 /* The tokens of the buckets are the nanoseconds that they take to refill. Returns those for work that would take
  * <refill_ns> at the rate of one user. Connections that have ended, and only hold a will, do not raise the rate. */
 static uint64_t tokens_for(const struct end_user_usage *usage, uint64_t refill_ns)

@@ -23,9 +23,6 @@
 /* Shorter waits are not worth a timer, so end_user_wait_ns() ignores them. */
 #define END_USER_WAIT_MIN_NS UINT64_C(4000000)
 
-/* Returns the end user of <p>; NULL for a backend, and for a name that more than END_USER_CONNECTIONS share. */
-const struct end_user_usage *end_user_unless_shared(struct peer *p);
-
 bool end_user_try_measuring(struct peer *p); /* for the next function */
 
 /* Begins to measure the thread's CPU time, if <p> is an end user or may become one by logging in. Returns false if it

@@ -10,7 +10,6 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/leafnode/leaf.h"
-#include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/config/auth.h"
@@ -674,9 +673,9 @@ static uint64_t live_backlog_bytes(const struct client *c)
     return bytes + (c->waiting == NULL ? 0 : waiting_memory_bytes(c));
 }
 
-/* Limits the backlog of each end user to 1/BACKLOG_PART of the budget, which its connections share equally. Evicting it
- * only from a full node would be too late: small messages leave holes between long-lived data, which large ones cannot
- * use, so the node would stay full and evict others too. */
+/* If an end user's backlog exceeds 1/BACKLOG_PART of the budget, closes its connections that hold more than an equal
+ * share of that. Evicting them only from a full node would be too late: small messages leave holes between long-lived
+ * data, which large ones cannot use, so the node would stay full and evict others too. */
 static void limit_end_user_backlogs(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
@@ -692,8 +691,12 @@ static void limit_end_user_backlogs(struct pressure_end *end, struct worker *wor
         const struct client *c = conn->peer == NULL ? NULL : client_of(conn->peer);
 
         next = conn->next;
-        if (c != NULL && end_user_unless_shared(conn->peer) != NULL && !peer_is_closing(&c->peer)) {
-            if (live_backlog_bytes(c) * weight_of(conn) > bytes_max)
+        if (c != NULL && tokens_single_end_user(c->login.user) != NULL &&
+            !peer_is_closing(&c->peer)) {
+            uint64_t bytes = live_backlog_bytes(c);
+
+            if (tokens_count_backlog(c->login.user, bytes) > bytes_max &&
+                bytes * weight_of(conn) > bytes_max)
                 evict_connection(end->pressure, conn);
         } else if (conn->peer == NULL && conn->ending->is_of_end_user &&
                    conn->ending->unsent.outbox.pending > 0) {
