@@ -605,6 +605,23 @@ static bool is_still_full(struct pressure_end *end, struct shard *shard)
     return excess_bytes(end) > 0;
 }
 
+static void trim_now(struct pressure_end *end, struct shard *shard)
+{
+    malloc_trim(0);
+    pressure_end_trim(end);
+    measure(end, shard);
+}
+
+/* Whether another connection must be evicted. If few messages are left, the node may be full only of the holes that
+ * earlier backlogs have left. So it first returns those to the system, instead of going on to healthy clients. */
+static bool needs_victim(struct pressure_end *end, struct shard *shard)
+{
+    if (is_still_full(end, shard) && !shard->memory.has_backlog &&
+        pressure_begin_trim(end, shard->now_ns))
+        trim_now(end, shard);
+    return excess_bytes(end) > 0;
+}
+
 /* Above the budget, evicts the connections that hold the most, until the rest fits. It measures after each of them,
  * because output that several connections share is only freed with the last one. */
 static void evict_largest(struct pressure_end *end, struct worker *worker)
@@ -629,11 +646,11 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
         end->searched_bytes_min = bytes_min;
         return;
     }
-    do
+    while (evicted < count && needs_victim(end, shard))
         evict_connection(end->pressure, end->victims[evicted++].conn);
-    while (is_still_full(end, shard) && evicted < count);
-    log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
-                    (unsigned long long)used, (unsigned long long)end->budget.bytes);
+    if (evicted > 0)
+        log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
+                        (unsigned long long)used, (unsigned long long)end->budget.bytes);
 }
 
 /* The memory of an earlier burst counts as free until the next trim, although something else may be using it by now.
@@ -647,9 +664,7 @@ static void trim_if_underestimated(struct pressure_end *end, struct shard *shard
     if (resident <= hard_limit_bytes(end) ||
         resident <= pressure_used_bytes(pressure) + end->budget.bytes / UNCOUNTED_PART_MAX)
         return;
-    malloc_trim(0);
-    pressure_end_trim(end);
-    measure(end, shard);
+    trim_now(end, shard);
 }
 
 void pressure_end_fini(struct pressure_end *end)
