@@ -34,7 +34,8 @@ struct mqtt_client {
     uint32_t ranks_given;   /* numbers its subscriptions: see rank_of() in mqtt_subscribe.c */
     struct mqtt_subscribing *subscribing; /* an unfinished (UN)SUBSCRIBE, or NULL */
     uint32_t packet_bytes_max; /* the largest packet that it accepts; UINT32_MAX: no limit */
-    bool is_bridge;            /* its filters have "no local" and "retain as published" */
+    bool knows_id;  /* it has chosen its client id, or learns the assigned one by MQTT 5 */
+    bool is_bridge; /* its filters have "no local" and "retain as published" */
     /* Of a PUBLISH that is too large: the bytes that are still to come, and what its acknowledgement needs. */
     uint32_t skipped_bytes;
     uint16_t skipped_id;

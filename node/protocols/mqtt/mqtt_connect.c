@@ -78,6 +78,7 @@ static void begin_login(struct mqtt_client *m, const struct mqtt_connect *connec
     char id[ASSIGNED_ID_SIZE];
 
     m->stage = MQTT_LOGS_IN;
+    m->knows_id = connect->client_id.len > 0 || m->is_v5;
     m->is_bridge = connect->is_bridge;
     m->keep_alive_s = connect->keep_alive_s;
     m->packet_bytes_max = connect->packet_bytes_max;
@@ -116,10 +117,9 @@ static void accept_connect(struct mqtt_client *m, const struct mqtt_connect *con
 {
     struct bytes id = bytes_of_str(session_view(m->client).name);
 
-    /* Only MQTT 5 tells a client its assigned id, so that it can come back with it. */
-    if ((connect->client_id.len > 0 || m->is_v5) &&
-        !client_ids_claim(m->client, &m->claim, id,
-                          mqtt_input_age_ns(client_view(m->client).shard))) {
+    /* A client can come back only with an id that it knows. */
+    if (m->knows_id && !client_ids_claim(m->client, &m->claim, id,
+                                         mqtt_input_age_ns(client_view(m->client).shard))) {
         mqtt_drop_will(m);
         client_close(m->client, STATUS_OUT_OF_MEMORY);
         return;

@@ -7,7 +7,7 @@ const crypto = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const mqtt = require("../../support/js/mqtt.js");
-const { clusterBlock, newFolder, startServer, until } = require("../../support/harness");
+const { clusterBlock, newFolder, startMember, startServer, until } = require("../../support/harness");
 
 const SECRET = "a secret of at least thirty-two bytes";
 const folder = newFolder();
@@ -143,4 +143,15 @@ it("does not count the delayed wills of an end user as connections", async () =>
         device.disconnect(4);
         await device.closed();
     }
+});
+
+it("does not let an end user exceed its connections by guessing an assigned id", async (t) => {
+    const issuer = `secret_file: "${path.join(folder, "secret")}"
+        limits { max_connections: 2 }, permissions { publish: a }`;
+    const node = await startMember(t, `authorization { timeout: 45, tokens: [ { ${issuer} } ] }`);
+    const login = { user: "eve", password: tokenOf("eve"), level: 4 };
+    await join(node, "", login);
+    const { server_id: serverId, connections } = await node.page("connz");
+    await join(node, `${serverId.slice(0, 22)}-${connections[0].cid + 2}`, login);
+    await assert.rejects(join(node, "", login));
 });
