@@ -157,3 +157,16 @@ it("lets an end user fetch a large stored message slowly in many tabs", async (t
     for (const tab of tabs) await until(() => tab.resume().tail.includes("end"));
     assert.doesNotMatch(node.log, /memory.closed/);
 });
+
+it("lets one tab of an end user have a backlog that its idle tabs leave room for", async (t) => {
+    const node = await startMember(t, `max_memory: 64mb, write_deadline: "10m"\n${USERS}`);
+    const late = (await join(node, BACKEND, "SUB orders 1\r\n")).pause();
+    const tab = (await join(node, person("bob"), "SUB feed 1\r\n")).pause();
+    const idle = await Promise.all(times(10, () => join(node, person("bob"))));
+    t.after(() => [late, tab, ...idle].forEach((socket) => socket.destroy()));
+    await say(await join(node), `${pub("feed", MB).repeat(3)}${pub("orders", MB).repeat(12)}PUB feed 3\r\nend\r\n`);
+
+    tab.resume();
+    await until(() => tab.tail.includes("end") || tab.destroyed);
+    assert.doesNotMatch(node.log, /memory.closed/);
+});
