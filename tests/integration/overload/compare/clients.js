@@ -125,6 +125,11 @@ class Group {
 
     drain() {}
 
+    // With <rooms>, the group's subject has one more token, which always has the same length.
+    subjectOf(i) {
+        return this.rooms ? `${this.subject}.${1000 + (i % this.rooms)}` : this.subject;
+    }
+
     status() {
         const { sent, isBusy, connections } = this;
         return {
@@ -143,11 +148,11 @@ class Publishers extends Group {
     }
 
     async work() {
-        const frame = pub(this.subject, this.messageBytes);
+        const frame = pub(this.subjectOf(0), this.messageBytes);
         const messagesPerMs = (this.bytesPerSec ?? Infinity) / this.count / this.messageBytes / 1000;
         const messagesEach = Math.ceil((this.bytes ?? Infinity) / this.count / this.messageBytes);
         const perWrite = this.confirmsEach ? 1 : Math.ceil(Math.min(WRITE_BYTES / frame.length, 10 * messagesPerMs));
-        const batch = repeat(frame, perWrite);
+        const batch = Buffer.concat(times(perWrite, (i) => pub(this.subjectOf(i), this.messageBytes)));
         const begin = now();
         await Promise.all(
             this.connections.map(async (connection) => {
@@ -173,12 +178,13 @@ class Subscribers extends Group {
 
     async connect() {
         const sid = (i) => (this.hasOwnSid ? 10_000 + i : 1); // all have the same length
-        const frameBytes = `MSG ${this.subject} ${sid(0)} ${this.messageBytes}\r\n`.length + this.messageBytes + 2;
+        const frameBytes = `MSG ${this.subjectOf(0)} ${sid(0)} ${this.messageBytes}\r\n`.length + this.messageBytes + 2;
         this.connections = times(this.count, () => {
             if (this.bytesPerSec) return this.#connectSlowly(frameBytes);
             return new Connection(this.address, { frameBytes });
         });
-        const sub = (i) => `SUB ${this.subject} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
+        const pattern = (i) => (this.rooms && !this.isStalled ? `${this.subject}.*` : this.subjectOf(i));
+        const sub = (i) => `SUB ${pattern(i)} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
         await Promise.all(this.connections.map((connection, i) => connection.flush(sub(i))));
     }
 

@@ -29,6 +29,7 @@ const stalled = (node, count = 1) => ({ node, count, isStalled: true });
 const bystander = (requester, node) => ({ requester, node });
 const emitter = (requester, node, eventBytes, everyMs) => ({ requester, node, eventBytes, everyMs });
 const other = (group) => ({ ...group, subject: "other" });
+const inRooms = (group) => ({ ...group, rooms: 100 }); // a stalled subscriber is in one room, and the others in all
 const queued = (group) => ({ ...group, queue: "workers" });
 
 const cluster = (linkMbit = null) => ({ topology: "cluster", linkMbit });
@@ -93,6 +94,13 @@ const NAMED = {
         publishers: [burst(0, 60 * MB)],
         subscribers: [slow(0, 10 * MB, 10)],
         services: [bystander(0, 0)],
+    },
+    wildcard_beside_stalled_rooms: {
+        maxMemoryMib: 384,
+        messageBytes: 16,
+        seconds: 10,
+        publishers: [inRooms(burst(0, 160 * MB, 4))],
+        subscribers: [inRooms(fast(0, 5)), inRooms(stalled(0, 2000))],
     },
     queue_with_slow_member: {
         publishers: [burst(0, 300 * MB)],
