@@ -688,6 +688,13 @@ static uint64_t live_backlog_bytes(const struct client *c)
     return bytes + (c->waiting == NULL ? 0 : waiting_memory_bytes(c));
 }
 
+static void evict_end_user(const struct pressure_end *end, struct connection *conn)
+{
+    log_ratelimited(LOG_WARN, "memory.end_user_backlog", "limit=%llu",
+                    (unsigned long long)(end->budget.bytes / BACKLOG_PART));
+    evict_connection(end->pressure, conn);
+}
+
 /* If an end user's backlog exceeds 1/BACKLOG_PART of the budget, closes its connections that hold more than an equal
  * share of that. Evicting them only from a full node would be too late: small messages leave holes between long-lived
  * data, which large ones cannot use, so the node would stay full and evict others too. */
@@ -712,13 +719,13 @@ static void limit_end_user_backlogs(struct pressure_end *end, struct worker *wor
 
             if (tokens_count_backlog(c->login.user, bytes) > bytes_max &&
                 bytes * weight_of(conn) > bytes_max)
-                evict_connection(end->pressure, conn);
+                evict_end_user(end, conn);
         } else if (conn->peer == NULL && conn->ending->is_of_end_user &&
                    conn->ending->unsent.outbox.pending > 0) {
             /* Ended connections no longer know their users, so all of them count as one. */
             ended_bytes += outbox_memory_bytes(&conn->ending->unsent.outbox, &shard->slices);
             if (ended_bytes > bytes_max / broker_used_shard_count(shard->broker))
-                evict_connection(end->pressure, conn);
+                evict_end_user(end, conn);
         }
     }
     end->end_users_due_ns = next_search_ns(shard, begun_ns);

@@ -287,7 +287,7 @@ it("closes nobody for a burst of 10 MB to end users who read late", async (t) =>
 
 // Checks that the node has evicted connections, and that this has cost <publisher> neither its connection nor a pause.
 async function assertEvictedWithoutPause(node, publisher) {
-    await node.logs("memory.evicted");
+    await node.logs("memory.end_user_backlog");
     assert.match(await say(publisher), /PONG/);
     assert.equal((await node.page("varz")).stalled_clients, 0);
 }
@@ -331,7 +331,7 @@ for (const [name, rule] of Object.entries({
 }
 
 it(
-    "drops the output of the ended connections of an end user at the memory limit",
+    "drops the output of the ended connections of an end user at the limit for its backlog",
     { skip: Boolean(process.env.NATTER_SANITIZED) },
     async (t) => {
         const node = await startMember(t, `write_deadline: "10m", max_memory: 100mb\n${guideConfig()}`);
