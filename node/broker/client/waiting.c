@@ -1,6 +1,7 @@
 #include "node/broker/client/waiting.h"
 
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/subscriber.h"
@@ -11,8 +12,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* Estimated memory of malloc() and the table of subjects for each message. */
+/* Estimated memory of a slab's header, malloc() and the table of subjects. */
 #define OVERHEAD_BYTES 32
+
+#define SLAB_BYTES_MAX ((size_t)64 << 10) /* unless it has only one entry */
 
 /* A message that was sent keeps at most this much room for the next one of its subject. */
 #define SPARE_BYTES_MAX 1024
@@ -20,11 +23,20 @@
 /* More messages do not fit into the last chunk for a closing client. Entries without a message count, too. */
 #define LAST_ENTRIES_MAX (WAITING_PASS_BYTES / (sizeof "MSG a 1 0\r\n\r\n" - 1))
 
+/* One allocation with consecutive entries of a queue. It is freed with the last of them. */
+struct entry_slab {
+    uint32_t entry_count;
+    uint32_t room_bytes; /* at the end of <data> */
+    size_t capacity;
+    char data[];
+};
+
 /* A message as the client will receive it. With `every`, the entry stays after its message was sent: it then times the
  * interval, and takes the next message of its subject. */
 struct waiting_entry {
     struct waiting_entry *older;
     struct waiting_entry *newer;
+    struct entry_slab *slab;
     struct block *shared; /* has the rest of the message: see shared_piece(); or NULL */
     uint64_t due_ns;      /* it is delayed until then; 0: it is ready */
     uint32_t len;         /* of the message in <text> */
@@ -54,7 +66,8 @@ struct waiting_queue {
     uint64_t every_ns;
     size_t bytes_max;
     size_t bytes;
-    size_t own_bytes;       /* the part of <bytes> that is not in blocks */
+    size_t shared_bytes;    /* the part of <bytes> that is in blocks */
+    size_t slab_bytes;      /* memory of its slabs, including their unused room */
     uint32_t message_count; /* entries that have one */
     struct entries ready;
     struct entries delayed;
@@ -271,18 +284,20 @@ static void count_bytes(struct waiting_queue *q, size_t before, size_t after)
     w->held_bytes += q->rule_id == 0 ? after - before : 0;
 }
 
-/* The same for entries without a shared payload. */
-static void count_entry_bytes(struct waiting_queue *q, size_t before, size_t after)
+static void count_slab_bytes(struct waiting_queue *q, size_t before, size_t after)
 {
-    count_bytes(q, before, after);
-    q->own_bytes += after - before;
+    q->slab_bytes += after - before;
     count_own_bytes(client_of_queue(q)->waiting, before, after);
 }
 
 /* Takes a reference to <shared>, which may be NULL. */
 static void set_shared(struct waiting_queue *q, struct waiting_entry *e, struct block *shared)
 {
-    count_bytes(q, shared_bytes(e), shared == NULL ? 0 : shared->capacity);
+    size_t bytes = shared == NULL ? 0 : shared->capacity;
+
+    count_bytes(q, shared_bytes(e), bytes);
+    q->shared_bytes += bytes - shared_bytes(e);
+    client_of_queue(q)->waiting->shared_bytes += bytes - shared_bytes(e);
     if (shared != NULL)
         block_ref(shared);
     if (e->shared != NULL)
@@ -300,15 +315,25 @@ static struct block *copy_to_block(struct shard *shard, const char *data, size_t
     return block;
 }
 
+/* Returns the memory that is freed: that of the slab, if this was its last entry. */
+static size_t free_entry(struct waiting_entry *e)
+{
+    size_t bytes = e->slab->capacity + OVERHEAD_BYTES;
+
+    if (--e->slab->entry_count > 0)
+        return 0;
+    free(e->slab);
+    return bytes;
+}
+
 static void free_discarded_entry(struct shard *shard)
 {
     struct waiting_entry *e = shard->discarded_entries;
 
     shard->discarded_entries = e->newer;
-    shard->waiting_bytes -= entry_bytes(e) - shared_bytes(e);
     if (e->shared != NULL)
         block_unref(e->shared);
-    free(e);
+    shard->waiting_bytes -= free_entry(e);
 }
 
 bool waiting_free_discarded(struct shard *shard, bool may_pause)
@@ -321,14 +346,34 @@ bool waiting_free_discarded(struct shard *shard, bool may_pause)
     return shard->discarded_entries == NULL;
 }
 
-static struct waiting_entry *allocate_entry(struct bytes subject, size_t cap, uint64_t due_ns)
+/* Returns an entry that is in no list yet, or NULL when out of memory.
+ *
+ * The slabs of a queue grow with it. If each entry were allocated alone, stored messages would end up between them, and
+ * keep the whole heap resident after the backlog has gone. Only a queue that keeps the latest messages needs a slab for
+ * each entry, because it frees them in any order. */
+static struct waiting_entry *allocate_entry(struct waiting_queue *q, struct bytes subject,
+                                            size_t cap, uint64_t due_ns)
 {
-    struct waiting_entry *e = malloc(sizeof *e + subject.len + cap);
+    const size_t mask = _Alignof(struct waiting_entry) - 1;
+    size_t bytes = (sizeof(struct waiting_entry) + subject.len + cap + mask) & ~mask;
+    struct waiting_entry *e = q->keeps_latest ? NULL : q->ready.newest;
+    struct entry_slab *slab = e == NULL ? NULL : e->slab;
 
-    if (e == NULL)
-        return NULL;
+    if (slab == NULL || slab->room_bytes < bytes) {
+        size_t count = slab == NULL ? 0 : min_of(q->slab_bytes / 4, SLAB_BYTES_MAX) / bytes;
+        size_t capacity = max_of(count, 1) * bytes;
+
+        slab = malloc(sizeof *slab + capacity);
+        if (slab == NULL)
+            return NULL;
+        *slab = (struct entry_slab){.room_bytes = (uint32_t)capacity, .capacity = capacity};
+        count_slab_bytes(q, 0, capacity + OVERHEAD_BYTES);
+    }
+    e = (struct waiting_entry *)(void *)(slab->data + slab->capacity - slab->room_bytes);
+    slab->room_bytes -= (uint32_t)bytes;
+    slab->entry_count++;
     *e = (struct waiting_entry){
-        .due_ns = due_ns, .cap = (uint32_t)cap, .subject_len = (uint32_t)subject.len};
+        .slab = slab, .due_ns = due_ns, .cap = (uint32_t)cap, .subject_len = (uint32_t)subject.len};
     memcpy(e->text, subject.data, subject.len);
     return e;
 }
@@ -338,17 +383,19 @@ static struct waiting_entry *add_entry(struct waiting_queue *q, struct bytes sub
                                        uint64_t due_ns)
 {
     struct shard *shard = client_of_queue(q)->waiting->shard;
-    struct waiting_entry *e = allocate_entry(subject, cap, due_ns);
+    struct waiting_entry *e = allocate_entry(q, subject, cap, due_ns);
 
     if (shard->discarded_entries !=
         NULL) /* so clients cannot discard them faster than they are freed */
         free_discarded_entry(shard);
-    if (e == NULL || (q->keeps_latest && !table_add(&q->by_subject, bytes_hash(subject), e))) {
-        free(e);
+    if (e == NULL)
+        return NULL;
+    if (q->keeps_latest && !table_add(&q->by_subject, bytes_hash(subject), e)) {
+        count_slab_bytes(q, free_entry(e), 0);
         return NULL;
     }
     QUEUE_ADD(list_of(q, e), e);
-    count_entry_bytes(q, 0, entry_bytes(e));
+    count_bytes(q, 0, entry_bytes(e));
     return e;
 }
 
@@ -357,7 +404,7 @@ static struct waiting_entry *replace_entry(struct waiting_queue *q, struct waiti
                                            size_t cap)
 {
     struct entries *list = list_of(q, old);
-    struct waiting_entry *e = allocate_entry(subject_of(old), cap, old->due_ns);
+    struct waiting_entry *e = allocate_entry(q, subject_of(old), cap, old->due_ns);
 
     if (e == NULL)
         return NULL;
@@ -368,8 +415,8 @@ static struct waiting_entry *replace_entry(struct waiting_queue *q, struct waiti
     table_replace(&q->by_subject, bytes_hash(subject_of(e)), old, e);
     q->message_count -= has_message(old);
     set_shared(q, old, NULL);
-    count_entry_bytes(q, entry_bytes(old), entry_bytes(e));
-    free(old);
+    count_bytes(q, entry_bytes(old), entry_bytes(e));
+    count_slab_bytes(q, free_entry(old), 0);
     return e;
 }
 
@@ -383,8 +430,8 @@ static void remove_entry(struct waiting_queue *q, struct waiting_entry *e)
         table_remove(&q->by_subject, bytes_hash(subject_of(e)), e);
     q->message_count -= has_message(e);
     set_shared(q, e, NULL);
-    count_entry_bytes(q, entry_bytes(e), 0);
-    free(e);
+    count_bytes(q, entry_bytes(e), 0);
+    count_slab_bytes(q, free_entry(e), 0);
 }
 
 /* Moves it to the end of the ready or the delayed ones. */
@@ -815,7 +862,8 @@ static void discard_queues(struct client *c, struct sub_state *state, enum loss 
             count_loss(c, reason, q->message_count, subscription_pattern(state->sub));
         discard_entries(w->shard, &q->ready);
         discard_entries(w->shard, &q->delayed);
-        w->own_bytes -= q->own_bytes; /* the shard counts them until they are freed */
+        w->own_bytes -= q->slab_bytes; /* the shard counts them until they are freed */
+        w->shared_bytes -= q->shared_bytes;
         count_bytes(q, q->bytes, 0);
         free_queue(w, q);
     }
@@ -918,7 +966,7 @@ void waiting_follow_client(struct client *c)
             timers_cancel(&w->shard->timers, &q->deadline.timer);
             is_set &= timers_set(&shard->timers, &q->deadline.timer,
                                  shard->now_ns); /* on_due() sets it again */
-            if (w->bytes == w->own_bytes)
+            if (w->shared_bytes == 0)
                 continue;
             is_set &= copy_shared(c, q, q->ready.oldest);
             is_set &= copy_shared(c, q, q->delayed.oldest);
@@ -948,8 +996,8 @@ size_t waiting_memory_bytes(const struct client *c)
 {
     const struct waiting *w = c->waiting;
     const struct sub_state *state;
-    size_t visits = w->bytes > w->own_bytes ? outbox_visits_max(w->shard->waiting_bytes) : 0;
-    size_t bytes = w->bytes;
+    size_t visits = w->shared_bytes > 0 ? outbox_visits_max(w->shard->waiting_bytes) : 0;
+    size_t bytes = w->own_bytes + w->shared_bytes;
 
     for (uint32_t at = 0; visits > 0 && (state = table_next(&w->subs, &at)) != NULL;) {
         for (const struct waiting_queue *q = state->queues; q != NULL; q = q->next) {

@@ -30,8 +30,7 @@
  * Limits     max_pending of the rule for each queue, and max_pending of the node for all queues of a client together.
  *            Beyond either, a queue with a rule drops its oldest messages. Without a rule, the client is closed as a
  *            slow consumer.
- * Cost       One allocation and a copy for a message that waits, unless it replaces another one. Nothing for other
- *            clients. */
+ * Cost       A copy and at most one allocation for a message that waits. Nothing for other clients. */
 #ifndef NATTER_NODE_BROKER_CLIENT_WAITING_H
 #define NATTER_NODE_BROKER_CLIENT_WAITING_H
 
@@ -76,9 +75,10 @@ struct waiting {
     struct waiting_queue *newest;
     struct shard *shard;               /* that has the timers and the blocks of the queues */
     struct subscription *unsubscribed; /* see waiting_flush(); NULL: none */
-    size_t bytes;                      /* memory for all queues and messages */
+    size_t bytes;                      /* size of all queues and messages, for the limits */
     size_t held_bytes;                 /* the part of that for messages without a rule */
-    size_t own_bytes;                  /* the part of <bytes> that is not in blocks */
+    size_t shared_bytes;               /* the part of <bytes> that is in blocks */
+    size_t own_bytes;                  /* allocated for the rest, including unused room */
     bool has_new_user;                 /* its permissions may deny messages that already wait */
     bool is_broken;                    /* the outbox ends with an incomplete message */
     uint64_t dropped;                  /* messages so far */

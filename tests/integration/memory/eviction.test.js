@@ -170,3 +170,22 @@ it("lets one tab of an end user have a backlog that its idle tabs leave room for
     await until(() => tab.tail.includes("end") || tab.destroyed);
     assert.doesNotMatch(node.log, /memory.closed/);
 });
+
+// --- the memory of a backlog that has gone
+
+it("returns the memory of waiting messages to the system, although the store has grown meanwhile", async (t) => {
+    const node = await startMember(
+        t,
+        `max_memory: 256mb, last_value: [ { subject: feed, history: 20000 } ]
+         slow_subscribers: [ { drop: oldest, max_pending: 8mb } ]`,
+    );
+    const resident = async () => (await node.page("varz")).mem;
+    const publisher = await join(node);
+    const stalled = await Promise.all(times(40, async () => (await join(node, {}, "SUB feed 1\r\n")).pause()));
+    const before = await resident();
+    for (let i = 0; i < 20_000; i++) await say(publisher, pub("feed", 50)); // a batch would be stored in one piece
+    assert.ok((await resident()) > before + 60 * MB);
+
+    for (const socket of stalled) socket.resetAndDestroy();
+    await until(async () => (await resident()) < before + 30 * MB, "the memory is returned", 60_000);
+});
