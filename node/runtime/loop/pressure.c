@@ -34,11 +34,9 @@
 #define UNREPORTED_BYTES_MAX (UINT64_C(256) << 10)
 #define UNREPORTED_SHARE 1024
 
-/* Eviction spares connections with less memory than this for messages and for other state. It does nothing if all
- * others together hold less than 1/16 of the budget, since the base memory has then filled the node. */
+/* Eviction spares connections with less memory than this for messages and for other state. */
 #define IDLE_MESSAGE_BYTES 1024
 #define IDLE_STATE_BYTES (16u << 10)
-#define RELEASABLE_PART_MIN 16
 #define EXCESS_STEPS 256 /* see victim_bytes_min() */
 
 /* The pause between two searches through all connections, as a multiple of the time that one takes. */
@@ -56,7 +54,7 @@
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
 
-#define BACKLOG_PART 8 /* see struct shard_memory, and limit_end_user_backlogs() */
+#define BACKLOG_PART 8 /* see struct shard_memory, list_victims() and limit_end_user_backlogs() */
 
 /* A subscriber with less memory for subscriptions never counts as leaking. */
 #define LARGE_SUBSCRIBER_BYTES ((uint64_t)1 << 20)
@@ -493,6 +491,7 @@ static uint64_t rank_of(const struct connection *conn, uint64_t bytes)
 
 struct victim {
     uint64_t rank;
+    uint64_t bytes;
     struct connection *conn;
 };
 
@@ -504,12 +503,19 @@ static int compare_victims(const void *a, const void *b)
     return (x->rank < y->rank) - (x->rank > y->rank);
 }
 
-/* Lists the connections of at least <rank_min> in end->victims, the largest first, and returns their number. */
+/* Lists the connections of at least <rank_min> in end->victims, the largest first, and returns their number.
+ *
+ * The list ends where the remaining connections hold less than this shard's part of 1/BACKLOG_PART of the budget. If
+ * the node is still full without the others, the cause is at another shard, in the base memory, or in the holes of the
+ * heap. Closing the readers of a single large message would cure none of these. */
 static uint32_t list_victims(struct pressure_end *end, const struct worker *worker,
                              uint64_t rank_min)
 {
+    uint64_t spared =
+        end->budget.bytes / BACKLOG_PART / broker_used_shard_count(worker->shard.broker);
     uint64_t releasable = 0;
     uint32_t count = 0;
+    uint32_t listed = 0;
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         uint64_t bytes = releasable_bytes(end, conn);
@@ -518,13 +524,14 @@ static uint32_t list_victims(struct pressure_end *end, const struct worker *work
         releasable += bytes;
         if (rank > 0 && rank >= rank_min &&
             array_grow(&end->victims, &end->victim_cap, count + 1, sizeof *end->victims))
-            end->victims[count++] = (struct victim){rank, conn};
+            end->victims[count++] = (struct victim){rank, bytes, conn};
     }
-    if (count == 0 ||
-        releasable < end->budget.bytes / RELEASABLE_PART_MIN / end->pressure->shard_count)
+    if (count == 0)
         return 0;
     qsort(end->victims, count, sizeof *end->victims, compare_victims);
-    return count;
+    while (listed < count && releasable >= spared)
+        releasable -= end->victims[listed++].bytes;
+    return listed;
 }
 
 static void subtract(_Atomic uint64_t *sum, uint64_t bytes)

@@ -64,3 +64,22 @@ it("closes readers that are behind, and not the publisher whose large message is
     await node.logs("memory.closed");
     assert.ok(await say(publisher, message.slice(-10)));
 });
+
+it("does not close the readers of one large message if the node is full without any backlog", async (t) => {
+    const node = await startMember(t, 'max_memory: 128mb, write_deadline: "10m"');
+    const named = async (name) => (await node.page("connz")).connections.filter((c) => c.name === name);
+    const subscriber = async (name) => (await join(node, { name }, `SUB ${name} 1\r\n`)).pause();
+    const subscriptions = (i) => times(1000, (sid) => `SUB idle.${i}.${sid} ${sid}\r\n`).join("");
+    const idle = await Promise.all(times(100, (i) => join(node, {}, subscriptions(i))));
+    const stalled = await subscriber("stalled");
+    const readers = await Promise.all(times(20, () => subscriber("reader")));
+    const publisher = await join(node);
+    t.after(() => [...idle, stalled, ...readers].forEach((socket) => socket.destroy()));
+    const { memory_used: base } = await condition(node);
+    while ((await named("stalled"))[0].pending_bytes < 12e6) await say(publisher, pub("stalled", 100_000));
+    await say(publisher, pub("reader", 1_000_000));
+    await node.reloadAndWait(`max_memory: ${base - 2e6}, write_deadline: "10m"`);
+
+    await node.logs(/memory.closed.*name="stalled"/);
+    for (const reader of readers) assert.ok(await say(reader.resume()), node.log);
+});
