@@ -20,8 +20,9 @@
 #define GROUP_ROUNDS 8
 
 /* Each busy shard has its own copy of a backlog, and messages on their way to all others. So by default the node uses
- * one shard for so much of its memory limit, even if the machine has more CPUs. */
-#define MEMORY_BYTES_PER_SHARD ((uint64_t)24 << 20)
+ * one shard for so much of its memory limit, even if the machine has more CPUs. Eviction leaves a shard an eighth of
+ * that, which must hold a few messages of 1 MiB in the formats of several protocols. */
+#define MEMORY_BYTES_PER_SHARD ((uint64_t)48 << 20)
 
 /* Connections with more pending or waiting output stay: it would be copied while all workers are stopped. */
 #define MOVE_PENDING_MAX ((size_t)256 << 10)

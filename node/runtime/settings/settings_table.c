@@ -201,7 +201,7 @@ static const struct option options_table[] = {
      .min = 0, .max = SHARDS_MAX, .default_label = "one per available CPU",
      .help = "Number of shards (threads that route messages). 0 means one per available CPU, but "
              "at most "
-             "one per 24 MiB of max_memory, and follows changes of a container's limits"},
+             "one per 48 MiB of max_memory, and follows changes of a container's limits"},
     {"no_polling", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_BOOL, FIELD(no_polling),
      .is_reloadable = true, .is_unstable = true,
      .help = "Disable busy polling. By default, a thread polls for the reply to a request for up "

@@ -192,7 +192,7 @@ it("uses fewer shards by default if its memory limit is small", async (t) => {
     const config = (node, limit = "1gb") => `max_memory: ${limit}`;
     const node = await startServer({ config, args: ["--shards", "0"], killAfter: t });
     if (/node.ready.* shards=1\b/.test(node.log)) return t.skip("this machine has only one CPU");
-    await node.reloadAndWait("32mb");
+    await node.reloadAndWait("48mb"); // the default in a container of 64 MiB
     await node.logs(/cpus.changed.* shards=1 /);
 });
 
