@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   podSelector:
     matchLabels:
@@ -66,7 +66,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   podSelector:
     matchLabels:
@@ -109,7 +109,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -143,11 +143,11 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-22134e2680
+  name: natter-access-8a66d45b45
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
@@ -159,12 +159,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-22134e2680
+  name: natter-node-8a66d45b45
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -192,12 +192,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-b39065063e
+  name: natter-lookupd-033960bec3
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -235,7 +235,7 @@ metadata:
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 data:
   cluster: "clusterName=natter,tls.cluster=off"
 ---
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -268,7 +268,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -287,7 +287,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -310,7 +310,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -330,7 +330,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   replicas: 2
   strategy:
@@ -384,7 +384,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-b39065063e}
+          configMap: {name: natter-lookupd-033960bec3}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -392,7 +392,7 @@ spec:
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/lookupd.conf]
-          image: natter:0.11.0
+          image: natter:1.0.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -432,7 +432,7 @@ spec:
             httpGet: {path: "/readyz?await_nodes", port: http}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:0.11.0
+          image: natter:1.0.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -465,7 +465,7 @@ metadata:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   replicas: 3
   strategy:
@@ -521,17 +521,17 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-22134e2680}
+          configMap: {name: natter-node-8a66d45b45}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-22134e2680}
+          secret: {secretName: natter-access-8a66d45b45}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
-          image: natter:0.11.0
+          image: natter:1.0.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:
@@ -576,7 +576,7 @@ spec:
             httpGet: {path: /readyz, port: monitoring}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:0.11.0
+          image: natter:1.0.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:
