@@ -16,7 +16,7 @@ enum { MIB = 1024 * 1024, NUMBERED = 50000, CROWD = 20 };
 #ifdef NATTER_COVERAGE
 #define IDLE_KIB_MAX 2500 /* with the counters */
 #else
-#define IDLE_KIB_MAX 1000 /* a node with two shards has 650 */
+#define IDLE_KIB_MAX 1300 /* a node with two shards has 1000, and 1700 with libcrypto */
 #endif
 
 TestSuite(tls, .fini = tls_node_stop, .timeout = 300);
