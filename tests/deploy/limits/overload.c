@@ -2,7 +2,7 @@
  *
  *     overload PORT SECONDS        the last line is "published_mib=N disconnected=N"
  *
- * Four kinds of traffic run at the same time: see <loads>. Each publisher also has one subscriber that keeps up, so
+ * Five kinds of traffic run at the same time: see <loads>. Each publisher also has one subscriber that keeps up, so
  * that the node does not slow down the publisher for the others. Disconnected clients connect again. At the end every
  * subscriber reads all that is left, so none is missing in the count. The exit status is 1 if the node does not
  * answer. */
@@ -42,6 +42,8 @@ static const struct load loads[] = {
     {"medium", 8192, 40, 100000, false},
     {"large", PAYLOAD_MAX, 10, 500000, false},
     {"many", 1024, 1000, 2000, true},
+    /* These backlogs fill the node. The others exist once, or mostly fit into the sockets. */
+    {"separate", 16384, 20, 100000, true},
 };
 
 enum { LOADS = sizeof loads / sizeof loads[0] };
