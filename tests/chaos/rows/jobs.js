@@ -143,10 +143,12 @@ class Queue {
     faultOf(job, owner) {
         const { number, error, worker, doneAt } = job;
         const example = `${error?.message ?? "204"} for number ${number}, which ${worker ? `${job.library} has` : "has not"} run,`;
-        // A failure does not explain the loss of a response that was written long after it.
+        // A failure does not explain the loss of a response that was written long after it. But a hung node can delay a
+        // job until its caller no longer waits for the response.
+        const isLate = doneAt > job.at + this.load.timeout;
         const fault = {
             example,
-            at: doneAt ?? job.at,
+            at: isLate ? job.at : (doneAt ?? job.at),
             isFinal: true,
             nodes: [...job.nodes, owner, job.workerNode ?? owner],
         };
