@@ -427,16 +427,18 @@ static void check_accounts_of_issuers(struct auth_reading *r)
     for (const struct token_issuer *issuer = auth->issuers; issuer != NULL; issuer = issuer->next) {
         const char *name = issuer->user.account;
 
-        if (!auth_has_account(auth, name) || auth_is_system_account(auth, name))
+        if (!auth_has_account(auth, name) || auth_is_system_account(auth, name)) {
             auth_report(r, issuer->user.place,
                         "tokens: account: expected one of accounts, other than the system account");
-        else if (issuer->is_revocable && auth_find_account(auth, name) != NULL)
+        } else if (issuer->is_revocable && auth_find_account(auth, name) != NULL) {
             auth_find_account(auth, name)->last_value.has_revocations = true;
+        }
         if (issuer->is_revocable && auth->of_nodes != NULL &&
-            !permissions_may_publish(auth->of_nodes, bytes_of_str(REVOCATION_PREFIX "name")))
+            !permissions_may_publish(auth->of_nodes, bytes_of_str(REVOCATION_PREFIX "name"))) {
             auth_report(r, issuer->user.place,
                         "tokens: revocable needs " REVOCATION_PREFIX
                         "* in cluster.permissions.import");
+        }
     }
 }
 

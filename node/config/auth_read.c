@@ -228,11 +228,12 @@ void auth_read_user_field(struct auth_reading *r, const struct conf_value *value
         user->confirms = read_confirms(r, value);
     else if (auth_is_key(value, "proxy_required"))
         auth_error_missing(r, value, PROXY_ADVICE);
-    else
+    else {
         auth_error_at_key(
             r, value,
             "user password nkey permissions allowed_connection_types limits slow_subscribers "
             "confirm_subscriptions");
+    }
 }
 
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password)
@@ -416,11 +417,12 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
             r->callout = is_false(value) ? NULL : value;
         else if (auth_is_key(value, "proxy_required"))
             auth_error_missing(r, value, PROXY_ADVICE);
-        else if (!auth_is_key(value, "limits")) /* see auth_read_global() */
+        else if (!auth_is_key(value, "limits")) { /* see auth_read_global() */
             auth_error_at_key(r, value,
                               "user password token timeout users tokens confirm_subscriptions "
                               "default_permissions "
                               "auth_callout limits");
+        }
     }
     apply_defaults(r, 0, &r->auth->sole);
 }
@@ -454,11 +456,12 @@ static void read_limits(struct auth_reading *r, const struct conf_value *block,
             auth_read_limit(r, value, &account->last_value.max_bytes);
         else if (auth_is_key(value, "max_last_value_age"))
             last_value_read_age(r, value, &account->last_value.max_age_ns);
-        else if (!rate_limit_is_key(value))
+        else if (!rate_limit_is_key(value)) {
             auth_error_at_key(
                 r, value,
                 "max_connections max_subscriptions max_payload max_leafnodes max_last_values "
                 "max_last_value_bytes max_last_value_age " RATE_LIMIT_KEYS);
+        }
     }
     account->rate_limit = rate_limit_read(r, block);
 }

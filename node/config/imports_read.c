@@ -161,10 +161,11 @@ static void read_export(struct reading *reading, const char *account, const stru
             export.allows_trace = auth_read_flag(reading->r, value);
         else if (auth_is_key(value, "latency"))
             auth_ignore(reading->r, value);
-        else if (!auth_is_key(value, "stream service"))
+        else if (!auth_is_key(value, "stream service")) {
             auth_error_at_key(
                 reading->r, value,
                 "stream service accounts response_type response_threshold allow_trace");
+        }
     }
     if (named == NULL) {
         auth_report(reading->r, map->place, "exports: expected a stream or a service");

@@ -80,10 +80,11 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                 auth_read_limit(r, value, &rule.max_bytes_per_end_user);
             else if (auth_is_key(value, "grace"))
                 read_grace(r, value, &rule.grace_ns);
-            else if (!auth_is_key(value, "subject"))
+            else if (!auth_is_key(value, "subject")) {
                 auth_error_at_key(r, value,
                                   "subject history presence grace max_age max_messages max_bytes "
                                   "max_bytes_per_end_user");
+            }
         }
     }
     if (subject == NULL) {

@@ -32,10 +32,11 @@ static void read_end_user_limits(struct auth_reading *r, const struct conf_value
             auth_read_limit(r, value, &issuer->limits.subject_bytes);
         else if (auth_is_key(value, "max_deliveries_per_second"))
             auth_read_limit(r, value, &issuer->limits.deliveries_per_second);
-        else if (!rate_limit_is_key(value))
+        else if (!rate_limit_is_key(value)) {
             auth_error_at_key(r, value,
                               "max_connections max_subscriptions max_payload max_subject "
                               "max_deliveries_per_second " RATE_LIMIT_KEYS);
+        }
         issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
     }
     issuer->user.rate_limit = rate_limit_read(r, block);
@@ -94,13 +95,14 @@ static void read_issuer_field(struct auth_reading *r, const struct conf_value *v
     else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
                                 "confirm_subscriptions"))
         auth_read_user_field(r, value, &issuer->user);
-    else if (!token_keys_is_key(value))
+    else if (!token_keys_is_key(value)) {
         auth_error_at_key(
             r, value,
             "issuer audience require name_claim account permissions permissions_claim backends "
             "sender_header check_only_at_login revocable limits allowed_connection_types "
             "slow_subscribers confirm_subscriptions secret_file key_file jwks_file jwks_url "
             "jwks_ca_file jwks_allow_http kubernetes");
+    }
 }
 
 static bool has_end_users(const struct token_issuer *issuer)
@@ -123,10 +125,11 @@ static void check_revocable(struct auth_reading *r, const struct token_issuer *i
         if (other->is_revocable != issuer->is_revocable && has_end_users(other) &&
             has_end_users(issuer) && text_equal(other->user.account, user->account) &&
             (other->issuer == NULL || issuer->issuer == NULL ||
-             text_equal(other->issuer, issuer->issuer)))
+             text_equal(other->issuer, issuer->issuer))) {
             auth_report(r, user->place,
                         "tokens: the end users of one issuer and account must all be revocable, or "
                         "none of them");
+        }
     }
 }
 

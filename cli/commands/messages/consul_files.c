@@ -326,11 +326,12 @@ static bool read_file(struct reader *r, bool is_hcl)
         return report_error("%s: expected a JSON object", r->path);
     if (!read_fields(r, document, file_fields, "", fields))
         return false;
-    if (json_is_true(json_object_get(json_object_get(document, "dns_config"), "only_passing")))
+    if (json_is_true(json_object_get(json_object_get(document, "dns_config"), "only_passing"))) {
         report_notice(
             "%s: warning: natter has no dns_config.only_passing, so DNS serves an instance "
             "whose script exits with 1; let such scripts exit with 2",
             r->path);
+    }
     services = join_members(fields, "service", "services");
     for (size_t i = 0; i < json_array_size(services); i++) {
         if (!add_service(r, json_array_get(services, i)))

@@ -77,11 +77,12 @@ static bool replace_services(struct pool *p, json_t *services)
         const char *id = json_object_iter_key(at);
 
         for (struct child *old = p->children; old != NULL && old->id != NULL; old++) {
-            if (strcmp(old->id, id) == 0)
+            if (strcmp(old->id, id) == 0) {
                 inherit(next, old,
                         json_equal(json_object_get(p->services, id), json_object_iter_value(at)));
-            else if (next->predecessor == 0 && is_renamed(p, old, services, id))
+            } else if (next->predecessor == 0 && is_renamed(p, old, services, id)) {
                 inherit(next, old, false);
+            }
         }
         next->id = id;
     }

@@ -234,7 +234,7 @@ bool login_is_revoked(const struct shard *shard, const struct user *user)
     struct bytes subject = tokens_revocation_subject(user);
     uint64_t revoked_ns;
 
-    if (subject.len == 0)
+    if (user == NULL || subject.len == 0)
         return false;
     revoked_ns = store_callbacks->revoked_ns(
         accounts_find(&shard->broker->accounts, bytes_of_str(user->account)), subject);

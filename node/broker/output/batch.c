@@ -403,11 +403,12 @@ static size_t omitted_bytes(const struct batch *batch, const struct form *form,
         const struct message *m = &batch->messages[at];
 
         /* A frame may have the reply and the headers in its head. */
-        if (form->shape == FORM_FRAMED)
+        if (form->shape == FORM_FRAMED) {
             bytes += head_bytes_max(form) + m->tail_len - write_frame_head(form, m, NULL) -
                      visible_payload(form, m).len;
-        else
+        } else {
             bytes += (form->headers ? 0 : m->header_len) + min_of(m->reply_len, form->reply_cut);
+        }
         at = next_selected(selection, at);
     }
     return bytes;

@@ -42,9 +42,11 @@ static struct block *slab_of(struct slice *s)
 __attribute__((noinline)) static struct slice *take_from_slab(const struct outbox *o,
                                                               struct slice_pool *pool)
 {
-    struct block *slab = o->last->slab_offset == 0 ? NULL : slab_of(o->last);
+    struct block *slab;
     struct slice *s;
 
+    assert(o->last != NULL);
+    slab = o->last->slab_offset == 0 ? NULL : slab_of(o->last);
     if (slab != NULL && slab->used < slab->capacity)
         block_ref(slab);
     else
@@ -373,7 +375,7 @@ void outbox_consume(struct outbox *o, struct slice_pool *slices, size_t n)
 void outbox_take_all(struct outbox *o, struct slice_pool *slices, char *out)
 {
     while (o->pending > 0) {
-        struct iovec next;
+        struct iovec next = {.iov_base = out};
 
         /* Short texts are gathered straight into their place. */
         outbox_gather(o, &next, 1, out, o->pending);

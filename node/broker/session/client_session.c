@@ -801,11 +801,12 @@ static struct ping_rules client_session_ping_rules(const struct peer *p)
     struct port_options port = client_protocol_options(c->port_kind, options);
 
     /* A proxy in front of a slow link reads in rare bursts. So only heartbeats tell whether the browser is alive. */
-    if (c->connect.heartbeats)
+    if (c->connect.heartbeats) {
         return (struct ping_rules){.interval_ns = HEARTBEAT_NS,
                                    .unanswered_max = 1,
                                    .needs_answer = true,
                                    .may_block = c->is_logged_in};
+    }
     return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
                                .is_left_to_tcp = client_protocol_is_module(c->port_kind),
                                .unanswered_max = options->ping_max};

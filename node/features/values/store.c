@@ -99,10 +99,11 @@ static void count_protected_bytes(struct store *store)
 {
     uint64_t bytes = 0;
 
-    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
         bytes += rule->is_retained || rule->is_revocation || rule_has_presence(rule)
                      ? rule->sets[MESSAGES].used.bytes
                      : 0;
+    }
     if (bytes != store->protected_bytes)
         store->node->protected_bytes += bytes - atomic_exchange(&store->protected_bytes, bytes);
 }
