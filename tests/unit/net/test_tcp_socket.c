@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <ev.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -29,7 +28,7 @@ Test(tcp_socket, has_the_options_for_an_event_loop)
 Test(tcp_socket, is_acknowledged_by_a_peer_that_does_not_read_but_not_across_a_partition)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    struct sock_fprog drop_all = {1, &(struct sock_filter)BPF_STMT(BPF_RET | BPF_K, 0)};
+    int ttl_min = 255; /* drops all packets; a socket filter can need privileges */
     socklen_t len = sizeof address;
     int listener = socket(AF_INET, SOCK_STREAM, 0);
     int fd = socket(AF_INET, SOCK_STREAM, 0);
@@ -41,7 +40,7 @@ Test(tcp_socket, is_acknowledged_by_a_peer_that_does_not_read_but_not_across_a_p
     peer = accept(listener, NULL, NULL);
     cr_assert_eq(write(fd, "PING", 4), 4);
     cr_expect(tcp_socket_is_acknowledged(fd));
-    cr_assert_eq(setsockopt(peer, SOL_SOCKET, SO_ATTACH_FILTER, &drop_all, sizeof drop_all), 0);
+    cr_assert_eq(setsockopt(peer, IPPROTO_IP, IP_MINTTL, &ttl_min, sizeof ttl_min), 0);
     cr_assert_eq(write(fd, "PING", 4), 4);
     for (int i = 0; i < 1000 && tcp_socket_is_acknowledged(fd); i++)
         poll(NULL, 0, 10);
