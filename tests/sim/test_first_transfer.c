@@ -16,11 +16,13 @@ enum { A, B, C, NODES };
 static struct sim *sim;
 static struct conf *conf;
 static struct auth *auth;
+static struct auth *auth_without_rules;
 
 static void end(void)
 {
     sim_free(sim);
     auth_free(auth);
+    auth_free(auth_without_rules);
     conf_free(conf);
 }
 
@@ -296,4 +298,32 @@ Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_anot
         text += strlen("p.new ");
         cr_assert_eq(strtoul(text, NULL, 10), i, "message %.4s came in place of %u", text, i);
     }
+}
+
+/* B's version vector still covers the values that the first reload has removed, and C lacks them when B asks it. */
+Test(first_transfer, reloaded_node_fetches_again_if_its_source_crashes_before_the_greeting)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+    publish(0); /* A's next HAVE confirms the transfer */
+    sim_run_seconds(sim, 3);
+    auth_without_rules = auth_build(&(struct auth_sources){0}, &(struct auth_listener){0});
+    sim_node_reload(&sim->nodes[B], auth_without_rules);
+    sim_run_seconds(sim, 1);
+    sim_cut_one_way(sim, NODE_A, NODE_B | NODE_C);
+    sim_node_reload(&sim->nodes[B], auth);
+    start(C);
+    sim_client_sayf(sim_client_of(sim, NODE_C), "PUB p.0 1\r\nx\r\n");
+    sim_run_seconds(sim, 2);
+    cr_assert_eq(count_values(B), 1);
+
+    sim_heal(sim);
+    sim_cut_one_way(sim, NODE_A, NODE_B);
+    for (unsigned i = 0; i < 300 && count_values(C) < VALUES; i++)
+        sim_run_seconds(sim, 0.01);
+    cr_assert_eq(count_values(C), VALUES);
+    sim_node_crash(&sim->nodes[A]);
+    sim_run_seconds(sim, 30);
+    cr_assert_eq(count_values(B), VALUES, "it has %d values", (int)count_values(B));
 }

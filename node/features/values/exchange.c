@@ -630,10 +630,12 @@ void exchange_free_all(struct store *store)
 }
 
 /* Frees the exchange of a closed link. The partner's last messages may have reached only some nodes,
- * so this node announces what it has. The other nodes take over an unfinished transfer. */
+ * so this node announces what it has. The other nodes take over a transfer that is unfinished, or
+ * that still awaited the greeting after a change of rules. */
 static void close_exchange(struct exchange *x)
 {
-    bool is_unfinished = x->must_ask || x->is_asked || x->may_lack_values;
+    bool is_unfinished = x->must_ask || x->is_asked || x->may_lack_values ||
+                         (x->wants_everything && !x->has_greeting);
     struct shard *home = x->partner->home;
     struct store *store = x->store;
 
