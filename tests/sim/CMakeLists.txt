@@ -44,6 +44,9 @@ endforeach()
 # The stores exceed the node's limit until the home shard's next turn.
 natter_add_test(sim/last_values_late_eviction LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 460194154465)
+# A transfer ends just before the check, and a reader's shard has not had its turn yet.
+natter_add_test(sim/last_values_late_delivery LABELS sim same_in_asan
+    COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 597785206052)
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 # A node that has just become ready must not take itself for hung, and keep its jobs.

@@ -16,6 +16,8 @@
 /* In virtual seconds. */
 #define HEAL_SECONDS 40.0
 #define AGREE_SECONDS 15.0
+/* When a transfer has ended, the other shards may still have to deliver its messages to their readers. */
+#define SHARD_TURN_SECONDS 0.01
 #define NEW_ID_SECONDS 7.0
 #define QUIET_SECONDS 120.0
 #define ROUTE_CLOSES_SECONDS 13.0
@@ -230,7 +232,7 @@ static void wait_until_agreed(struct run *run)
     }
     if (!is_tree(sim) && sim_coverage_flaw(sim) != NULL)
         sim_fail("%s", sim_coverage_flaw(sim));
-    if (!nodes_agree(sim))
+    if (sim_run_until(sim, nodes_agree, SHARD_TURN_SECONDS) < 0)
         sim_fail("%s", find_flaw(sim));
     if (took < 0)
         sim_fail("the nodes have not agreed within %.1f s", AGREE_SECONDS);
