@@ -54,16 +54,6 @@ void exchange_send_line(const struct exchange *x, struct buffer *line)
     buffer_fini(line);
 }
 
-/* Appends the progress of each sequence that has advanced since the change number <change>, apart from <except>. */
-static void write_progress(const struct store *store, uint64_t change, uint32_t except,
-                           struct buffer *out)
-{
-    for (uint32_t i = 0; i < store->sequences.count; i++) {
-        if (store->sequences.items[i].change > change && store->sequences.items[i].id != except)
-            progress_write(progress_of(&store->sequences.items[i]), out);
-    }
-}
-
 /* Writes HAVE, with the progress of the sequences that have advanced since the last HAVE to this partner. */
 static void write_have(struct exchange *x, const char *word, struct buffer *out)
 {
@@ -73,7 +63,10 @@ static void write_have(struct exchange *x, const char *word, struct buffer *out)
     if (store->rules_digest != 0) {
         buffer_printf(out, " %llu %u", (unsigned long long)store->rules_digest,
                       store->sequences.node_id);
-        write_progress(store, x->announced, 0, out);
+        for (uint32_t i = 0; i < store->sequences.count; i++) {
+            if (store->sequences.items[i].change > x->announced)
+                progress_write(progress_of(&store->sequences.items[i]), out);
+        }
     } else {
         buffer_put_str(out, " 0 0");
     }
@@ -99,6 +92,13 @@ static bool is_needed_source(const struct exchange *x)
     return is_ready_node(x) && rank_as_source(x) > x->store->supplied_rank;
 }
 
+/* Whether the next WANT asks for a sequence from its beginning. See close_exchange(). */
+static bool wants_whole_sequence(const struct exchange *x, uint32_t id)
+{
+    return (id & SEQUENCE_NODE_MASK) == x->lost_node_id &&
+           (!sequence_is_history(id) || x->wants_lost_history);
+}
+
 /* Writes WANT. A node answers with all of each sequence that the line leaves out. */
 static void write_want(struct exchange *x, struct buffer *out)
 {
@@ -115,11 +115,16 @@ static void write_want(struct exchange *x, struct buffer *out)
     exchange_begin_line(x, "WANT", out);
     buffer_printf(out, " %s %llu", x->wants_skipped ? "all" : "new",
                   omits_progress ? 0 : (unsigned long long)store->sequences.horizon_ns);
-    write_progress(store, omits_progress ? NEVER : 0, x->wanted_sequence_id, out);
+    for (uint32_t i = 0; i < store->sequences.count && !omits_progress; i++) {
+        const struct sequence *sequence = &store->sequences.items[i];
+
+        if (sequence->change > 0 && !wants_whole_sequence(x, sequence->id))
+            progress_write(progress_of(sequence), out);
+    }
     buffer_put_str(out, store->retains ? " retained" : "");
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
     x->wants_skipped = false;
-    x->wanted_sequence_id = 0;
+    x->lost_node_id = 0;
 }
 
 /* Forgets what was sent and asked. Both sides do so at a greeting. */
@@ -645,9 +650,12 @@ static void close_exchange(struct exchange *x)
     for (struct exchange *other = store->exchanges; other != NULL; other = other->next) {
         other->must_announce |= other->announced < store->change;
         other->wants_everything |= is_unfinished && x->wants_everything;
-        /* Values that the partner changed during its transfer may be missing without a hole, so fetch them all. */
-        if (is_unfinished)
-            other->wanted_sequence_id = x->node_id | SEQUENCE_VALUES;
+        /* Values that the partner changed during its transfer may be missing without a hole, so fetch them all.
+         * Histories can be large, so they are fetched again only if a subject lacks its last known message. */
+        if (is_unfinished) {
+            other->lost_node_id = x->node_id;
+            other->wants_lost_history = x->may_lack_history;
+        }
     }
     free_exchange(x);
     store_write_end(store, home);

@@ -77,14 +77,17 @@ struct exchange {
     struct transfer transfer;
 
     /* fetching from the partner */
-    struct holder *holder;       /* the holds that the partner has announced, or NULL */
-    bool must_ask;               /* WANT is due */
-    bool wants_everything;       /* ask for everything, even for what this node seems to have */
-    bool wants_skipped;          /* ask for the holes that this node has skipped, too */
-    uint32_t wanted_sequence_id; /* ask for this sequence from its beginning; 0: none */
+    struct holder *holder;   /* the holds that the partner has announced, or NULL */
+    bool must_ask;           /* WANT is due */
+    bool wants_everything;   /* ask for everything, even for what this node seems to have */
+    bool wants_skipped;      /* ask for the holes that this node has skipped, too */
+    uint32_t lost_node_id;   /* ask for all values that a lost node has published; 0: none */
+    bool wants_lost_history; /* and for all its history messages */
     /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the
      * transfer, and would not know it. */
     bool may_lack_values;
+    /* A transfer had a tombstone of a history message, but no later message of that subject. */
+    bool may_lack_history;
     bool is_asked;         /* WANT was sent, and DONE has yet to arrive */
     bool has_transferred;  /* its first transfer has ended */
     bool was_unready;      /* the partner was starting at the greeting or the last WANT */

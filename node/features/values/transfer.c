@@ -342,8 +342,11 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
 
     sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
     if (is_tombstone || is_obsolete(x, rule, a)) {
-        if (sequence_is_history(a->stamp.sequence_id))
-            tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
+        if (!sequence_is_history(a->stamp.sequence_id))
+            return false;
+        x->may_lack_history |=
+            is_tombstone && (s == NULL || s->value == NULL || s->value->time_ns < a->stamp.time_ns);
+        tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }
     store_add(store, rule, a);
