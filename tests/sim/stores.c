@@ -58,6 +58,18 @@ bool stores_are_at_rest(const struct sim_node *node)
     return true;
 }
 
+bool stores_are_refetching(const struct sim_node *node, unsigned account)
+{
+    const struct store *store = find_store(node, account);
+
+    for (const struct exchange *x = store == NULL ? NULL : store->exchanges; x != NULL;
+         x = x->next) {
+        if (x->wants_everything && (!x->has_greeting || x->must_ask || x->is_asked))
+            return true;
+    }
+    return false;
+}
+
 struct stores_figures stores_figures(const struct sim_node *node)
 {
     struct stores_figures f = {0};

@@ -47,6 +47,9 @@ uint32_t stores_value(const struct sim_node *node, unsigned account, const char 
 unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
                         uint32_t numbers[STORES_HISTORY_MAX]);
 
+/* Whether the node's rules have changed, and it has yet to fetch the messages of the new ones. */
+bool stores_are_refetching(const struct sim_node *node, unsigned account);
+
 /* Whether a message in the middle of the history was removed at its own node, which has then crashed with newer ones.
  * With history: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a
  * tombstone that gives its readers a gap. It never fetches 3, although another node may still have that. */
