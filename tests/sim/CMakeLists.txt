@@ -37,7 +37,7 @@ natter_add_test(sim/last_values LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
 # Rare cases: the messages of a node without rules are late or cross others, or a node ends while it sends.
 foreach(seed 493 655 1191 1543 1711 4735 11612733166 81809196017 93468366001 106624120046 296293750849 408211765978
-        478015287448 1041720403859 1066496064455)
+        140806094978 478015287448 1041720403859 1066496064455)
     natter_add_test(sim/last_values_${seed} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()

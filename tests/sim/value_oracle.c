@@ -379,6 +379,9 @@ static const char *subscriber_flaw(const struct value_subscriber *s)
         if (stored == 0 && subject->last != 0 &&
             (subject->may_be_dropped || is_copy_from_hub(s->client->socket.node, subject->last)))
             continue;
+        /* A message without a stamp is not stored, and the later ones were lost with their node. */
+        if (stored == 0 && seen != 0 && !has_version(seen) && !must_be_last(subject))
+            continue;
         if (subject->account == s->client->account && seen != stored)
             return sim_flaw("c%u has %u as the value of %s, but its node has %u", s->client->index,
                             seen, subject->name, stored);
