@@ -48,8 +48,10 @@ natter_add_test(sim/last_values_late_eviction LABELS sim
 natter_add_test(sim/last_values_late_delivery LABELS sim same_in_asan
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 597785206052)
 # A node trims a history during a transfer, and crashes before it has sent the newer messages.
-natter_add_test(sim/last_values_trimmed_history LABELS sim same_in_asan
-    COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 633195354548)
+foreach(seed 633195354548 938767726156)
+    natter_add_test(sim/last_values_trimmed_${seed} LABELS sim same_in_asan
+        COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
+endforeach()
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 # A node that has just become ready must not take itself for hung, and keep its jobs.

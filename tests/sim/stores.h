@@ -52,7 +52,7 @@ bool stores_are_refetching(const struct sim_node *node, unsigned account);
 
 /* Whether a message in the middle of the history was removed at its own node, which has then crashed with newer ones.
  * With history: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a
- * tombstone that gives its readers a gap. It never fetches 3, although another node may still have that. */
+ * tombstone that gives its readers a gap. It may never fetch 3, although another node still has that. */
 bool stores_history_is_torn(const struct sim_node *node, unsigned account, const char *subject);
 
 /* Visits each stored subject of the account with this name. */

@@ -651,7 +651,7 @@ static void close_exchange(struct exchange *x)
         other->must_announce |= other->announced < store->change;
         other->wants_everything |= is_unfinished && x->wants_everything;
         /* Values that the partner changed during its transfer may be missing without a hole, so fetch them all.
-         * Histories can be large, so they are fetched again only if a subject lacks its last known message. */
+         * Histories can be large, so they are fetched again only if one lacks a message. */
         if (is_unfinished) {
             other->lost_node_id = x->node_id;
             other->wants_lost_history = x->may_lack_history;

@@ -86,7 +86,7 @@ struct exchange {
     /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the
      * transfer, and would not know it. */
     bool may_lack_values;
-    /* A transfer had a tombstone of a history message, but no later message of that subject. */
+    /* A transfer had only the tombstone of a message that a history here would have kept. */
     bool may_lack_history;
     bool is_asked;         /* WANT was sent, and DONE has yet to arrive */
     bool has_transferred;  /* its first transfer has ended */

@@ -331,6 +331,15 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
     return a->age_ns >= rule->max_age_ns && !subject_has_value(store->pinned);
 }
 
+/* Whether the history of <s>, which may be NULL, would keep a message with this time. */
+static bool would_keep(const struct subject *s, const struct rule *rule, uint64_t time_ns)
+{
+    const struct entry *oldest =
+        s == NULL ? NULL : entry_after(s->history, IN_HISTORY, entry_key_behind(0));
+
+    return oldest == NULL || s->history_count < rule->history_max || oldest->time_ns < time_ns;
+}
+
 /* Applies a received entry or tombstone to the pinned subject. Returns whether subscribers must get the subject's
  * value. */
 static bool take_entry(struct exchange *x, const struct rule *rule, struct addition *a,
@@ -344,8 +353,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     if (is_tombstone || is_obsolete(x, rule, a)) {
         if (!sequence_is_history(a->stamp.sequence_id))
             return false;
-        x->may_lack_history |=
-            is_tombstone && (s == NULL || s->value == NULL || s->value->time_ns < a->stamp.time_ns);
+        x->may_lack_history |= is_tombstone && would_keep(s, rule, a->stamp.time_ns);
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }
