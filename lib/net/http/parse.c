@@ -45,6 +45,7 @@ struct http_parse {
     int status;         /* to reject the request with; 0: none */
     size_t phase_bytes; /* received in this phase, as sent */
     char last_two[2];   /* the last bytes parsed */
+    bool is_chunked;    /* by the head: a trailer can change the library's flag */
     bool is_in_chunk;   /* the line with its size has ended */
     struct scan scan;
     struct http_response_format manner;
@@ -375,6 +376,7 @@ static void end_head(struct http_parse *parse, struct bytes *in)
 {
     parse->manner.is_old = parse->library.http_minor == 0;
     parse->manner.keeps_alive = http_library_keeps_alive(&parse->library);
+    parse->is_chunked = (parse->library.flags & F_CHUNKED) != 0;
     parse->library.upgrade = 0; /* we do not switch protocols: continue with HTTP */
     parse->phase = PHASE_BODY;
     parse->phase_bytes = 0;
@@ -402,21 +404,28 @@ static enum http_parse_result parse_head(struct http_parse *parse, struct bytes 
                : HTTP_PARSE_MORE;
 }
 
+/* Checks the line with a chunk's size, or a part of it, without its last byte. http-parser skips a bare LF in an
+ * extension, but for some proxies that ends the line. It also takes any byte above 127 for the digit 0. */
+static void scan_size_line(struct http_parse *parse, struct bytes line)
+{
+    for (size_t i = 0; i < line.len; i++) {
+        if (line.data[i] == '\n' || (unsigned char)line.data[i] > 127)
+            reject_request(parse, 400);
+    }
+}
+
 /* The library pauses after each line around a chunk, and at the end of the request. */
 static void parse_body(struct http_parse *parse, struct bytes *in)
 {
     while (parse->phase == PHASE_BODY && parse->status == 0 && in->len > 0) {
         struct bytes taken = run_parser(parse, in, CHUNKED_BYTES_MAX - parse->phase_bytes);
         bool has_stopped = http_library_error(&parse->library) == HPE_PAUSED;
-        bool is_chunked = (parse->library.flags & F_CHUNKED) != 0;
 
-        if (has_stopped && is_chunked && memcmp(parse->last_two, "\r\n", 2) != 0)
+        if (has_stopped && parse->is_chunked && memcmp(parse->last_two, "\r\n", 2) != 0)
             reject_request(parse, 400);
-        /* http-parser skips a bare LF in an extension, but for some proxies it ends the line. */
-        if (is_chunked && !parse->is_in_chunk && taken.len > has_stopped &&
-            memchr(taken.data, '\n', taken.len - has_stopped) != NULL)
-            reject_request(parse, 400);
-        parse->is_in_chunk ^= has_stopped && is_chunked;
+        if (parse->is_chunked && !parse->is_in_chunk && taken.len > has_stopped)
+            scan_size_line(parse, bytes_of(taken.data, taken.len - has_stopped));
+        parse->is_in_chunk ^= has_stopped && parse->is_chunked;
         if (has_stopped)
             http_library_resume(&parse->library);
         if (parse->phase == PHASE_BODY && parse->phase_bytes == CHUNKED_BYTES_MAX)

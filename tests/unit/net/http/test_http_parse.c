@@ -324,10 +324,17 @@ Test(http_parse, rejects_a_bare_line_feed_in_the_extension_of_a_chunk)
                      "refused 400\n");
 }
 
+Test(http_parse, a_trailer_does_not_turn_off_the_checks_of_line_ends)
+{
+    cr_expect_str_eq(parse_text("POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
+                                "0\r\nTransfer-Encoding: other\r\n\n"),
+                     "refused 400\n");
+}
+
 Test(http_parse, rejects_invalid_chunks)
 {
     const char *bodies[] = {"x\r\n",  "-1\r\n", "5\r\nhelloworld\r\n", "fffffffffffffffff\r\n",
-                            " 5\r\n", "\r\n"};
+                            " 5\r\n", "\r\n",   "\xd8\r\n\r\n"};
 
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
         char text[256];
