@@ -52,6 +52,9 @@ foreach(seed 633195354548 938767726156)
     natter_add_test(sim/last_values_trimmed_${seed} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()
+# The idle reader of a single subscription resumes with an id from before a reload.
+natter_add_test(sim/last_values_idle_reader LABELS sim same_in_asan
+    COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 907080704078)
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 # A node that has just become ready must not take itself for hung, and keep its jobs.

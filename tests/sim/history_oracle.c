@@ -40,6 +40,10 @@ struct history_reader {
     struct sim_client *client; /* NULL: none yet */
     unsigned account;
     bool reads_all;
+    bool is_single; /* one subscription is the reader, and not the connection */
+    /* Its id is from before a change of rules, which can cause a gap. An idle reader gets a newer one in 5 s, but
+     * a single subscription only in 30 s. */
+    bool has_old_id;
     bool is_live;
     bool was_live;    /* on any connection */
     uint32_t budget;  /* its connection breaks after so many further events; 0: it is broken */
@@ -118,7 +122,8 @@ static void note_notice(struct history_reader *r, struct bytes notice)
     r->was_live |= r->is_live;
     if (!bytes_equal_str(notice, "gap"))
         return;
-    if (oracle.is_calm && !r->reads_all && (r->was_live || !oracle.may_have_losses))
+    if (oracle.is_calm && !r->reads_all && !r->has_old_id &&
+        (r->was_live || !oracle.may_have_losses))
         sim_fail("r%td gets a needless gap", r - oracle.readers);
     r->excused = oracle.count;
     memset(r->has, 0, sizeof r->has);
@@ -161,6 +166,7 @@ static void on_event(struct sim_client *c, const struct sim_received *received)
         note_notice(r, received->payload);
     else if (received->payload.len > 0) /* otherwise a value has expired */
         note_message(r, received);
+    r->has_old_id &= received->reply.len == 0;
 }
 
 static uint64_t count_losses(const struct history_reader *r)
@@ -212,11 +218,12 @@ static bool is_connected(const struct history_reader *r)
 }
 
 /* Either one subscription is the reader, or the connection, two of whose patterns overlap. */
-static void subscribe(const struct history_reader *r)
+static void subscribe(struct history_reader *r)
 {
     bool is_new = r->id[0] == '\0';
 
-    if (!r->reads_all && (oracle.count + r->budget) % 2 == 0) {
+    r->is_single = !r->reads_all && (oracle.count + r->budget) % 2 == 0;
+    if (r->is_single) {
         sim_client_sayf(r->client, "SUB " READ_PREFIX "%s%s.long.* 1\r\nPING\r\n",
                         is_new ? "ALL" : "AFTER.", is_new ? "" : r->id + strlen(CATCH_UP_PREFIX));
     } else {
@@ -299,6 +306,7 @@ void history_oracle_forget(const struct sim_node *node)
         oracle.messages[n].is_forgotten |= oracle.messages[n].publisher->socket.node == node;
     for (struct history_reader *r = oracle.readers; r < oracle.readers + READERS; r++) {
         excuse_early_read(r, node);
+        r->has_old_id |= r->is_single;
         if (r->client != NULL && r->client->socket.node == node)
             disconnect_reader(r);
     }
