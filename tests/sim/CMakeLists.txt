@@ -55,6 +55,9 @@ endforeach()
 # The idle reader of a single subscription resumes with an id from before a reload.
 natter_add_test(sim/last_values_idle_reader LABELS sim same_in_asan
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 907080704078)
+# A reader's gap does not fit into the memory, so its connection must get no further message.
+natter_add_test(sim/last_values_lost_gap LABELS sim same_in_asan
+    COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 131369975615)
 natter_add_test(sim/work_queues LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --fixed --part 0/${parts})
 # A node that has just become ready must not take itself for hung, and keep its jobs.

@@ -257,7 +257,8 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
     struct stored_chunk *chunk = &c->waiting->chunk;
     bool ended_soon = subscription_ends_soon(sub);
 
-    if (subscription_is_exhausted(sub) || chunk->has_failed)
+    /* A closing client may have lost the notice that must precede this message. */
+    if (subscription_is_exhausted(sub) || chunk->has_failed || c->peer.is_closing)
         return;
     message.is_stored = true;
     chunk->has_failed = !subscriber_send(
