@@ -66,6 +66,9 @@ natter_add_test(sim/work_queues_new_owner LABELS sim
 # During a handover, all jobs of one subject are behind a request whose caller has just left.
 natter_add_test(sim/work_queues_departed_caller LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 492613560884)
+# The owner changes while jobs return from workers that may not receive them.
+natter_add_test(sim/work_queues_stale_refusals LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 305689120273)
 natter_add_test(sim/keys LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --keys --fixed --part 0/${parts})
 

@@ -255,13 +255,16 @@ static bool is_shared(const struct work_queue *q)
            route_permissions_import(q->intake.home, q->intake.account, q->intake.pattern);
 }
 
-/* Clears <refused> in all waiting jobs. Call it when its bits may stand for other workers than before. */
+/* Clears <refused> in all waiting and arriving jobs. Call it when its bits may stand for other workers than before. */
 static void forget_refusals(struct work_queue *q)
 {
-    for (struct job *job = q->has_refusals ? q->waiting.oldest : NULL; job != NULL;
-         job = job->newer)
+    if (!q->has_refusals)
+        return;
+    for (struct job *job = q->waiting.oldest; job != NULL; job = job->newer)
         job->refused = 0;
-    for (struct job_worker *w = q->has_refusals ? q->workers : NULL; w != NULL; w = w->next)
+    for (struct job *job = q->arriving.oldest; job != NULL; job = job->newer)
+        job->refused = 0;
+    for (struct job_worker *w = q->workers; w != NULL; w = w->next)
         w->cursor = NULL;
     q->has_refusals = false;
 }
@@ -715,8 +718,10 @@ static bool give_to_named(struct job_worker *w, struct job *job)
         worker_hand_over(w, job);
         return true;
     }
-    if (worker_room(w) > 0)
+    if (worker_room(w) > 0) {
         job->refused |= UINT64_C(1) << job->worker_bit;
+        w->queue->has_refusals = true;
+    }
     worker_wake(w);
     return false;
 }
@@ -760,17 +765,19 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
                         const uint64_t numbers[FIELD_COUNT])
 {
     struct queue_node *from = *find_node(q, link);
+    bool is_from_owner = q->owner != NULL && q->owner->cid == link_view(link).cid;
 
     if (from != NULL && from->got++ == 0)
         from->report_ns = queue_now_ns(q) + REPORT_NS;
     job->worker_id = numbers[FIELD_WORKER];
     job->worker_bit = numbers[FIELD_BIT] % 64;
     job->flags = (uint8_t)numbers[FIELD_FLAGS];
-    job->refused = numbers[FIELD_REFUSED];
+    /* Each owner assigns its own bits, so they must not reach the next one. */
+    if (job->worker_id == 0 ? q->owner == NULL : is_from_owner)
+        job->refused = numbers[FIELD_REFUSED];
     q->has_refusals |= job->refused != 0;
     queue_mark_dirty(q);
-    if (job->worker_id == 0 || (find_worker(q, NULL, job->worker_id) != NULL && q->owner != NULL &&
-                                q->owner->cid == link_view(link).cid)) {
+    if (job->worker_id == 0 || (is_from_owner && find_worker(q, NULL, job->worker_id) != NULL)) {
         QUEUE_ADD(&q->arriving, job);
         queue_owner_hand_over(q);
     } else {
