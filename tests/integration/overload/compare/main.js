@@ -1,7 +1,6 @@
 "use strict";
 // main: the command line of the comparison, and its verdict.
 
-const { execFileSync } = require("node:child_process");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
@@ -13,6 +12,7 @@ const { NAMED, namedScenario, randomScenario } = require("./scenarios.js");
 
 const WORSE_PERCENT_MAX = { named: 10, random: 15 };
 const FRESH_SEEDS_MIN = 20;
+const NATS_SERVER = process.env.NATTER_NATS_SERVER; // set by ./run
 
 const USAGE = `usage: tests/integration/overload/compare/run [OPTION...] SCENARIO...
 
@@ -73,12 +73,6 @@ function* allCases() {
     for (let i = 0; i < FRESH_SEEDS_MIN || Date.now() < end; i++) yield seeded(crypto.randomInt(2 ** 32));
 }
 
-let natsServerPath;
-const natsServer = () =>
-    (natsServerPath ??=
-        process.env.NATTER_NATS_SERVER ||
-        execFileSync(path.join(__dirname, "../../../bench/find-nats-server"), { encoding: "utf8" }).trim());
-
 async function run(scenario, program) {
     const { logs, ...result } = await runScenario(scenario, program);
     if (options.logs) logs.forEach((log, node) => console.log(`--- ${path.basename(program)}, node ${node}\n${log}`));
@@ -88,9 +82,9 @@ async function run(scenario, program) {
 
 // Returns nats-server's result for the first (0) or second (1) attempt.
 async function runReference(scenario, attempt) {
-    if (!options.json) return run(scenario, natsServer());
+    if (!options.json) return run(scenario, NATS_SERVER);
     const key = `${attempt} ${JSON.stringify({ ...scenario, shards: undefined, maxMemoryMib: undefined })}`;
-    const result = cache[key] ?? (await run(scenario, natsServer()));
+    const result = cache[key] ?? (await run(scenario, NATS_SERVER));
     if (!result.error) cache[key] = result;
     fs.writeFileSync(options.json, `${JSON.stringify(cache, null, 1)}\n`);
     return result;
@@ -130,7 +124,7 @@ async function compare(scenario) {
     if (options.only === "natter") return { results: [await run(scenario, programs.node)] };
     if (options.only === "nats") return { results: [await runReference(scenario, 0)] };
     const runBoth = async (attempt) => [
-        await run(scenario, options.control ? natsServer() : programs.node),
+        await run(scenario, options.control ? NATS_SERVER : programs.node),
         await runReference(scenario, attempt),
     ];
     const first = await runBoth(0);
