@@ -424,6 +424,12 @@ static void write_outbox(struct connection *conn)
     }
 }
 
+void connection_write_early(struct connection *conn)
+{
+    write_outbox(conn);
+    step_end(&conn->worker->shard);
+}
+
 /* --- events ------------------------------------------------------------------------------------ */
 
 bool connection_flush(struct connection *conn)

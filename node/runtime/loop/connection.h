@@ -99,6 +99,10 @@ size_t connection_message_bytes(const struct connection *connection);
 /* Estimates the rest of its memory, such as caches and the buffers of TLS and compression, but not subscriptions. */
 size_t connection_state_bytes(const struct connection *connection);
 
+/* Writes the peer's output before its turn. The peer must have finished its handshake. It stays in its queue and is not
+ * freed, so it is flushed as usual afterwards. */
+void connection_write_early(struct connection *connection);
+
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);
 

@@ -461,6 +461,19 @@ static uint64_t releasable_bytes(const struct pressure_end *end, const struct co
     return messages < IDLE_MESSAGE_BYTES && state < IDLE_STATE_BYTES ? 0 : messages + state;
 }
 
+/* Whether this is a client that holds only a little output, which the node has not tried to write yet. The node delays
+ * such writes to combine them (peer_mark_unwritten()), so this memory is no fault of the client. */
+static bool only_awaits_write(const struct connection *conn)
+{
+    struct peer *p = conn->peer;
+
+    if (p == NULL || client_of(p) == NULL || conn->handshake != NULL || p->blocked_ns != 0)
+        return false;
+    return p->outbox.pending < PEER_BULK_BYTES && peer_writable(p) == p->outbox.pending &&
+           conn->cut_len + client_waiting_bytes(client_of(p)) < IDLE_MESSAGE_BYTES &&
+           connection_state_bytes(conn) < IDLE_STATE_BYTES;
+}
+
 /* Returns for how many connections this one stands. Otherwise an end user could spread its backlog, so that each of its
  * connections holds less than a backend. No limit applies to its connections that have ended. */
 static uint64_t weight_of(const struct connection *conn)
@@ -493,6 +506,7 @@ struct victim {
     uint64_t rank;
     uint64_t bytes;
     struct connection *conn;
+    bool awaits_write; /* it is written to instead of evicted */
 };
 
 static int compare_victims(const void *a, const void *b)
@@ -505,9 +519,9 @@ static int compare_victims(const void *a, const void *b)
 
 /* Lists the connections of at least <rank_min> in end->victims, the largest first, and returns their number.
  *
- * The list ends where the remaining connections hold less than this shard's part of 1/BACKLOG_PART of the budget. If
- * the node is still full without the others, the cause is at another shard, in the base memory, or in the holes of the
- * heap. Closing the readers of a single large message would cure none of these. */
+ * Evictions end where the remaining connections hold less than this shard's part of 1/BACKLOG_PART of the budget,
+ * without those that only await a write. If the node is still full then, the cause is at another shard, in the base
+ * memory, or in the holes of the heap. Closing the readers of a single large message would cure none of these. */
 static uint32_t list_victims(struct pressure_end *end, const struct worker *worker,
                              uint64_t rank_min)
 {
@@ -520,17 +534,26 @@ static uint32_t list_victims(struct pressure_end *end, const struct worker *work
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         uint64_t bytes = releasable_bytes(end, conn);
         uint64_t rank = rank_of(conn, bytes);
+        bool awaits_write = bytes > 0 && only_awaits_write(conn);
 
-        releasable += bytes;
+        releasable += awaits_write ? 0 : bytes;
         if (rank > 0 && rank >= rank_min &&
             array_grow(&end->victims, &end->victim_cap, count + 1, sizeof *end->victims))
-            end->victims[count++] = (struct victim){rank, bytes, conn};
+            end->victims[count++] = (struct victim){rank, bytes, conn, awaits_write};
     }
     if (count == 0)
         return 0;
     qsort(end->victims, count, sizeof *end->victims, compare_victims);
-    while (listed < count && releasable >= spared)
-        releasable -= end->victims[listed++].bytes;
+    for (uint32_t i = 0; i < count; i++) {
+        struct victim victim = end->victims[i];
+
+        if (victim.awaits_write) {
+            end->victims[listed++] = victim;
+        } else if (releasable >= spared) {
+            end->victims[listed++] = victim;
+            releasable -= victim.bytes;
+        }
+    }
     return listed;
 }
 
@@ -637,6 +660,7 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
     uint64_t used;
     uint64_t bytes_min;
     uint64_t begun_ns;
+    uint64_t due_ns;
     uint32_t count;
     uint32_t evicted = 0;
 
@@ -648,16 +672,22 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
         return;
     begun_ns = clock_thread_ns();
     count = list_victims(end, worker, bytes_min);
-    if (count == 0) {
-        end->search_due_ns = next_search_ns(shard, begun_ns);
-        end->searched_bytes_min = bytes_min;
-        return;
+    due_ns = next_search_ns(shard, begun_ns);
+    for (uint32_t i = 0; i < count && needs_victim(end, shard); i++) {
+        if (end->victims[i].awaits_write) {
+            connection_write_early(end->victims[i].conn);
+        } else {
+            evict_connection(end->pressure, end->victims[i].conn);
+            evicted++;
+        }
     }
-    while (evicted < count && needs_victim(end, shard))
-        evict_connection(end->pressure, end->victims[evicted++].conn);
-    if (evicted > 0)
+    if (evicted > 0) {
         log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
                         (unsigned long long)used, (unsigned long long)end->budget.bytes);
+    } else if (excess_bytes(end) > 0) {
+        end->search_due_ns = due_ns;
+        end->searched_bytes_min = bytes_min;
+    }
 }
 
 /* The memory of an earlier burst counts as free until the next trim, although something else may be using it by now.

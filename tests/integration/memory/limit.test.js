@@ -196,6 +196,33 @@ it("uses fewer shards by default if its memory limit is small", async (t) => {
     await node.logs(/cpus.changed.* shards=1 /);
 });
 
+// --- bursts
+
+// The sockets of the subscribers have room for the whole burst, so only the node can be late.
+async function burstToEverySubscriber(t, hasRoute) {
+    const users = GUIDE.slice(0, GUIDE.indexOf("last_value"));
+    const nodes = [];
+    await addNode(t, nodes, `max_memory: 16mb\n${users}`);
+    if (hasRoute) await addNode(t, nodes, users);
+    const publisher = await join(nodes.at(-1));
+    const crowd = await fill(async (i) => {
+        const subject = `user.u${i}.news`;
+        return Object.assign(await join(nodes[0], person(`u${i}`), `SUB ${subject} 1\r\n`), { subject });
+    });
+    t.after(() => closeAll([publisher, ...crowd].filter((socket) => !socket.destroyed)));
+    const round = (size) => crowd.map(({ subject }) => pub(subject, size)).join("");
+    const allHave = (size) =>
+        crowd.every(({ destroyed, tail }) => destroyed || tail.includes(` ${size}\r\n${"x".repeat(size)}\r\n`));
+    await until(async () => (await say(publisher, round(1))) && allHave(1));
+
+    await say(publisher, round(1000).repeat(20) + round(2));
+    await until(() => publisher.destroyed || allHave(2));
+    assert.equal([publisher, ...crowd].filter((socket) => socket.destroyed).length, 0, nodes[0].log);
+}
+
+it("closes nobody on a full node for a burst to thousands of subscribers", (t) => burstToEverySubscriber(t, false));
+it("closes nobody for such a burst from another node", (t) => burstToEverySubscriber(t, true));
+
 // --- the store
 
 it("accepts large messages and new end users when small messages have filled its store", async (t) => {
