@@ -635,8 +635,11 @@ static bool is_still_full(struct pressure_end *end, struct shard *shard)
     return excess_bytes(end) > 0;
 }
 
+/* Empties the shard's pools first: their small items are spread over the heap, and each keeps a page resident. */
 static void trim_now(struct pressure_end *end, struct shard *shard)
 {
+    block_pool_trim(&shard->blocks);
+    slice_pool_trim(&shard->slices, SIZE_MAX);
     malloc_trim(0);
     pressure_end_trim(end);
     measure(end, shard);

@@ -223,6 +223,18 @@ async function burstToEverySubscriber(t, hasRoute) {
 it("closes nobody on a full node for a burst to thousands of subscribers", (t) => burstToEverySubscriber(t, false));
 it("closes nobody for such a burst from another node", (t) => burstToEverySubscriber(t, true));
 
+it("stays near its limit when bursts of small stored messages are followed by large ones", async (t) => {
+    if (process.env.NATTER_SHARDS > 1) return t.skip("each shard has its own pools, so this limit suits only one");
+    const node = await startMember(t, `max_memory: 32mb\n${GUIDE}`);
+    const publisher = await join(node);
+    const crowd = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
+    t.after(() => closeAll([publisher, ...crowd].filter((socket) => !socket.destroyed)));
+    const round = (size) => times(crowd.length, (i) => pub(`user.u${i}.news`, size)).join("");
+
+    assert.ok(await say(publisher, round(100).repeat(100) + round(1000).repeat(15) + round(10_000).repeat(2)));
+    assert.ok(peakBytes(node) < 1.25 * 32 * MIB, `${peakBytes(node) / MIB} MiB`);
+});
+
 // --- the store
 
 it("accepts large messages and new end users when small messages have filled its store", async (t) => {
