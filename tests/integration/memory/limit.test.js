@@ -209,7 +209,6 @@ async function burstToEverySubscriber(t, hasRoute) {
         const subject = `user.u${i}.news`;
         return Object.assign(await join(nodes[0], person(`u${i}`), `SUB ${subject} 1\r\n`), { subject });
     });
-    t.after(() => closeAll([publisher, ...crowd].filter((socket) => !socket.destroyed)));
     const round = (size) => crowd.map(({ subject }) => pub(subject, size)).join("");
     const allHave = (size) =>
         crowd.every(({ destroyed, tail }) => destroyed || tail.includes(` ${size}\r\n${"x".repeat(size)}\r\n`));
@@ -218,6 +217,7 @@ async function burstToEverySubscriber(t, hasRoute) {
     await say(publisher, round(1000).repeat(20) + round(2));
     await until(() => publisher.destroyed || allHave(2));
     assert.equal([publisher, ...crowd].filter((socket) => socket.destroyed).length, 0, nodes[0].log);
+    closeAll([publisher, ...crowd]);
 }
 
 it("closes nobody on a full node for a burst to thousands of subscribers", (t) => burstToEverySubscriber(t, false));
@@ -228,11 +228,11 @@ it("stays near its limit when bursts of small stored messages are followed by la
     const node = await startMember(t, `max_memory: 32mb\n${GUIDE}`);
     const publisher = await join(node);
     const crowd = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
-    t.after(() => closeAll([publisher, ...crowd].filter((socket) => !socket.destroyed)));
     const round = (size) => times(crowd.length, (i) => pub(`user.u${i}.news`, size)).join("");
 
     assert.ok(await say(publisher, round(100).repeat(100) + round(1000).repeat(15) + round(10_000).repeat(2)));
     assert.ok(peakBytes(node) < 1.25 * 32 * MIB, `${peakBytes(node) / MIB} MiB`);
+    closeAll([publisher, ...crowd]);
 });
 
 // --- the store
