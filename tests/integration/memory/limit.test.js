@@ -205,19 +205,19 @@ async function burstToEverySubscriber(t, hasRoute) {
     await addNode(t, nodes, `max_memory: 16mb\n${users}`);
     if (hasRoute) await addNode(t, nodes, users);
     const publisher = await join(nodes.at(-1));
-    const crowd = await fill(async (i) => {
+    const clients = await fill(async (i) => {
         const subject = `user.u${i}.news`;
         return Object.assign(await join(nodes[0], person(`u${i}`), `SUB ${subject} 1\r\n`), { subject });
     });
-    const round = (size) => crowd.map(({ subject }) => pub(subject, size)).join("");
+    const round = (size) => clients.map(({ subject }) => pub(subject, size)).join("");
     const allHave = (size) =>
-        crowd.every(({ destroyed, tail }) => destroyed || tail.includes(` ${size}\r\n${"x".repeat(size)}\r\n`));
+        clients.every(({ destroyed, tail }) => destroyed || tail.includes(` ${size}\r\n${"x".repeat(size)}\r\n`));
     await until(async () => (await say(publisher, round(1))) && allHave(1));
 
     await say(publisher, round(1000).repeat(20) + round(2));
     await until(() => publisher.destroyed || allHave(2));
-    assert.equal([publisher, ...crowd].filter((socket) => socket.destroyed).length, 0, nodes[0].log);
-    closeAll([publisher, ...crowd]);
+    assert.equal([publisher, ...clients].filter((socket) => socket.destroyed).length, 0, nodes[0].log);
+    closeAll([publisher, ...clients]);
 }
 
 it("closes nobody on a full node for a burst to thousands of subscribers", (t) => burstToEverySubscriber(t, false));
@@ -227,12 +227,12 @@ it("stays near its limit when bursts of small stored messages are followed by la
     if (process.env.NATTER_SHARDS > 1) return t.skip("each shard has its own pools, so this limit suits only one");
     const node = await startMember(t, `max_memory: 32mb\n${GUIDE}`);
     const publisher = await join(node);
-    const crowd = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
-    const round = (size) => times(crowd.length, (i) => pub(`user.u${i}.news`, size)).join("");
+    const clients = await fill((i) => join(node, person(`u${i}`), `SUB user.u${i}.> 1\r\n`));
+    const round = (size) => times(clients.length, (i) => pub(`user.u${i}.news`, size)).join("");
 
     assert.ok(await say(publisher, round(100).repeat(100) + round(1000).repeat(15) + round(10_000).repeat(2)));
     assert.ok(peakBytes(node) < 1.25 * 32 * MIB, `${peakBytes(node) / MIB} MiB`);
-    closeAll([publisher, ...crowd]);
+    closeAll([publisher, ...clients]);
 });
 
 // --- the store
