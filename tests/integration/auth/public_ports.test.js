@@ -43,6 +43,17 @@ for (const [port, text] of Object.entries({
         await assertBounded(node.pid, node[port], text);
         assert.ok(!ann.isClosed);
     });
+
+    it(`bounds connections that send nothing to the ${port} of a node`, { skip }, async (t) => {
+        const node = await startMember(t, NODE.replace(`${MEMORY_MB}mb`, "16mb"));
+        const ann = await logIn(node.port, { auth_token: tokenOf("ann") });
+        const sockets = [];
+        t.after(() => sockets.forEach((socket) => socket.destroy()));
+        for (let i = 0; i < 2000; i++)
+            await new Promise((resolve) => (sockets[i] = listen(dial(node[port]))).write("", resolve));
+        await node.logs(/Too Many Unfinished Logins/);
+        assert.ok(!ann.isClosed);
+    });
 }
 
 it("lets a slow login finish while newer ones exceed the bound", { skip }, async (t) => {
