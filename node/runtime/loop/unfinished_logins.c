@@ -10,9 +10,6 @@
 #include "node/runtime/loop/password_verifier.h"
 #include "node/runtime/loop/worker.h"
 
-/* An estimate of the kernel's objects for an idle socket, which count against a container's limit. */
-#define SOCKET_BYTES 2048
-
 /* A node without users admits a client before its CONNECT, so being admitted proves nothing. A NATS client need not
  * send CONNECT at all, so publishing or subscribing counts as a login, too. */
 static bool has_logged_in(struct peer *p)
@@ -23,15 +20,6 @@ static bool has_logged_in(struct peer *p)
         return true;
     return !p->kind->is_unauthenticated(p) &&
            (c == NULL || c->is_logged_in || c->has_new_login || c->has_subscribed);
-}
-
-/* Returns what a client or leaf node costs even if it sends nothing. Routes come from a private port. */
-static size_t idle_bytes(const struct peer *p)
-{
-    if (p->type != PEER_CLIENT && p->type != PEER_LEAF)
-        return 0;
-    return SOCKET_BYTES + sizeof(struct connection) +
-           (p->type == PEER_LEAF ? sizeof(struct leaf) : sizeof(struct client));
 }
 
 /* An HTTP request counts twice, because its parser has a copy. */
@@ -69,8 +57,11 @@ size_t unfinished_logins_bytes(struct connection *conn)
                stream_memory_bytes(&conn->stream);
     if (p == NULL || has_logged_in(p))
         return 0;
-    return idle_bytes(p) + input_bytes(conn) + output_bytes(p) + credential_bytes(p) +
-           stream_memory_bytes(&conn->stream);
+    /* The structs of a leaf node count, because max_connections limits leaf nodes only after their login. It limits
+     * clients from the start. */
+    return input_bytes(conn) + output_bytes(p) + credential_bytes(p) +
+           stream_memory_bytes(&conn->stream) +
+           (p->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0);
 }
 
 static uint64_t limit_bytes(const struct worker *worker)

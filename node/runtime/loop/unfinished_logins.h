@@ -17,7 +17,7 @@
 
 #define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
-/* Returns the bytes of a connection's socket, state, input, output, handshakes and credentials.
+/* Returns the bytes of a connection's input, output, handshakes and credentials, and of a leaf node's state.
  * 0 if it has logged in, or its session has ended and its output is written. */
 size_t unfinished_logins_bytes(struct connection *connection);
 

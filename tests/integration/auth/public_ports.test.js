@@ -43,32 +43,7 @@ for (const [port, text] of Object.entries({
         await assertBounded(node.pid, node[port], text);
         assert.ok(!ann.isClosed);
     });
-
-    it(`bounds connections that send nothing to the ${port} of a node`, { skip }, async (t) => {
-        const node = await startMember(t, NODE.replace(`${MEMORY_MB}mb`, "16mb"));
-        const ann = await logIn(node.port, { auth_token: tokenOf("ann") });
-        const sockets = [];
-        t.after(() => sockets.forEach((socket) => socket.destroy()));
-        for (let i = 0; i < 2000; i++)
-            await new Promise((resolve) => (sockets[i] = listen(dial(node[port]))).write("", resolve));
-        await node.logs(/Too Many Unfinished Logins/);
-        assert.ok(!ann.isClosed);
-    });
 }
-
-it("does not keep the sockets of silent connections that a node without users has closed", { skip }, async (t) => {
-    const node = await startMember(t, "max_memory: 16mb");
-    const sockets = [];
-    t.after(() => sockets.forEach((socket) => socket.destroy()));
-    for (let i = 0; i < 6000; i++) {
-        sockets[i] = dial(node.port).on("error", () => {});
-        sockets[i].allowHalfOpen = true;
-        await new Promise((resolve) => sockets[i].write("", resolve));
-        if (i % 200 > 0) continue;
-        const open = fs.readdirSync(`/proc/${node.pid}/fd`).length;
-        assert.ok(open < 2500, `${open} descriptors`);
-    }
-});
 
 it("lets a slow login finish while newer ones exceed the bound", { skip }, async (t) => {
     const node = await startMember(t, NODE);
