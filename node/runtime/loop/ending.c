@@ -150,8 +150,8 @@ static struct ending *make_ending(struct connection *conn)
     if (ending == NULL)
         return NULL;
     ending->why = p->status;
-    ending->is_limited = p->kind->is_unauthenticated(p);
     ending->lacks_login = unfinished_logins_bytes(conn) > 0;
+    ending->is_limited = ending->lacks_login || p->kind->is_unauthenticated(p);
     ending->is_of_end_user = p->is_end_user;
     ending->is_of_nats_client =
         client_of(p) != NULL && !client_protocol_is_module(client_of(p)->port_kind);

@@ -4,11 +4,15 @@
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/leafnode/leaf.h"
+#include "node/broker/shard/broker.h"
 #include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/handshake.h"
 #include "node/runtime/loop/http_port.h"
 #include "node/runtime/loop/password_verifier.h"
 #include "node/runtime/loop/worker.h"
+
+/* An estimate of the kernel's objects for an idle socket, which count against a container's limit. */
+#define SOCKET_BYTES 2048
 
 /* A node without users admits a client before its CONNECT, so being admitted proves nothing. A NATS client need not
  * send CONNECT at all, so publishing or subscribing counts as a login, too. */
@@ -48,6 +52,15 @@ static size_t credential_bytes(struct peer *p)
     return connect_text_bytes(connect) + password_verifier_login_bytes(login_of(p));
 }
 
+/* Returns what a client or leaf node costs before its login even if it sends nothing. Routes use a private port. */
+static size_t idle_bytes(struct peer *p)
+{
+    if (p == NULL || (p->type != PEER_CLIENT && p->type != PEER_LEAF) || has_logged_in(p))
+        return 0;
+    return SOCKET_BYTES + sizeof(struct connection) +
+           (p->type == PEER_LEAF ? sizeof(struct leaf) : sizeof(struct client));
+}
+
 size_t unfinished_logins_bytes(struct connection *conn)
 {
     struct peer *p = conn->peer;
@@ -57,11 +70,8 @@ size_t unfinished_logins_bytes(struct connection *conn)
                stream_memory_bytes(&conn->stream);
     if (p == NULL || has_logged_in(p))
         return 0;
-    /* The structs of a leaf node count, because max_connections limits leaf nodes only after their login. It limits
-     * clients from the start. */
-    return input_bytes(conn) + output_bytes(p) + credential_bytes(p) +
-           stream_memory_bytes(&conn->stream) +
-           (p->type == PEER_LEAF ? sizeof *conn + sizeof(struct leaf) : 0);
+    return idle_bytes(p) + input_bytes(conn) + output_bytes(p) + credential_bytes(p) +
+           stream_memory_bytes(&conn->stream);
 }
 
 static uint64_t limit_bytes(const struct worker *worker)
@@ -84,8 +94,8 @@ void unfinished_logins_count(struct connection *conn, size_t before)
         worker->shard.must_end_turn = true;
 }
 
-/* Returns the limit for the connections that wait for their check, or to finish a response. Thousands of clients can
- * reconnect or download natter.js at once, all at one worker, so <usual_bytes> applies only under memory pressure. */
+/* Returns the limit for the memory of waiting: see waiting_bytes(). Thousands of clients can reconnect or download
+ * natter.js at once, all at one worker, so <usual_bytes> applies only under memory pressure. */
 static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
 {
     struct pressure_end *end = &worker->pressure;
@@ -93,31 +103,33 @@ static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
     if (end->budget.bytes == MEMORY_BUDGET_NONE)
         return UNFINISHED_LOGINS_BYTES;
     pressure_update(end, &worker->shard);
-    if (pressure_used_bytes(end->pressure) < end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT)
+    if (pressure_used_bytes(end->pressure) < end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT &&
+        atomic_load(&worker->shard.broker->base_memory_percent) < FULL_FOR_END_USERS_PERCENT)
         return end->budget.bytes;
     return usual_bytes;
 }
 
-/* The memory of those that send, or of those that wait, during a walk from the newest to the oldest. */
+/* The memory for sending, or that for waiting, during a walk from the newest to the oldest. */
 struct room {
     uint64_t limit;
     uint64_t kept;
     uint64_t ahead; /* of those that the walk has yet to judge */
 };
 
-/* Keeps the newest that fit into half of the room, and the oldest that fit into the rest. */
-static bool keeps(struct room *room, size_t bytes)
+/* Takes the next connection of the walk. The newest fit into half of the room, and the oldest into the rest. */
+static bool fits(struct room *room, size_t bytes)
 {
-    bool is_kept = room->kept + bytes <= room->limit / 2 || room->kept + room->ahead <= room->limit;
+    bool is_among_oldest = room->kept + room->ahead <= room->limit;
 
     room->ahead -= min_of(room->ahead, bytes);
-    room->kept += is_kept ? bytes : 0;
-    return is_kept;
+    return bytes == 0 || is_among_oldest || room->kept + bytes <= room->limit / 2;
 }
 
-static bool is_waiting(const struct connection *conn)
+/* Returns the part of a connection's <bytes> that even a fast client cannot avoid. That is all of them while it waits
+ * for its check, or to finish a response. */
+static size_t waiting_bytes(const struct connection *conn, size_t bytes)
 {
-    return conn->peer == NULL || peer_is_waiting(conn->peer);
+    return conn->peer == NULL || peer_is_waiting(conn->peer) ? bytes : idle_bytes(conn->peer);
 }
 
 static bool is_closing(const struct connection *conn)
@@ -125,20 +137,40 @@ static bool is_closing(const struct connection *conn)
     return conn->peer != NULL && conn->peer->is_closing;
 }
 
+/* Whether the next connection of the walk, which has <bytes>, fits into both rooms. */
+static bool keeps(struct room *sending, struct room *waiting, const struct connection *conn,
+                  size_t bytes)
+{
+    size_t part = waiting_bytes(conn, bytes);
+    bool may_send = fits(sending, bytes - part);
+    bool may_wait = fits(waiting, part);
+
+    if (!may_send || !may_wait)
+        return false;
+    sending->kept += bytes - part;
+    waiting->kept += part;
+    return true;
+}
+
 /* The worker's list begins with the newest connection. */
 static void close_excess(struct worker *worker, uint64_t bytes_max)
 {
-    struct room rooms[2] = {{.limit = bytes_max},
-                            {.limit = waiting_limit_bytes(worker, bytes_max)}};
+    struct room sending = {.limit = bytes_max};
+    struct room waiting = {.limit = waiting_limit_bytes(worker, bytes_max)};
 
-    for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next)
-        rooms[is_waiting(conn)].ahead += is_closing(conn) ? 0 : unfinished_logins_bytes(conn);
+    for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
+        size_t bytes = is_closing(conn) ? 0 : unfinished_logins_bytes(conn);
+        size_t part = bytes == 0 ? 0 : waiting_bytes(conn, bytes);
+
+        sending.ahead += bytes - part;
+        waiting.ahead += part;
+    }
     for (struct connection *conn = worker->connections, *next; conn != NULL; conn = next) {
         struct peer *p = conn->peer;
         size_t bytes = unfinished_logins_bytes(conn);
 
         next = conn->next;
-        if (bytes == 0 || (!is_closing(conn) && keeps(&rooms[is_waiting(conn)], bytes)))
+        if (bytes == 0 || (!is_closing(conn) && keeps(&sending, &waiting, conn, bytes)))
             continue;
         if (p == NULL) {
             connection_abort(conn);

@@ -1,9 +1,9 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
- * They may have a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond that, some
- * are closed without an error, so that clients try again. Those that wait for the check of their credentials,
- * or only finish writing a response, may have as much again, and more while the node has room, since thousands of
- * clients can reconnect at once.
+ * What they *send* may take a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond
+ * that, some are closed without an error, so that clients try again. *Waiting* may take as much again, and more while
+ * the node has room, since thousands of clients can reconnect at once. That is the socket and state of each connection,
+ * and all memory of those that wait for the check of their credentials, or only finish writing a response.
  *
  * The newest stay, so that stalled connections cannot lock out fast clients. The oldest stay too: otherwise the retries
  * of thousands of slow devices would displace each other for ever.
@@ -17,7 +17,7 @@
 
 #define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
-/* Returns the bytes of a connection's input, output, handshakes and credentials, and of a leaf node's state.
+/* Returns the bytes of a connection's socket, state, input, output, handshakes and credentials.
  * 0 if it has logged in, or its session has ended and its output is written. */
 size_t unfinished_logins_bytes(struct connection *connection);
 

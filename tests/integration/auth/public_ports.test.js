@@ -31,6 +31,20 @@ async function assertBounded(pid, port, text, count = 4000, maxMb = MEMORY_MB) {
     for (const socket of sockets) socket.destroy();
 }
 
+// Opens connections that send nothing and never close. The estimated memory of 5,800 is 16 MiB.
+async function assertFewStayOpen(t, node, port) {
+    const sockets = [];
+    t.after(() => sockets.forEach((socket) => socket.destroy()));
+    for (let i = 0; i < 9000; i++) {
+        sockets[i] = dial(port).on("error", () => {});
+        sockets[i].allowHalfOpen = true;
+        await new Promise((resolve) => sockets[i].write("", resolve));
+        if (i % 200 > 0) continue;
+        const open = fs.readdirSync(`/proc/${node.pid}/fd`).length;
+        assert.ok(open < 7500, `${open} descriptors`);
+    }
+}
+
 for (const [port, text] of Object.entries({
     port: CONNECT,
     websocketPort: HEAD,
@@ -43,7 +57,20 @@ for (const [port, text] of Object.entries({
         await assertBounded(node.pid, node[port], text);
         assert.ok(!ann.isClosed);
     });
+
+    it(`bounds connections that send nothing to the ${port} of a node`, { skip }, async (t) => {
+        const node = await startMember(t, NODE.replace(`${MEMORY_MB}mb`, "16mb"));
+        const ann = await logIn(node.port, { auth_token: tokenOf("ann") });
+        await assertFewStayOpen(t, node, node[port]);
+        await node.logs(/Too Many Unfinished Logins/);
+        assert.ok(!ann.isClosed);
+    });
 }
+
+it("does not keep the sockets of silent connections that a node without users has closed", { skip }, async (t) => {
+    const node = await startMember(t, "max_memory: 16mb");
+    await assertFewStayOpen(t, node, node.port);
+});
 
 it("lets a slow login finish while newer ones exceed the bound", { skip }, async (t) => {
     const node = await startMember(t, NODE);
