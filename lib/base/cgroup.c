@@ -104,6 +104,11 @@ static uint64_t kernel_objects_v2(const char *dir)
     return memory_stat_v2(dir, "kernel ");
 }
 
+static uint64_t kernel_objects_v1(const char *dir)
+{
+    return read_number_in(dir, "memory.kmem.usage_in_bytes");
+}
+
 static uint64_t kernel_memory_v2(const char *dir)
 {
     return kernel_objects_v2(dir) + memory_stat_v2(dir, "sock ");
@@ -188,5 +193,6 @@ uint64_t cgroup_kernel_memory_bytes(const struct system_dirs *dirs)
 
 uint64_t cgroup_kernel_object_bytes(const struct system_dirs *dirs)
 {
-    return tightest_limit(dirs, "", kernel_objects_v2);
+    return tighter_limit(tightest_limit(dirs, "", kernel_objects_v2),
+                         tightest_limit(dirs, "memory", kernel_objects_v1));
 }

@@ -20,11 +20,12 @@ uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs);
 /* Memory in bytes, or CGROUP_NO_LIMIT. */
 uint64_t cgroup_memory_limit_bytes(const struct system_dirs *dirs);
 
-/* Memory that the kernel uses for this group and counts against its limit: mostly data in the buffers of sockets. 0
- * with version 1, which has a separate limit for that. */
+/* Memory that the kernel uses for this group, if the buffers of sockets count against its limit. 0 with version 1,
+ * which has a separate limit for them. */
 uint64_t cgroup_kernel_memory_bytes(const struct system_dirs *dirs);
 
-/* The part of that without the buffers. Each socket needs a few kilobytes of it, even if it is idle. */
+/* The kernel's memory without those buffers, which counts with both versions. Each socket needs a few kilobytes of it,
+ * even if it is idle. */
 uint64_t cgroup_kernel_object_bytes(const struct system_dirs *dirs);
 
 #endif

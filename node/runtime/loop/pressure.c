@@ -223,6 +223,7 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
     uint64_t headroom = hard_limit_bytes(end) -
                         min_of(hard_limit_bytes(end), atomic_load(&pressure->resident_bytes));
     uint64_t kernel = 0;
+    uint64_t objects = 0;
     uint64_t used;
 
     if (shard->now_ns < sampled_ns + min_of(SAMPLE_NS_MIN + headroom, SAMPLE_NS) ||
@@ -233,13 +234,14 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
         atomic_store(&pressure->besides_bytes, used > blocks ? used - blocks : 0);
         sample_base(end, shard, used);
     }
-    if (atomic_load(&pressure->follows_cgroup))
+    if (atomic_load(&pressure->follows_cgroup)) {
         kernel = cgroup_kernel_memory_bytes(&system_dirs_usual);
-    atomic_store(&pressure->kernel_bytes, kernel);
-    atomic_store(&pressure->kernel_object_bytes,
-                 kernel == 0 ? 0 : cgroup_kernel_object_bytes(&system_dirs_usual));
+        objects = cgroup_kernel_object_bytes(&system_dirs_usual);
+    }
+    atomic_store(&pressure->kernel_bytes, max_of(kernel, objects));
+    atomic_store(&pressure->kernel_object_bytes, objects);
     if (kernel > 0)
-        atomic_store(&pressure->counts_kernel, true);
+        atomic_store(&pressure->counts_buffers, true);
 }
 
 /* Returns the memory that the shard has allocated, but may not be using. That includes the missing part of
@@ -360,7 +362,7 @@ void pressure_end_trim(struct pressure_end *end)
 #define SOCKET_BYTES_MIN (16u << 10) /* for each client */
 #define SOCKET_BYTES_MAX (4u << 20)  /* as much as the kernel allows anyway */
 
-/* Returns the size of the kernel's buffers that each client may have, or 0 if the kernel's memory does not count. It
+/* Returns the size of the kernel's buffers that each client may have, or 0 if these buffers do not count. It
  * is a power of two, so that it changes rarely. */
 static uint32_t socket_share(const struct pressure_end *end, const struct shard *shard)
 {
@@ -368,7 +370,7 @@ static uint32_t socket_share(const struct pressure_end *end, const struct shard 
     uint64_t bytes = end->budget.bytes / SOCKETS_SHARE / (clients + 1);
     uint32_t share = SOCKET_BYTES_MAX;
 
-    if (end->budget.bytes == MEMORY_BUDGET_NONE || !atomic_load(&end->pressure->counts_kernel))
+    if (end->budget.bytes == MEMORY_BUDGET_NONE || !atomic_load(&end->pressure->counts_buffers))
         return 0;
     while (share > bytes && share > SOCKET_BYTES_MIN)
         share /= 2;
@@ -584,7 +586,8 @@ static void evict_connection(struct pressure *pressure, struct connection *conn)
         return;
     }
     /* The next sample measures what the kernel has freed. Freed state stays resident, like the memory of a burst. */
-    subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
+    if (atomic_load(&pressure->counts_buffers))
+        subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
     subtract(&pressure->besides_bytes, state);
     atomic_fetch_add(&pressure->block_bytes_peak, state);
     if (p == NULL) {

@@ -75,7 +75,7 @@ struct pressure {
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
     _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
     _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
-    _Atomic bool counts_kernel;        /* <kernel_bytes> was not always 0 */
+    _Atomic bool counts_buffers;       /* <kernel_bytes> includes the buffers of sockets */
     ev_timer follower;
 };
 

@@ -104,9 +104,12 @@ Test(cgroup, kernel_memory_is_that_of_the_own_group)
     cr_expect_eq(cgroup_kernel_object_bytes(&folders), 1000);
 }
 
-Test(cgroup, version_1_does_not_count_kernel_memory)
+Test(cgroup, version_1_counts_kernel_objects_but_no_buffers)
 {
     write_machine_file("proc/self/cgroup", "4:memory:/natter\n");
     write_machine_file("cgroup/memory/natter/memory.stat", "cache 4096\nrss 4096\n");
+    write_machine_file("cgroup/memory/memory.kmem.usage_in_bytes", "9000\n");
+    write_machine_file("cgroup/memory/natter/memory.kmem.usage_in_bytes", "1000\n");
     cr_expect_eq(cgroup_kernel_memory_bytes(&folders), 0);
+    cr_expect_eq(cgroup_kernel_object_bytes(&folders), 1000);
 }
