@@ -463,16 +463,18 @@ static uint64_t releasable_bytes(const struct pressure_end *end, const struct co
     return messages < IDLE_MESSAGE_BYTES && state < IDLE_STATE_BYTES ? 0 : messages + state;
 }
 
-/* Whether this is a client that holds only a little output, which the node has not tried to write yet. The node delays
- * such writes to combine them (peer_mark_unwritten()), so this memory is no fault of the client. */
+/* Whether this is a client or leaf node that holds only a little output, which the node has not tried to write yet. The
+ * node delays such writes to combine them (peer_mark_unwritten()), so this memory is no fault of the receiver. */
 static bool only_awaits_write(const struct connection *conn)
 {
     struct peer *p = conn->peer;
+    size_t waiting;
 
-    if (p == NULL || client_of(p) == NULL || conn->handshake != NULL || p->blocked_ns != 0)
+    if (p == NULL || p->type == PEER_ROUTE || conn->handshake != NULL || p->blocked_ns != 0)
         return false;
+    waiting = client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p));
     return p->outbox.pending < PEER_BULK_BYTES && peer_writable(p) == p->outbox.pending &&
-           conn->cut_len + client_waiting_bytes(client_of(p)) < IDLE_MESSAGE_BYTES &&
+           conn->cut_len + waiting < IDLE_MESSAGE_BYTES &&
            connection_state_bytes(conn) < IDLE_STATE_BYTES;
 }
 

@@ -4,7 +4,16 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { assertInTime, dial, programs, startMember, startServer, until, withCluster } = require("../../support/harness");
+const {
+    assertInTime,
+    dial,
+    listen,
+    programs,
+    startMember,
+    startServer,
+    until,
+    withCluster,
+} = require("../../support/harness");
 const {
     BACKEND,
     GUIDE,
@@ -222,6 +231,31 @@ async function burstToEverySubscriber(t, hasRoute) {
 
 it("closes nobody on a full node for a burst to thousands of subscribers", (t) => burstToEverySubscriber(t, false));
 it("closes nobody for such a burst from another node", (t) => burstToEverySubscriber(t, true));
+
+it("closes nobody on a full hub for a burst to thousands of leaf nodes", async (t) => {
+    const node = await startServer({
+        killAfter: t,
+        config: ({ leafPort }) => `max_memory: 12mb, leafnodes { listen: "127.0.0.1:${leafPort}" }`,
+    });
+    const publisher = await join(node);
+    const leafs = [];
+    t.after(() => leafs.forEach((leaf) => leaf.destroy()));
+    for (;;) {
+        const leaf = listen(dial(node.leafPort));
+        // The members of one cluster do not get each other's subscriptions.
+        leaf.write(`CONNECT {"name":"n${leafs.length}","cluster":"edge"}\r\nLS+ site.${leafs.length}\r\nPING\r\n`);
+        await new Promise((resolve) => leaf.on("data", () => /PONG/.test(leaf.text) && resolve()).on("close", resolve));
+        if (leaf.isClosed) break;
+        leafs.push(leaf);
+    }
+    const round = (size) => leafs.map((_, i) => pub(`site.${i}`, size)).join("");
+
+    await say(publisher, round(1000).repeat(20) + round(2));
+    await until(
+        () => publisher.destroyed || leafs.every(({ isClosed, text }) => isClosed || text.includes(" 2\r\nxx")),
+    );
+    assert.equal([publisher, ...leafs].filter((socket) => socket.destroyed).length, 0, `of ${leafs.length}`);
+});
 
 it("stays near its limit when bursts of small stored messages are followed by large ones", async (t) => {
     if (process.env.NATTER_SHARDS > 1) return t.skip("each shard has its own pools, so this limit suits only one");
