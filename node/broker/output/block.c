@@ -92,13 +92,26 @@ struct block *block_take(struct block_pool *pool, size_t capacity)
     return b;
 }
 
+/* Returns the slot that has the audience's latest block, or else one for it. There are two to choose from, because
+ * audiences that displace each other need a slice for each text and receiver. */
+static inline struct block **latest_of(struct block_pool *pool, uint64_t audience)
+{
+    struct block **pair = &pool->latest[audience / 2 * 2 % BLOCK_AUDIENCE_SLOTS];
+
+    if (pair[1] != NULL && pair[1]->audience == audience)
+        return &pair[1];
+    return pair[0] == NULL || pair[0]->audience == audience ? &pair[0] : &pair[1];
+}
+
 struct block *block_take_for(struct block_pool *pool, uint64_t audience, size_t len)
 {
-    struct block **latest = &pool->latest[audience % BLOCK_AUDIENCE_SLOTS];
-    struct block *b = *latest;
+    struct block **latest;
+    struct block *b;
 
     if (audience == AUDIENCE_NONE)
         return block_take(pool, len);
+    latest = latest_of(pool, audience);
+    b = *latest;
     if (b != NULL && b->audience == audience) {
         size_t next_capacity = min_of(2 * (size_t)b->capacity, BLOCK_SHARED_BYTES_MAX);
 
@@ -119,10 +132,11 @@ struct block *block_take_for(struct block_pool *pool, uint64_t audience, size_t 
 void block_recycle(struct block *b)
 {
     struct block_pool *pool = b->pool;
+    struct block **latest = latest_of(pool, b->audience);
     struct block **spare;
 
-    if (pool->latest[b->audience % BLOCK_AUDIENCE_SLOTS] == b)
-        pool->latest[b->audience % BLOCK_AUDIENCE_SLOTS] = NULL;
+    if (*latest == b)
+        *latest = NULL;
     pool->bytes_in_use -= b->bytes;
     if (b->capacity > BLOCK_POOLED_BYTES_MAX ||
         pool->spare_bytes + b->bytes > BLOCK_SPARE_BYTES_MAX) {

@@ -107,6 +107,19 @@ static struct block *write_for(uint64_t audience, uint32_t len)
     return b;
 }
 
+Test(block, two_audiences_with_the_same_slot_both_keep_their_blocks)
+{
+    struct block *texts[6];
+
+    for (size_t i = 0; i < 6; i++)
+        texts[i] = write_for(2 + i % 2 * BLOCK_AUDIENCE_SLOTS, 100);
+    cr_expect(texts[2] == texts[4] && texts[3] == texts[5] && texts[4] != texts[5]);
+    for (size_t i = 0; i < 6; i++)
+        block_unref(texts[i]);
+    for (size_t i = 0; i < BLOCK_AUDIENCE_SLOTS; i++)
+        cr_expect_null(pool.latest[i]);
+}
+
 Test(block, only_texts_for_the_same_audience_share_a_block)
 {
     struct block *texts[] = {write_for(2, 100),
