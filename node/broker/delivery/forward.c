@@ -33,6 +33,15 @@ struct route_targets {
     bool is_for_queue_only; /* see send_for_queue_only() */
 };
 
+/* The messages for some links, in one form. */
+struct link_text {
+    const struct form *form;
+    struct selection what;
+    size_t bytes;       /* at most */
+    uint32_t receivers; /* at most */
+    uint64_t audience;  /* see audience_of() */
+};
+
 /* --- on the shard that owns the links --------------------------------------------------------- */
 
 /* A busy route has a queue for each account (route_queue.h). Returns the account in whose queue the batch waits,
@@ -83,30 +92,31 @@ __attribute__((noinline)) static bool append_stamp(struct link *link, struct out
     return outbox_append_copy(outbox, &shard->slices, &shard->blocks, bytes_of(line, len), false);
 }
 
-/* Appends the messages to <outbox>, which belongs to <to>. Links with the same form share a long text, which stays in
- * the pieces of the batch for the next one. A short text is rendered for each link, behind its other output. False
- * when out of memory. */
-static bool render_for_link(struct peer *to, struct outbox *outbox, const struct form *form,
-                            const struct selection *what, size_t bytes)
+/* Appends the messages to <outbox>, which belongs to <to>. Links with the same form share the text, which stays in
+ * the pieces of the batch for the next one. But a short text for a few links is rendered for each of them, behind its
+ * other output. False when out of memory. */
+static bool render_for_link(struct peer *to, struct outbox *outbox, const struct link_text *text)
 {
     struct delivery *d = to->shard->delivery;
+    bool is_private = text->bytes <= OUTBOX_SHORT_BYTES && text->audience == AUDIENCE_NONE;
     struct destination destination = {.blocks = &to->shard->blocks,
-                                      .outbox = bytes <= OUTBOX_SHORT_BYTES ? outbox : NULL,
-                                      .receivers = 1};
-    bool is_appended =
-        (d->batch.piece_count > 0 || batch_render(&d->batch, form, what, &destination)) &&
-        peer_append_messages(to, outbox, &d->batch, what);
+                                      .outbox = is_private ? outbox : NULL,
+                                      .audience = text->audience,
+                                      .receivers = text->receivers};
+    bool is_appended = (d->batch.piece_count > 0 ||
+                        batch_render(&d->batch, text->form, &text->what, &destination)) &&
+                       peer_append_messages(to, outbox, &d->batch, &text->what);
 
     if (destination.outbox != NULL)
         batch_drop_pieces(&d->batch);
     return is_appended;
 }
 
-/* Appends the messages, whose text has at most <bytes>, or drops them if the link is full. On a route, accounts take
- * turns: see route_queue.h. The caller drops the pieces of the batch. */
-static void append_to_link(struct shard *shard, struct link *link, const struct form *form,
-                           const struct selection *what, size_t bytes)
+/* Appends the messages, or drops them if the link is full. On a route, accounts take turns: see route_queue.h. The
+ * caller drops the pieces of the batch. */
+static void append_to_link(struct shard *shard, struct link *link, const struct link_text *text)
 {
+    const struct selection *what = &text->what;
     struct peer *to = &link->peer;
     struct route *route = route_of(to);
     const struct account *account = route == NULL ? NULL : waiting_account(shard, route);
@@ -114,7 +124,8 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
         route == NULL ? &to->outbox : route_queue_outbox(&route->queue, to, account);
     bool must_wait = outbox != &to->outbox;
     size_t pending = to->outbox.pending + (must_wait ? outbox->pending : 0);
-    bool has_room = must_wait ? route_make_room(route, outbox, bytes) : link_has_room(link, bytes);
+    bool has_room =
+        must_wait ? route_make_room(route, outbox, text->bytes) : link_has_room(link, text->bytes);
     size_t before = outbox->pending;
 
     if (!has_room) {
@@ -127,7 +138,7 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
          !lane_follow_interest(route, shard->delivery->source.account, outbox)) ||
         (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&
          !append_stamp(link, outbox, what)) ||
-        !render_for_link(to, outbox, form, what, bytes)) {
+        !render_for_link(to, outbox, text)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
         return;
@@ -157,13 +168,14 @@ static void append_chain(struct link *link, const struct form *form, const uint1
 {
     struct shard *shard = link->peer.shard;
     struct batch *batch = &shard->delivery->batch;
-    struct selection chain;
+    struct link_text text = {.form = form, .receivers = 1};
 
     batch_drop_pieces(batch);
     if (first == BATCH_END)
         return;
-    chain = batch_select_chain(batch, form, next, first);
-    append_to_link(shard, link, form, &chain, batch_text_bytes(batch, form, &chain));
+    text.what = batch_select_chain(batch, form, next, first);
+    text.bytes = batch_text_bytes(batch, form, &text.what);
+    append_to_link(shard, link, &text);
     batch_drop_pieces(batch);
 }
 
@@ -214,16 +226,37 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
     return form->has_origin == (d->source.origin.len > 0 && route_reads_origins(route_of(to)));
 }
 
+/* Identifies those of the targets that receive this form, so that their texts follow each other in shared blocks.
+ * Otherwise a burst to thousands of leaf nodes would take memory for each of them. AUDIENCE_NONE for a few targets. */
+static uint64_t audience_of(const struct route_targets *targets, const struct form *form)
+{
+    uint64_t audience;
+
+    if (targets->count <= BATCH_FEW_TEXTS)
+        return AUDIENCE_NONE;
+    /* What receives() compares, in bits that no cid has. */
+    audience = block_audience_of((uint64_t)form->server_letter << 56 |
+                                 (uint64_t)(form->marks.len > 0) << 55 |
+                                 (uint64_t)form->has_origin << 54 | (uint64_t)form->headers << 53);
+    for (uint32_t i = 0; i < targets->count; i++)
+        audience += block_audience_of(targets->cids[i]);
+    return audience;
+}
+
 /* Sends to those of the targets that receive this form. */
 static void append_rendered(struct shard *shard, const struct route_targets *targets,
                             const struct selection *chain, const struct form *form)
 {
     struct delivery *d = shard->delivery;
-    struct selection what =
-        chain->next == NULL ? batch_select_all(&d->batch, form)
-                            : batch_select_chain(&d->batch, form, chain->next, (uint16_t)chain->at);
-    size_t bytes = batch_text_bytes(&d->batch, form, &what);
+    struct link_text text = {
+        .form = form,
+        .what = chain->next == NULL
+                    ? batch_select_all(&d->batch, form)
+                    : batch_select_chain(&d->batch, form, chain->next, (uint16_t)chain->at),
+        .receivers = targets->count,
+        .audience = audience_of(targets, form)};
 
+    text.bytes = batch_text_bytes(&d->batch, form, &text.what);
     for (uint32_t i = 0; i < targets->count; i++) {
         struct peer *to = shard_find(shard, targets->cids[i]);
         struct link *link = (struct link *)to;
@@ -234,15 +267,15 @@ static void append_rendered(struct shard *shard, const struct route_targets *tar
         if (d->source.stored_subject.len > 0 && to->type == PEER_LEAF &&
             !leaf_rules_send_stored_subject(&leaf_of(to)->rules, d->source.stored_subject,
                                             form->queues)) {
-            delivery_lose(shard, LOSS_ROUTE_DENIED, what.count, to);
+            delivery_lose(shard, LOSS_ROUTE_DENIED, text.what.count, to);
             continue;
         }
         /* Usually even the sums of the batch fit. */
         if (!fits(link, form, d->batch.payload_bytes,
                   d->batch.tail_bytes - d->batch.payload_bytes + d->batch.subject_max) &&
-            append_fitting(shard, link, &what, form))
+            append_fitting(shard, link, &text.what, form))
             continue;
-        append_to_link(shard, link, form, &what, bytes);
+        append_to_link(shard, link, &text);
     }
     batch_drop_pieces(&d->batch);
 }

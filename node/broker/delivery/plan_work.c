@@ -51,17 +51,14 @@ bool plan_shares_template(const struct plan *p, const struct subscription *sub, 
                         : (uint64_t)members * BATCH_FEW_TEXTS < receivers);
 }
 
-/* Returns a hash of the members, which is even and does not depend on their order. */
+/* Returns the audience that consists of the members. */
 static uint64_t hash_members(const struct plan *p, const struct plan_group *g)
 {
     uint64_t sum = 0;
 
-    for (uint32_t i = 0; i < g->member_count; i++) {
-        uint64_t mixed = (uintptr_t)p->members[g->member_at + i] * UINT64_C(0x9e3779b97f4a7c15);
-
-        sum += (mixed ^ mixed >> 29) * UINT64_C(0xbf58476d1ce4e5b9) >> 16;
-    }
-    return 2 * sum;
+    for (uint32_t i = 0; i < g->member_count; i++)
+        sum += block_audience_of((uintptr_t)p->members[g->member_at + i]);
+    return sum;
 }
 
 /* Sets the audiences of <count> groups. Neighbours with the same subject and form have one template, whose audience

@@ -60,6 +60,15 @@ void block_pool_trim(struct block_pool *pool);
 /* Returns an empty block for <capacity> bytes. The caller holds the only reference. NULL if memory runs out. */
 struct block *block_take(struct block_pool *pool, size_t capacity);
 
+/* Returns the audience of one receiver with this unique <id>. That of several is the sum of theirs. It is even, so it is
+ * never AUDIENCE_PRIVATE. */
+static inline uint64_t block_audience_of(uint64_t id)
+{
+    uint64_t mixed = id * UINT64_C(0x9e3779b97f4a7c15);
+
+    return 2 * ((mixed ^ mixed >> 29) * UINT64_C(0xbf58476d1ce4e5b9) >> 16);
+}
+
 /* Returns a reference to a block with room for <len> bytes behind <used>, for a text that all of <audience> will get.
  * While some of them have not been written the previous text, this is the same block, so their slices merge. Its
  * successors double, up to BLOCK_SHARED_BYTES_MAX. <audience> may be AUDIENCE_NONE. NULL if memory runs out. */

@@ -85,7 +85,7 @@ Test(leaf_imports, a_hub_gets_them_but_other_nodes_do_not_learn_of_its_interest)
     struct fake_route *b = natter_dials_in("b");
     struct leaf *hub;
 
-    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
+    fake_hub_remote.account = (char *)(uintptr_t) "WEB";
     hub = fake_hub_accepts("");
     fake_route_heard(b);
     fake_leaf_say(hub, "LS+ shop.ev.1\r\n");
@@ -125,7 +125,7 @@ Test(leaf_imports, a_rerouted_queue_message_gets_the_imported_name)
     struct fake_route *b = natter_dials_in("b");
     struct leaf *hub;
 
-    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
+    fake_hub_remote.account = (char *)(uintptr_t) "WEB";
     hub = fake_hub_accepts("");
     hub->is_natter = true;
     fake_leaf_say(hub, "LS+ shop.ev.1 q 1\r\n");
@@ -284,4 +284,21 @@ Test(leaf_imports, a_trace_ends_before_the_other_account)
         cr_expect_eq(count_of(text, "MSG tr 1 "), 1);
         cr_expect_eq(count_of(text, "west"), 0);
     }
+}
+
+Test(leaf_imports, many_leaf_nodes_share_a_backlog_of_short_messages)
+{
+    enum { LEAFS = 100, MESSAGES = 200 };
+    const struct shard *home = fixture.shards[0];
+    struct client *from = join_as(0, "ali");
+    struct leaf *leafs[LEAFS];
+
+    for (int i = 0; i < LEAFS; i++)
+        leafs[i] = leaf_with(text_of("site%d", i), "bob", "LS+ shop.ev.1\r\n");
+    for (int i = 0; i < MESSAGES; i++)
+        say_large(from, "ev.1", 'x', 500);
+    cr_expect_lt(home->blocks.bytes_in_use, 4 * MESSAGES * 500);
+    cr_expect_lt(home->slices.count, LEAFS * MESSAGES / 10);
+    for (int i = 0; i < LEAFS; i++)
+        cr_expect_eq(count_of(fake_leaf_heard(leafs[i]), "LMSG shop.ev.1 500\r\nxx"), MESSAGES);
 }
