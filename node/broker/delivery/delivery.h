@@ -260,7 +260,7 @@ static inline void delivery_note_pending(struct delivery *d, size_t pending, con
     if (pending > PACE_BACKLOG_BYTES_MIN && to != NULL) {
         pace_note_backlog(to, pending, &d->source,
                           (struct pace_amount){what->tail_bytes, what->count},
-                          plan_receiver_count(d->current.plan));
+                          plan_receiver_count(d->current.plan) + d->current.plan->importer_count);
     }
 }
 

@@ -12,6 +12,11 @@
 #define MESSAGE_NS_MAX (5 * CLOCK_NS_PER_MS)
 #define DELAY_NS_MAX (40 * CLOCK_NS_PER_MS)
 
+/* Such messages cost at least the time to write them to all their receivers, but no more per byte than a client's.
+ * Otherwise large messages, or those of a link, would arrive faster than that, and all receivers would be closed. */
+#define RECEIVER_NS_PER_BYTE 1 /* 1 GB/s */
+#define RECEIVERS_DELAY_NS_MAX (100 * CLOCK_NS_PER_MS)
+
 /* Under memory pressure, the cost of a client's messages whose consumers all *lag*, which means that they have over
  * PACE_LAG_BYTES pending. A link does not pay it, because the messages of all other clients would wait too. */
 #define LAG_NS_PER_BYTE 1540 /* 650 kB/s */
@@ -20,10 +25,14 @@
 /* By default one end user cannot have this many subscriptions. */
 #define HIGH_FANOUT 1000
 
+/* The pending output of all receivers together that takes a shard about a second to write. */
+#define LATE_BYTES (HIGH_FANOUT * PACE_LAG_BYTES)
+
 /* One shard's charge to the publisher of a batch. */
 struct report {
     uint64_t cid;
     uint64_t behind_ns;     /* the cost of the messages for those that are behind */
+    uint64_t write_ns;      /* their least cost; those of several shards do not add up */
     uint32_t lagging_count; /* of the messages, if all consumers lag; otherwise 0 */
     uint16_t batch;
 };
@@ -46,12 +55,15 @@ void pace_note_backlog(const struct peer *consumer, size_t pending, const struct
     bool is_from_client = from->client_ref.type == PEER_CLIENT;
     bool is_between_links = !is_from_client && consumer->type != PEER_CLIENT;
     /* Its socket has room, so it is the node that cannot write as fast as the publisher sends. */
-    bool is_written_late = receivers > HIGH_FANOUT && pending > PACE_LAG_BYTES &&
-                           consumer->type == PEER_CLIENT && consumer->blocked_ns == 0;
+    bool is_written_late = consumer->type == PEER_CLIENT && consumer->blocked_ns == 0 &&
+                           pending > PACE_LAG_BYTES && receivers * pending > LATE_BYTES;
 
-    if (is_written_late ||
-        (may_slow && !is_between_links && pending >= pace_behind_bytes(consumer)))
+    /* With fewer receivers, a link may go on: the messages of all other clients would wait too. */
+    if ((is_written_late && (receivers > HIGH_FANOUT || (may_slow && is_from_client))) ||
+        (may_slow && !is_between_links && pending >= pace_behind_bytes(consumer))) {
         pace_note_behind(&shard->pace, messages);
+        shard->pace.receivers = receivers;
+    }
     shard->pace.has_lagging |=
         may_slow && is_from_client && shard->memory.is_under_pressure && pending > PACE_LAG_BYTES;
 }
@@ -62,6 +74,12 @@ static uint64_t cost_ns(enum peer_type publisher, uint64_t bytes, uint32_t count
 {
     return min_of(bytes * (publisher == PEER_CLIENT ? CLIENT_NS_PER_BYTE : LINK_NS_PER_BYTE),
                   count * MESSAGE_NS_MAX);
+}
+
+static uint64_t write_cost_ns(uint64_t bytes, size_t receivers)
+{
+    return min_of(bytes * min_of(receivers * RECEIVER_NS_PER_BYTE, CLIENT_NS_PER_BYTE),
+                  RECEIVERS_DELAY_NS_MAX);
 }
 
 bool pace_must_wait(const struct peer *p, uint64_t now_ns)
@@ -89,7 +107,7 @@ static void add_delay(struct peer *p, uint64_t ns, uint64_t delay_ns_max)
 /* Charges for one shard's report, as far as other reports about that batch have not done so. */
 static void charge_batch(struct peer *p, struct pace_batch *batch, const struct report *report)
 {
-    uint64_t delay_ns_max = DELAY_NS_MAX;
+    uint64_t delay_ns_max = max_of(DELAY_NS_MAX, report->write_ns);
     uint64_t due_ns =
         min_of(batch->charged_ns + report->behind_ns, cost_ns(p->type, batch->bytes, batch->count));
 
@@ -98,7 +116,7 @@ static void charge_batch(struct peer *p, struct pace_batch *batch, const struct 
         delay_ns_max = LAG_DELAY_NS_MAX;
         due_ns = (uint64_t)batch->bytes * LAG_NS_PER_BYTE;
     }
-    due_ns = min_of(due_ns, delay_ns_max);
+    due_ns = min_of(max_of(due_ns, report->write_ns), delay_ns_max);
     if (due_ns > batch->charged_ns) {
         add_delay(p, due_ns - batch->charged_ns, delay_ns_max);
         batch->charged_ns = (uint32_t)due_ns;
@@ -113,7 +131,8 @@ static void handle_report(struct shard *shard, const struct report *report)
     if (p != NULL && batch->number == report->batch)
         charge_batch(p, batch, report);
     else if (p != NULL) /* the batch is forgotten, because the other shard is that late */
-        add_delay(p, report->behind_ns, DELAY_NS_MAX);
+        add_delay(p, max_of(report->behind_ns, report->write_ns),
+                  max_of(DELAY_NS_MAX, report->write_ns));
 }
 
 void pace_receive(struct shard *shard, struct bytes contents)
@@ -136,6 +155,7 @@ void pace_end_batch(struct shard *shard, const struct source *from, struct pace_
     struct report report = {
         .cid = publisher->cid,
         .behind_ns = cost_ns(publisher->type, bytes, count),
+        .write_ns = write_cost_ns(bytes, pace->receivers),
         .lagging_count = pace->has_lagging && pace->least_pending > PACE_LAG_BYTES ? all.count : 0,
         .batch = publisher->batch};
 
@@ -157,6 +177,7 @@ void pace_end_batch(struct shard *shard, const struct source *from, struct pace_
                                      bytes_of((const char *)&report, sizeof report));
     }
     pace->behind = (struct pace_amount){0};
+    pace->receivers = 0;
     pace->has_lagging = false;
     pace->sent = 0;
 }

@@ -59,6 +59,7 @@ struct pace {
     /* of the current batch */
     size_t least_pending;      /* bytes of its fastest consumer here; SIZE_MAX: it has none */
     struct pace_amount behind; /* the sum for the consumers that are behind */
+    size_t receivers;          /* all of them; 0 unless a consumer is behind */
     bool has_lagging;          /* one of its consumers lags */
     uint32_t sent;             /* copies that went to other shards */
 
@@ -69,8 +70,8 @@ struct pace {
 /* Returns the pending bytes from which a client or link is behind. */
 size_t pace_behind_bytes(const struct peer *consumer);
 
-/* Notes that <consumer> had <pending> bytes before it got <messages> of the current batch, which has <receivers> on
- * this shard. Only needed above PACE_BACKLOG_BYTES_MIN. */
+/* Notes that <consumer> had <pending> bytes before it got <messages> of the current batch, which has <receivers> at
+ * this node, in all accounts. Only needed above PACE_BACKLOG_BYTES_MIN. */
 void pace_note_backlog(const struct peer *consumer, size_t pending, const struct source *from,
                        struct pace_amount messages, size_t receivers);
 

@@ -1,4 +1,5 @@
 /* The rules of backpressure (docs/internals/overload.md), wherever the publisher and its consumers are. */
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -244,6 +245,31 @@ Test(pace, link_may_send_100_mb_per_second_to_a_subscriber_that_is_behind)
     cr_expect_eq(take_delay_ms(&leaf->peer), 3);
 }
 
+static void add_subscriptions(struct client *c, const char *subject, int count)
+{
+    for (int i = 0; i < count; i++)
+        sayf(c, "SUB %s %d\r\n", subject, i);
+}
+
+Test(pace, message_costs_at_least_the_time_to_write_it_to_all_receivers)
+{
+    struct client *from = join(0);
+
+    consumer(1, "foo");
+    fill("foo", 6);
+    for (int i = 1; i < 60; i++)
+        consumer((unsigned)i % SHARDS, "foo");
+    fake_route_sayf(b, "RMSG $G foo 300000\r\n%s\r\n", large('x', 300000));
+    cr_expect_eq(take_delay_ms(&b->route->peer), 18);
+    say_large(from, "foo", 'x', MB);
+    cr_expect_eq(take_delay_ms(&from->peer), 60);
+    for (int i = 0; i < 200; i++)
+        consumer(2, "foo");
+    expect_cost_on_each_shard("foo", 2);
+    say_large(from, "foo", 'x', 800000);
+    cr_expect_eq(take_delay_ms(&from->peer), 100);
+}
+
 Test(pace, link_does_not_wait_for_another_link)
 {
     leaf_consumer("foo");
@@ -285,12 +311,33 @@ Test(pace, node_that_is_late_in_writing_to_very_many_receivers_slows_down_the_pu
     struct client *c = join(1);
 
     fixture.options.max_pending = 64 * MB;
-    for (int i = 0; i < 1001; i++)
-        sayf(c, "SUB foo %d\r\n", i);
+    add_subscriptions(c, "foo", 1001);
     say_large(join(0), "foo", 'x', 2000);
     cr_expect_eq(cost_ms(0, "foo", 1), 2);
     take(c, 1);
     cr_expect_eq(cost_ms(0, "foo", 1), 0, "its socket is full, so the client is late");
+}
+
+Test(pace, node_that_is_a_gigabyte_late_in_writing_to_importers_slows_down_a_client_but_no_link)
+{
+    struct client *from;
+
+    fixture.options.max_pending = 64 * MB;
+    configure(
+        "accounts { SHOP { users: [ {user: ali, password: x} ], exports: [ {stream: foo} ] }\n"
+        "WEB { users: [ {user: bob, password: x} ],\n"
+        "  imports: [ {stream: {account: SHOP, subject: foo}} ] } }");
+    add_subscriptions(join_as(1, "bob"), "foo", 200);
+    from = join_as(0, "ali");
+    say_large(from, "foo", 'x', 13000);
+    say_large(from, "foo", 'x', 1000);
+    cr_expect_eq(take_delay_ms(&from->peer), 0);
+    say_large(from, "foo", 'x', 13000);
+    take_delay_ms(&from->peer);
+    say_large(from, "foo", 'x', 13000);
+    cr_expect_eq(take_delay_ms(&from->peer), 2);
+    fake_route_sayf(b, "RMSG SHOP foo 13000\r\n%s\r\n", large('x', 13000));
+    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
 }
 
 /* --- memory pressure -------------------------------------------------------------------------- */
