@@ -60,8 +60,8 @@ void block_pool_trim(struct block_pool *pool);
 /* Returns an empty block for <capacity> bytes. The caller holds the only reference. NULL if memory runs out. */
 struct block *block_take(struct block_pool *pool, size_t capacity);
 
-/* Returns the audience of one receiver with this unique <id>. That of several is the sum of theirs. It is even, so it is
- * never AUDIENCE_PRIVATE. */
+/* Returns the audience of one receiver with this unique <id>. That of several is the sum of theirs. It is even, so it
+ * is never AUDIENCE_PRIVATE. */
 static inline uint64_t block_audience_of(uint64_t id)
 {
     uint64_t mixed = id * UINT64_C(0x9e3779b97f4a7c15);

@@ -85,7 +85,7 @@ Test(leaf_imports, a_hub_gets_them_but_other_nodes_do_not_learn_of_its_interest)
     struct fake_route *b = natter_dials_in("b");
     struct leaf *hub;
 
-    fake_hub_remote.account = (char *)(uintptr_t) "WEB";
+    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
     hub = fake_hub_accepts("");
     fake_route_heard(b);
     fake_leaf_say(hub, "LS+ shop.ev.1\r\n");
@@ -125,7 +125,7 @@ Test(leaf_imports, a_rerouted_queue_message_gets_the_imported_name)
     struct fake_route *b = natter_dials_in("b");
     struct leaf *hub;
 
-    fake_hub_remote.account = (char *)(uintptr_t) "WEB";
+    fake_hub_remote.account = (char *)(uintptr_t)"WEB";
     hub = fake_hub_accepts("");
     hub->is_natter = true;
     fake_leaf_say(hub, "LS+ shop.ev.1 q 1\r\n");
