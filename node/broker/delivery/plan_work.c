@@ -95,10 +95,18 @@ void plan_set_audiences(struct plan *p)
     set_audiences(p, p->groups + p->group_count, p->unbatched_count);
 }
 
+static bool has_same_form(const struct plan_queue_member *a, const struct plan_queue_member *b)
+{
+    return a->name.end == b->name.end && a->sub->peer->headers == b->sub->peer->headers &&
+           a->sub->peer->hides_replies == b->sub->peer->hides_replies;
+}
+
 /* Returns how many copies of a message the shard may have to make. A message that waits under a rule is copied even if
- * its group shares a template. With `drop: oldest`, each member may keep a copy of the whole batch. */
+ * its group shares a template. With `drop: oldest`, each member may keep a copy of the whole batch. A batch keeps
+ * only its last template, so a queue group needs a new one if its form differs from that of the previous group. */
 static uint32_t count_texts(const struct plan *p)
 {
+    const struct plan_queue_member *previous = NULL;
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < p->group_count + p->unbatched_count; i++) {
@@ -111,9 +119,16 @@ static uint32_t count_texts(const struct plan *p)
     }
     for (uint32_t i = 0; i < p->queue_count; i++) {
         const struct plan_queue *q = &p->queues[i];
+        const struct plan_queue_member *member;
 
-        count += q->local_count != 1 || q->remote_count > 0 ||
-                 !plan_shares_template(p, p->queue_members[q->local_at].sub, 1);
+        if (q->local_count != 1 || q->remote_count > 0) {
+            count++;
+            continue;
+        }
+        member = &p->queue_members[q->local_at];
+        count += !plan_shares_template(p, member->sub, 1) ||
+                 (previous != NULL && !has_same_form(previous, member));
+        previous = member;
     }
     return count;
 }

@@ -204,6 +204,17 @@ Test(plan, delivers_singly_while_a_subscription_has_a_maximum)
     cr_expect_not(plan("foo")->delivers_singly);
 }
 
+Test(plan, queue_groups_that_cannot_share_a_template_make_short_batches)
+{
+    for (int i = 0; i < 200; i++) {
+        sayf(join(0), "SUB alike g%03d 1\r\n", i);
+        sayf(join_saying(0, i % 2 == 0 ? "{\"headers\":true}" : "{\"headers\":false}"),
+             "SUB mixed g%03d 1\r\n", i);
+    }
+    cr_expect_gt(plan("alike")->batch_max, 500);
+    cr_expect_leq(200 * plan("mixed")->batch_max, PLAN_BATCH_COPIES_MAX);
+}
+
 Test(plan, clients_that_need_single_messages_do_not_end_batching_for_the_others)
 {
     struct client *twice = join(0), *ending = join(0), *other = NULL;
