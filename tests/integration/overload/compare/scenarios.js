@@ -206,6 +206,14 @@ const NAMED = {
         subscribers: [{ ...fast(1, 1200), hasOwnSid: true }],
         services: [bystander(0, 1)],
     },
+    large_messages_to_many: {
+        ...cluster(),
+        messageBytes: MB,
+        seconds: 10,
+        publishers: [burst(0, 120 * MB)],
+        subscribers: [fast(1, 200)],
+        services: [bystander(0, 1)],
+    },
 
     // Two hubs and a leaf node
     service_events_over_leaf: { ...leaf(20), subscribers: [fast(1)], services: [emitter(2, 2, 6.5 * MB, 500)] },
