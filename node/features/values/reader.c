@@ -291,11 +291,9 @@ static void start_reader(struct reader *reader)
 {
     struct shard_view view = shard_view(shard_of(reader));
     struct store *store = store_of(client_view(reader->owner->client).account);
-    bool is_clustered =
-        view.has_routes || view.options->seeds.count + view.options->lookupds.count > 0;
 
     reader->state = READER_SEEKING;
-    reader->deadline_ns = view.now_ns + (is_clustered ? SEEKING_NS : 0);
+    reader->deadline_ns = view.now_ns + (options_have_cluster(view.options) ? SEEKING_NS : 0);
     if (!has_too_many_interests(reader) && find_interest(reader, overlaps_history, store))
         join_store(reader, store);
 }

@@ -93,27 +93,33 @@ Test(pages, each_reader_gets_a_message_once_also_after_a_move)
     cr_expect_eq(store_of(backend->account)->reader_count, 0);
 }
 
-Test(pages_in_cluster, id_ahead_of_the_node_delays_only_its_subscription, .fini = fixture_close)
-{
-    const char *rule = "last_value: [ {subject: \"c.*\", history: 9} ]";
-    const char *form = "LVER %d %llu %u 0 %llu 0\r\n%s";
-    char id[EVENT_ID_MAX + 1];
+#define RULE "last_value: [ {subject: \"c.*\", history: 9} ]"
+#define STAMPED "LVER %d %llu %u 0 %llu 0\r\n%s"
 
-    begin(1, rule);
-    fake_route_sayf(met_node("b"), form, 1, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
+/* Reads a message of the node b at a node that is closed afterwards, and stores its <id>. */
+static void read_first_message(char id[EVENT_ID_MAX + 1])
+{
+    begin(1, RULE);
+    fake_route_sayf(met_node("b"), STAMPED, 1, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
                     "RMSG $G c.a 1\r\n1\r\n");
     say(page = join(0), "SUB $SYS.READ.ALL.c.a 1\r\n");
     cr_assert_str_eq(bodies(page), "1 live ");
-    snprintf(id, sizeof id, "%s", last_reply + strlen(CATCH_UP_PREFIX));
+    snprintf(id, EVENT_ID_MAX + 1, "%s", last_reply + strlen(CATCH_UP_PREFIX));
     fixture_close();
+}
 
-    begin(1, rule); /* another node, which has yet to get that message */
+Test(pages_in_cluster, id_ahead_of_the_node_delays_only_its_subscription, .fini = fixture_close)
+{
+    char id[EVENT_ID_MAX + 1];
+
+    read_first_message(id);
+    begin(1, RULE); /* another node, which has yet to get that message */
     struct fake_route *b = met_node("b");
 
     sayf(page = join(0), "SUB $SYS.READ.AFTER.%s.c.a 1\r\nSUB $SYS.READ.ALL.c.b 2\r\n", id);
     publish(page, "c.b", "x");
     cr_expect_str_eq(bodies(page), "live x ");
-    fake_route_sayf(b, form, 2, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
+    fake_route_sayf(b, STAMPED, 2, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
                     "RMSG $G c.a 1\r\n1\r\nRMSG $G c.a 1\r\n2\r\n");
     pass(0.1);
     cr_expect_str_eq(bodies(page), "2 live ");
@@ -237,4 +243,19 @@ Test(pages, silent_browser_is_closed_although_its_proxy_takes_output)
     cr_expect_not(peer_is_closing(&page->peer));
     pass(2);
     cr_expect_eq(page->peer.status, STATUS_STALE);
+}
+
+Test(pages_in_cluster, restarted_node_without_seeds_waits_until_it_is_dialled,
+     .fini = fixture_close)
+{
+    char id[EVENT_ID_MAX + 1];
+
+    read_first_message(id);
+    begin(1, RULE);
+    sayf(page = join(0), "SUB $SYS.READ.AFTER.%s.c.a 1\r\n", id);
+    cr_expect_str_eq(bodies(page), "");
+    fake_route_sayf(met_node("b"), STAMPED, 2, in(0), sequence_of("b", SEQUENCE_HISTORY), in(0),
+                    "RMSG $G c.a 1\r\n1\r\nRMSG $G c.a 1\r\n2\r\n");
+    pass(0.1);
+    cr_expect_str_eq(bodies(page), "2 live ");
 }
