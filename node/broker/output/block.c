@@ -75,10 +75,13 @@ __attribute__((noinline)) static struct block *allocate_block(struct block_pool 
 
 struct block *block_take(struct block_pool *pool, size_t capacity)
 {
-    struct block **spare =
-        capacity > BLOCK_POOLED_BYTES_MAX ? NULL : &pool->spare[size_class_of(capacity).index];
-    struct block *b = spare == NULL ? NULL : *spare;
+    struct block **spare;
+    struct block *b;
 
+    if (capacity > BLOCK_POOLED_BYTES_MAX)
+        return allocate_block(pool, capacity);
+    spare = &pool->spare[size_class_of(capacity).index];
+    b = *spare;
     if (b == NULL)
         return allocate_block(pool, capacity);
     UNPOISON(b, sizeof *b + capacity);
