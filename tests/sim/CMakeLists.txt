@@ -66,6 +66,9 @@ natter_add_test(sim/work_queues_new_owner LABELS sim
 # During a handover, all jobs of one subject are behind a request whose caller has just left.
 natter_add_test(sim/work_queues_departed_caller LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 492613560884)
+# The same at the node of a worker, whose other jobs wait behind that request for half a second.
+natter_add_test(sim/work_queues_departed_caller_at_worker LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 201955262149)
 # The owner changes while jobs return from workers that may not receive them.
 natter_add_test(sim/work_queues_stale_refusals LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 305689120273)

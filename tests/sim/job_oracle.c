@@ -11,7 +11,8 @@
 #define JOBS_MAX 10000 /* a payload ends with '#' and four digits */
 #define REPLY_MAX 128
 #define CHECK_INTERVAL_NS (20 * SIM_MS_NS)
-#define SLACK_NS (50 * SIM_MS_NS) /* for late timers and records between shards */
+#define INBOX_WAIT_NS (500 * SIM_MS_NS) /* INBOX_NS of queue_owner.c */
+#define SLACK_NS (50 * SIM_MS_NS)       /* for late timers and records between shards */
 
 struct job {
     struct deadline finish; /* first */
@@ -316,13 +317,16 @@ static void watch_worker(struct job_worker *worker)
     unsigned held = count_held(worker->client, JOB_MAX_WORK_NS + SLACK_NS);
     /* Each job that a worker may not receive can cost it a round trip to the owner. */
     uint64_t hops = worker->kind == WORKER_RESTRICTED ? 2000 : 20;
+    /* Its jobs may be at its node already, behind one whose requester has left during a change of routes. */
+    uint64_t inbox_ns = o.nodes[node->host.index].queue.arriving > 0 ? INBOX_WAIT_NS : 0;
 
     if (worker->is_leaving && held == 0 && node->host.state == HOST_UP)
         sim_client_leave(worker->client);
     if (worker->is_leaving || held >= o.max_in_flight || sim->now_ns < o.excused_until_ns ||
         node->broker.is_lame_duck || !reaches_waiting_jobs(node) || !could_take_one(worker))
         worker->idle_since_ns = sim->now_ns;
-    if (sim->now_ns - worker->idle_since_ns > 4 * SLACK_NS + hops * sim->network.latency_ns)
+    if (sim->now_ns - worker->idle_since_ns >
+        4 * SLACK_NS + hops * sim->network.latency_ns + inbox_ns)
         sim_fail("c%u of %s has room while jobs wait", worker->client->index, node->host.name);
 }
 
