@@ -234,7 +234,7 @@ static uint64_t audience_of(const struct route_targets *targets, const struct fo
 
     if (targets->count <= BATCH_FEW_TEXTS)
         return AUDIENCE_NONE;
-    /* What receives() compares, in bits that no cid has. */
+    /* Start with the fields that receives() compares, in bits that no cid uses. */
     audience = block_audience_of((uint64_t)form->server_letter << 56 |
                                  (uint64_t)(form->marks.len > 0) << 55 |
                                  (uint64_t)form->has_origin << 54 | (uint64_t)form->headers << 53);

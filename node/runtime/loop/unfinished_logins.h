@@ -1,9 +1,9 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
- * What they *send* may take a quarter of the node's memory budget, or UNFINISHED_LOGINS_BYTES without a budget. Beyond
- * that, some are closed without an error, so that clients try again. *Waiting* may take as much again, and more while
- * the node has room, since thousands of clients can reconnect at once. That is the socket and state of each connection,
- * and all memory of those that wait for the check of their credentials, or only finish writing a response.
+ * Their input, output and handshakes may use a quarter of the memory budget, or UNFINISHED_LOGINS_BYTES without one.
+ * Beyond that, some are closed without an error, so that clients try again. A second limit covers their sockets and
+ * state, and all memory of those that wait for the check of their credentials, or only finish writing a response. It
+ * is as high as the first, and higher while the node has room, since thousands of clients can reconnect at once.
  *
  * The newest stay, so that stalled connections cannot lock out fast clients. The oldest stay too: otherwise the retries
  * of thousands of slow devices would displace each other for ever.
