@@ -69,6 +69,9 @@ natter_add_test(sim/work_queues_departed_caller LABELS sim
 # The same at the node of a worker, whose other jobs wait behind that request for half a second.
 natter_add_test(sim/work_queues_departed_caller_at_worker LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 201955262149)
+# A request behind such a one comes from a new node, and reaches its worker before the route between their nodes.
+natter_add_test(sim/work_queues_new_caller_behind_departed LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 934908840068)
 # The owner changes while jobs return from workers that may not receive them.
 natter_add_test(sim/work_queues_stale_refusals LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 305689120273)
