@@ -52,6 +52,9 @@ foreach(seed 633195354548 938767726156)
     natter_add_test(sim/last_values_trimmed_${seed} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()
+# A client unsubscribes while the node still gathers earlier messages for it.
+natter_add_test(sim/unsubscribe_while_gathering LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --seed 198831759813)
 # The idle reader of a single subscription resumes with an id from before a reload.
 natter_add_test(sim/last_values_idle_reader LABELS sim same_in_asan
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 907080704078)

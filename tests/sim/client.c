@@ -405,6 +405,12 @@ unsigned sim_client_subscribe(struct sim_client *c, const char *pattern, const c
     return sid;
 }
 
+/* Whether the node has yet to read from the client, or to write messages that it gathers (PEER_GATHER_NS). */
+static bool has_bytes_in_flight(const struct sim_client *c)
+{
+    return c->output.len > 0 || (c->socket.peer != NULL && c->socket.peer->outbox.pending > 0);
+}
+
 void sim_client_unsubscribe(struct sim_client *c, unsigned sid)
 {
     struct sim_sub *sub = &c->subs[sid - 1];
@@ -414,8 +420,7 @@ void sim_client_unsubscribe(struct sim_client *c, unsigned sid)
             c->socket.node->host.name, sub->pattern, sub->queue == NULL ? "" : sub->queue);
     sim_client_sayf(c, "UNSUB %u\r\n", sid);
     sub->is_ended = true;
-    if (c->output.len > 0) /* the node has not read the UNSUB yet */
-        c->has_stalled = true;
+    c->has_stalled |= has_bytes_in_flight(c);
 }
 
 void sim_client_unsubscribe_after(struct sim_client *c, unsigned sid, uint32_t more)
@@ -426,7 +431,7 @@ void sim_client_unsubscribe_after(struct sim_client *c, unsigned sid, uint32_t m
     sub->max = sub->received + more;
     sim_log(&c->sim->trace, "c%u of %s unsubscribes from %s %s after %u more messages", c->index,
             c->socket.node->host.name, sub->pattern, sub->queue == NULL ? "" : sub->queue, more);
-    c->has_stalled |= c->output.len > 0; /* earlier output may still cause deliveries */
+    c->has_stalled |= has_bytes_in_flight(c); /* earlier output may still cause deliveries */
     sim_client_sayf(c, "UNSUB %u %u\r\n", sid, sub->max);
     c->has_stalled |= c->output.len > 0; /* the node has not read the UNSUB yet */
 }
