@@ -33,6 +33,12 @@ set(parts 1)
 if(NATTER_SANITIZE)
     set(parts 4)
 endif()
+# A client unsubscribes while the node still gathers earlier messages for it.
+natter_add_test(sim/unsubscribe_while_gathering LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --seed 198831759813)
+# A node resumes with two routes to most others, and must still tell its clients that one has crashed.
+natter_add_test(sim/info_with_duplicate_routes LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --seed 269680824178)
 natter_add_test(sim/last_values LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
 # Rare cases: the messages of a node without rules are late or cross others, or a node ends while it sends.
@@ -52,9 +58,6 @@ foreach(seed 633195354548 938767726156)
     natter_add_test(sim/last_values_trimmed_${seed} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()
-# A client unsubscribes while the node still gathers earlier messages for it.
-natter_add_test(sim/unsubscribe_while_gathering LABELS sim
-    COMMAND $<TARGET_FILE:natter-sim> --seed 198831759813)
 # The idle reader of a single subscription resumes with an id from before a reload.
 natter_add_test(sim/last_values_idle_reader LABELS sim same_in_asan
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 907080704078)

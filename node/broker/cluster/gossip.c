@@ -404,14 +404,19 @@ struct url_choice {
     uint32_t nodes;
 };
 
+/* A node counts only if it has a new URL, because there are two routes to it for a moment after a reconnection. */
 static void add_urls(struct url_choice *choice, const struct server_urls *urls)
 {
-    choice->nodes += urls->count > 0;
+    bool has_new_url = false;
+
     for (size_t i = 0; i < urls->count && choice->count < CLIENT_URLS_MAX; i++) {
-        if (!broker_lists_url(choice->items, choice->count, urls->items[i]) &&
-            is_printable_url(urls->items[i], &choice->room))
+        if (broker_lists_url(choice->items, choice->count, urls->items[i]))
+            continue;
+        has_new_url = true;
+        if (is_printable_url(urls->items[i], &choice->room))
             choice->items[choice->count++] = urls->items[i];
     }
+    choice->nodes += has_new_url;
 }
 
 /* Whether clients may be sent to the server at <route>. A node that we have dialled must first have accepted us,
