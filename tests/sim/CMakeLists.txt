@@ -39,6 +39,9 @@ natter_add_test(sim/unsubscribe_while_gathering LABELS sim
 # A node resumes with two routes to most others, and must still tell its clients that one has crashed.
 natter_add_test(sim/info_with_duplicate_routes LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --seed 269680824178)
+# A full route to a crashed node closes after 15 s, and counts its unsent messages 10 s later.
+natter_add_test(sim/losses_of_a_full_route LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --seed 196611255390)
 natter_add_test(sim/last_values LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --last-values --fixed --part 0/${parts})
 # Rare cases: the messages of a node without rules are late or cross others, or a node ends while it sends.

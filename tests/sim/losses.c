@@ -10,8 +10,9 @@
 #define SMALL_WINDOW_BYTES 8192
 #define SLOW_BYTES_PER_SEC 200000
 
-/* Until routes and clients that accept nothing are closed, and the rest of their output is given up. */
-#define GIVE_UP_SECONDS 25.0
+/* Until routes and clients that accept nothing are closed, and the rest of their output is given up. Closing can take a
+ * little over 15 s, and the output then gets the 10 s of write_deadline. */
+#define GIVE_UP_SECONDS 30.0
 
 /* The subscribers of one node. */
 struct audience {
