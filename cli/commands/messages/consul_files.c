@@ -180,24 +180,30 @@ static bool add_check(struct reader *r, json_t *given, json_t *checks)
 {
     json_auto_t *check = json_object();
     const char *tcp;
+    const char *http;
     const char *method;
 
     if (!read_fields(r, given, check_fields, "service.check.", check))
         return false;
     tcp = json_read_text_or_null(check, "tcp");
+    if (tcp != NULL && *tcp == ':') {
+        json_object_set_new(check, "tcp", json_sprintf("localhost%s", tcp));
+        tcp = json_read_text_or_null(check, "tcp");
+    }
+    http = json_read_text_or_null(check, "http");
     method = json_read_text_or_null(check, "method");
-    if ((tcp != NULL) + (json_object_get(check, "http") != NULL) +
-            (json_object_get(check, "args") != NULL) !=
-        1)
+    if ((tcp != NULL) + (http != NULL) + (json_object_get(check, "args") != NULL) != 1)
         return report_error("%s: service.check needs exactly one of http, tcp and args", r->path);
     if (json_read_signed(check, "interval") == 0)
         return report_error("%s: service.check.interval is missing", r->path);
     if (method != NULL && strcmp(method, "GET") != 0)
         return report_error("%s: service.check.method must be GET", r->path);
-    if (tcp != NULL && (strchr(tcp, ':') == NULL || strchr(tcp, '/') != NULL))
-        return report_error("%s: service.check.tcp must be HOST:PORT", r->path);
-    if (tcp != NULL && *tcp == ':')
-        json_object_set_new(check, "tcp", json_sprintf("localhost%s", tcp));
+    if (tcp != NULL &&
+        (strchr(tcp, ':') == NULL || strchr(tcp, '/') != NULL || !health_check_is_target(tcp)))
+        return report_error("%s: service.check.tcp must be HOST:PORT, with a numeric port",
+                            r->path);
+    if (http != NULL && !health_check_is_target(http))
+        return report_error("%s: service.check.http must be %s", r->path, HEALTH_CHECK_URL_RULES);
     return json_array_append(checks, check) == 0;
 }
 

@@ -28,6 +28,16 @@ static struct {
     bool is_failing;
 } health = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
+bool health_check_is_target(const char *target)
+{
+    CURLU *url = curl_url();
+    bool is_valid =
+        url != NULL && curl_url_set(url, CURLUPART_URL, target, CURLU_GUESS_SCHEME) == CURLUE_OK;
+
+    curl_url_cleanup(url);
+    return is_valid;
+}
+
 /* This function and the next return true if the failure is one that Consul takes for a warning. libcurl limits the time
  * for TCP and HTTP, including DNS. */
 static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE])

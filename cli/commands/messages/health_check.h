@@ -26,6 +26,13 @@ struct health_check {
     int64_t timeout_ms;
 };
 
+/* What the URL of a check must be, for error messages. */
+#define HEALTH_CHECK_URL_RULES                                                                     \
+    "a valid URL with a host; write a space as %20, and @ in a password as %40"
+
+/* Whether libcurl can parse <target> as the <url> or <tcp> of a check. Otherwise that check could never pass. */
+bool health_check_is_target(const char *target);
+
 /* Starts up to HEALTH_CHECKS_MAX checks, and waits until each has its first result. A check is repeated for up to
  * <patience_ms> before that result is a failure. Changes are reported on standard error, with <label>. Call it once,
  * after curl_global_init(). All texts must live as long as the process. Returns false if a thread cannot be started,

@@ -255,6 +255,8 @@ static bool check_options(const struct register_options *o)
         report_error("--connections takes a number from 1 to %d", 1 + STANDBY_MAX);
     else if (o->checks_tcp && o->port == 0)
         report_error("--check-tcp needs --port");
+    else if (o->check.url != NULL && !health_check_is_target(o->check.url))
+        report_error("--check-http takes %s", HEALTH_CHECK_URL_RULES);
     else if (o->check.ca_file != NULL && access(o->check.ca_file, R_OK) != 0)
         report_error("--check-ca: cannot read %s", o->check.ca_file);
     else

@@ -431,6 +431,7 @@ test("wrong arguments are refused before the program starts", async () => {
         [["a", "--address", "http://db"], /--address takes/],
         [["a", "--port", "1", "--check-tcp", "5432"], /unexpected argument '5432'/],
         [["a", "--check-tcp"], /needs --port/],
+        [["a", "--check-http", "http://localhost/a b"], /--check-http takes a valid URL/],
         [["a", "--check", "true", "--check-http", "x"], /only one of/],
         [["a", "--tag", "x\ny"], /one tag/],
         [["a", "--tag", "x".repeat(20000)], /can have 16384 bytes/],

@@ -123,6 +123,11 @@ test("an error names the file and the field, and shows no secret", async () => {
         [check({ timeout: 5 }), "timeout must be a duration"],
         [check({ method: "POST" }), "method must be GET"],
         [check({ tcp: "localhost" }), "tcp must be HOST:PORT"],
+        [check({ tcp: "localhost:http-alt" }), "tcp must be HOST:PORT, with a numeric port"],
+        ...["http://u:SECRET@x@localhost/", "http://:8081/", "http://localhost/a b"].map((http) => [
+            service({ check: { http, interval: "1s" } }),
+            "http must be a valid URL",
+        ]),
         ['{"token"\n"SECRET"}', "2: ':' expected"],
         ["[]", "expected a JSON object"],
     ];
