@@ -222,7 +222,9 @@ static json_t *read_metadata(struct reader *r, json_t *service)
             json_object_set_new(r->ignored, reserved[i], json_true());
     }
     if (address != NULL && !micro_service_is_host(address)) {
-        report_error("%s: service.address must be a host name or an IP address", r->path);
+        report_error("%s: service.address must be a host name or an IP address that clients can "
+                     "connect to",
+                     r->path);
         return NULL;
     }
     if (micro_service_add_metadata(metadata, address != NULL ? address : r->address,

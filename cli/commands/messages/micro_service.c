@@ -59,7 +59,9 @@ bool micro_service_is_host(const char *text)
     while (isalnum((unsigned char)text[len]) ||
            (text[len] != '\0' && strchr(".-_", text[len]) != NULL))
         len++;
-    return (len > 0 && text[len] == '\0') || inet_pton(AF_INET6, text, &ip) == 1;
+    if (inet_pton(AF_INET6, text, &ip) == 1)
+        return !IN6_IS_ADDR_UNSPECIFIED(&ip);
+    return len > 0 && text[len] == '\0' && strcmp(text, "0.0.0.0") != 0;
 }
 
 static bool add_tags(json_t *metadata, const json_t *tags)

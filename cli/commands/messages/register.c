@@ -233,8 +233,8 @@ static bool check_options(const struct register_options *o)
             return report_error("--meta takes KEY=VALUE, not '%.60s'", o->meta.items[i]);
     }
     if (o->address != NULL && !micro_service_is_host(o->address)) {
-        report_error("--address takes only a host name or an IP address, such as 10.0.0.7 or "
-                     "fd00::7, not '%.60s'; use --port for the port",
+        report_error("--address takes only a host name or an IP address that clients can connect "
+                     "to, such as 10.0.0.7 or fd00::7, not '%.60s'; use --port for the port",
                      o->address);
         return false;
     }

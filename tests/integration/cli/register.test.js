@@ -429,6 +429,7 @@ test("wrong arguments are refused before the program starts", async () => {
         [["a", "--address", "1.2.3.4:80"], /--address takes .* use --port/],
         [["a", "--address", "[::1]:80"], /--address takes/],
         [["a", "--address", "http://db"], /--address takes/],
+        [["a", "--address", "::"], /--address takes .* that clients can connect to/],
         [["a", "--port", "1", "--check-tcp", "5432"], /unexpected argument '5432'/],
         [["a", "--check-tcp"], /needs --port/],
         [["a", "--check-http", "http://localhost/a b"], /--check-http takes a valid URL/],

@@ -117,6 +117,7 @@ test("an error names the file and the field, and shows no secret", async () => {
         [service({ tags: ["a\nb"] }), "no line break in a tag"],
         [service({ meta: { a: {} } }), "service.meta must be an object of strings"],
         [service({ address: "db:1" }), "service.address must be"],
+        [service({ address: "0.0.0.0" }), "service.address must be .* that clients can connect to"],
         [service({ checks: Array(33).fill({ tcp: ":1", interval: "1s" }) }), "more than 32 checks"],
         [check({ http: "http://a" }), "exactly one of"],
         [check({ interval: "" }), "interval is missing"],
