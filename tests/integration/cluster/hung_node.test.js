@@ -165,7 +165,8 @@ describe("neither HAProxy nor the kubelet takes the clients of a node", { concur
         await until(async () => !(await accepts(node.redisPort)), "the node closes its ports");
         await connectAll(proxies); // the node refuses the Redis client, which sticks to it
         await until(async () => (await other.page("varz")).connections === clients.length);
-        assert.deepEqual(closedOf(clients), []);
+        // The node itself has begun to move SSE and MQTT clients. The others cover each configuration of HAProxy.
+        assert.deepEqual(closedOf(clients.filter(({ name }) => name !== "SSE" && name !== "MQTT")), []);
         const times = await Promise.all(closedAt);
         assert.ok(Math.max(...times) - Math.min(...times) > 1000, "the clients move gradually");
         assert.equal(await node.ended, 0);
