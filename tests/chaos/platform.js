@@ -172,13 +172,24 @@ class Platform {
     dnsServices = [];
     endpoints = new Set(); // the pods that Services lead to
     filtered = new Set(); // the pods that drop packets
-    keys = crypto.generateKeyPairSync("rsa", { modulusLength: 2048 });
+    // As text: exporting a key object of generateKeyPairSync() can deadlock in some versions of Node.js.
+    keys = crypto.generateKeyPairSync("rsa", {
+        modulusLength: 2048,
+        publicKeyEncoding: { type: "spki", format: "pem" },
+        privateKeyEncoding: { type: "pkcs8", format: "pem" },
+    });
 
     async start(certificate, hasGuideCheck) {
         if (!Platform.hasNetwork) makeNetwork();
         Platform.hasNetwork = true;
         const jwks = JSON.stringify({
-            keys: [{ ...this.keys.publicKey.export({ format: "jwk" }), kid: "chaos", alg: "RS256" }],
+            keys: [
+                {
+                    ...crypto.createPublicKey(this.keys.publicKey).export({ format: "jwk" }),
+                    kid: "chaos",
+                    alg: "RS256",
+                },
+            ],
         });
         this.apiServer = https
             .createServer({ cert: certificate["tls.crt"], key: certificate["tls.key"] }, (_, response) =>
