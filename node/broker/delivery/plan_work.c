@@ -103,7 +103,7 @@ static bool has_same_form(const struct plan_queue_member *a, const struct plan_q
 
 /* Returns how many copies of a message the shard may have to make. A message that waits under a rule is copied even if
  * its group shares a template. With `drop: oldest`, each member may keep a copy of the whole batch. A batch keeps
- * only its last template, so a queue group needs a new one if its form differs from that of the previous group. */
+ * only a few templates, so a queue group may need a new one if its form differs from that of the previous group. */
 static uint32_t count_texts(const struct plan *p)
 {
     const struct plan_queue_member *previous = NULL;

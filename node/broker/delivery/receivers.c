@@ -521,12 +521,16 @@ static bool render_for_member(struct shard *shard, const struct plan_queue_membe
 {
     struct delivery *d = shard->delivery;
     struct destination to = destination_of(member->sub->peer);
+    /* Groups are not sorted by form, so each could replace the last template and copy long payloads again. */
+    bool shares_payloads = d->batch.template_count == BATCH_TEMPLATES_MAX &&
+                           chain->payload_bytes >= chain->count * BATCH_SHARE_BYTES;
 
     if (!set_form(d, member->sub, member->name, form))
         return false;
     if (form->shape == FORM_FRAMED)
         keep_fitting(shard, form, chain, member->sub, 1);
-    if (plan_shares_template(d->current.plan, member->sub, 1) && suits_template(d, chain))
+    if (!shares_payloads && plan_shares_template(d->current.plan, member->sub, 1) &&
+        suits_template(d, chain))
         return batch_render_template(&d->batch, form, shard->renderer.message.subject, &to);
     to.is_one_of_many = d->current.plan->has_many_texts;
     return batch_render(&d->batch, form, chain, &to);

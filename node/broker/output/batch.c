@@ -41,9 +41,8 @@ void batch_drop_shared(struct batch *batch)
             block_unref(batch->payloads[i]);
         batch->payloads[i] = NULL;
     }
-    if (batch->template.piece.block != NULL)
-        block_unref(batch->template.piece.block);
-    batch->template.piece.block = NULL;
+    while (batch->template_count > 0)
+        block_unref(batch->templates[--batch->template_count].piece.block);
     batch->has_shared = false;
 }
 
@@ -595,7 +594,7 @@ static char *put_template_message(char *at, const struct form *form, const struc
     return put_bytes(line + before + rest_of_line, payload.data, payload.len);
 }
 
-/* Replaces the template of the batch. False if memory runs out. */
+/* Adds a template to the batch, in place of the last one if there is no room. False if memory runs out. */
 __attribute__((noinline)) static bool write_template(struct batch *batch, const struct form *form,
                                                      struct bytes subject,
                                                      const struct destination *to)
@@ -613,33 +612,48 @@ __attribute__((noinline)) static bool write_template(struct batch *batch, const 
         end = put_template_message(end, form, &batch->messages[i], subject.len);
     assert(end <= begin + bytes);
     block->used += (uint32_t)(end - begin);
-    if (batch->template.piece.block != NULL)
-        block_unref(batch->template.piece.block);
-    batch->template = (struct batch_template){.piece = {.block = block,
-                                                        .data = begin,
-                                                        .len = (uint32_t)(end - begin),
-                                                        .template_count = all.count},
-                                              .subject = subject.data,
-                                              .reply_cut = form->reply_cut,
-                                              .headers = form->headers,
-                                              .audience = to->audience};
+    if (batch->template_count == BATCH_TEMPLATES_MAX)
+        block_unref(batch->templates[--batch->template_count].piece.block);
+    batch->templates[batch->template_count++] =
+        (struct batch_template){.piece = {.block = block,
+                                          .data = begin,
+                                          .len = (uint32_t)(end - begin),
+                                          .template_count = all.count},
+                                .subject = subject.data,
+                                .reply_cut = form->reply_cut,
+                                .headers = form->headers,
+                                .audience = to->audience};
     batch->has_shared = true;
     return true;
+}
+
+static const struct batch_template *find_template(const struct batch *batch,
+                                                  const struct form *form, struct bytes subject,
+                                                  uint64_t audience)
+{
+    for (uint32_t i = batch->template_count; i-- > 0;) {
+        const struct batch_template *t = &batch->templates[i];
+
+        if (t->subject == subject.data && t->reply_cut == form->reply_cut &&
+            t->headers == form->headers && t->audience == audience)
+            return t;
+    }
+    return NULL;
 }
 
 bool batch_render_template(struct batch *batch, const struct form *form, struct bytes subject,
                            const struct destination *to)
 {
-    const struct batch_template *last = &batch->template;
+    const struct batch_template *template = find_template(batch, form, subject, to->audience);
 
     assert(batch->piece_count == 0);
-    if ((last->piece.block == NULL || last->subject != subject.data ||
-         last->reply_cut != form->reply_cut || last->headers != form->headers ||
-         last->audience != to->audience) &&
-        !write_template(batch, form, subject, to))
-        return false;
-    block_ref(last->piece.block);
-    batch->pieces[0] = last->piece;
+    if (template == NULL) {
+        if (!write_template(batch, form, subject, to))
+            return false;
+        template = &batch->templates[batch->template_count - 1];
+    }
+    block_ref(template->piece.block);
+    batch->pieces[0] = template->piece;
     batch->pieces[0].sid =
         bytes_of(form->prefix.data + form->prefix.len - form->sid_len - 1, form->sid_len);
     batch->piece_count = 1;

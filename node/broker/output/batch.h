@@ -39,6 +39,7 @@
 /* A plan whose receivers need more texts than this makes copies expensive: see <is_one_of_many>. */
 #define BATCH_FEW_TEXTS 32
 #define BATCH_SHARE_BYTES_OF_MANY 256
+#define BATCH_TEMPLATES_MAX 4      /* that a batch keeps for later receivers */
 #define BATCH_WHOLE_REPLY SIZE_MAX /* see <reply_cut> */
 #define BATCH_END UINT16_MAX       /* marks the end of a chain of messages */
 
@@ -69,9 +70,9 @@ static inline struct bytes message_headers(const struct message *m)
     return bytes_of(message_payload(m).data, m->header_len);
 }
 
-/* The template that was rendered last. The other members say which receivers it fits. */
+/* A rendered template. The other members say which receivers it fits. */
 struct batch_template {
-    struct piece piece; /* without a block: there is none */
+    struct piece piece;
     const char *subject;
     size_t reply_cut;
     bool headers;
@@ -92,9 +93,10 @@ struct batch {
     uint32_t subject_max; /* at least every <subject_len>; set it before batch_add() */
 
     /* The texts of the batch share these fields until batch_clear(). */
-    bool has_shared;         /* one of the next two is in use */
+    bool has_shared;         /* <payloads> or <templates> are in use */
     struct block **payloads; /* by message: the copy of a long payload and its CR LF, or NULL */
-    struct batch_template template;
+    uint32_t template_count;
+    struct batch_template templates[BATCH_TEMPLATES_MAX];
 };
 
 /* The memory behind a shard's current form for clients. It begins as zeros. */
@@ -204,7 +206,7 @@ bool batch_fits(const struct form *form, const struct message *m);
 uint32_t batch_keep_fitting(const struct batch *batch, const struct form *form,
                             struct selection *selection, uint16_t *next);
 
-/* Releases the template and the copies of payloads. Outboxes keep their own references. */
+/* Releases the templates and the copies of payloads. Outboxes keep their own references. */
 void batch_drop_shared(struct batch *batch);
 
 /* Removes all messages, and calls batch_drop_shared(). */
@@ -227,7 +229,7 @@ bool batch_render(struct batch *batch, const struct form *form, const struct sel
                   const struct destination *to);
 
 /* The same for all messages and NATS clients, but the piece is a template with the sid of <form>. The messages are
- * rendered only if the last template had another <subject> (by its address), form or audience. */
+ * rendered only if the batch keeps no template with that <subject> (by its address), form and audience. */
 bool batch_render_template(struct batch *batch, const struct form *form, struct bytes subject,
                            const struct destination *to);
 

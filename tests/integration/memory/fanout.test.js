@@ -95,6 +95,28 @@ it("delivers a burst to 1,200 sids over WebSocket", (t) =>
 
 it("delivers a burst to 1,200 queue groups", (t) => burstReachesAll(t, { ...FROM_ROUTE, open: queueMember }));
 
+// Neighbouring groups need different texts. A copy for each would take 60 MB per message.
+const LONG = { limitMib: 32, count: 300, messages: 2, size: 200_000 };
+function mixedMember(node, id, login = {}, subject = "feed") {
+    const options = JSON.stringify({ verbose: false, headers: id % 2 === 0, ...login });
+    return connect(node, "nats", `CONNECT ${options}\r\nSUB ${subject} g${id} ${id}\r\nPING\r\n`);
+}
+
+it("delivers long messages to queue groups with and without support for headers", (t) =>
+    burstReachesAll(t, { ...LONG, open: mixedMember }));
+
+it("delivers long messages to queue groups in many importing accounts", (t) => {
+    const importer = (i) => `I${i} { users: [ { user: u${i}, password: p } ]
+        imports: [ { stream: { account: SOURCE, subject: feed }, prefix: p${i} } ] }`;
+    return burstReachesAll(t, {
+        ...LONG,
+        rules: `accounts {
+            SOURCE { users: [ { user: backend, password: example } ], exports: [ { stream: feed } ] }
+            ${times(9, importer).join("\n")} }`,
+        open: (node, id) => mixedMember(node, id, { user: `u${id % 9}`, pass: "p" }, `p${id % 9}.feed`),
+    });
+});
+
 it("delivers a burst on a stored subject to 1,200 sids", (t) =>
     burstReachesAll(t, { ...FROM_ROUTE, rules: "last_value: [feed]" }));
 
