@@ -1,6 +1,7 @@
 #include "node/broker/shard/flows.h"
 
 #include "lib/base/array.h"
+#include "lib/base/minmax.h"
 #include "node/broker/shard/peer.h"
 
 #include <assert.h>
@@ -65,7 +66,7 @@ void flows_list(struct flows *flows, struct flow *flow)
 /* Returns the queue whose turn it is. It is empty only if both are. */
 static const struct peer_queue *next_queue(const struct flow *flow)
 {
-    return flow->bulk.oldest != NULL && (flow->is_bulk_next || flow->peers.oldest == NULL)
+    return flow->bulk.oldest != NULL && (flow->bulk_pause_ns == 0 || flow->peers.oldest == NULL)
                ? &flow->bulk
                : &flow->peers;
 }
@@ -135,9 +136,11 @@ static void rotate(struct flow_list *list, struct flow *last)
 void flows_charge(struct flows *flows, uint64_t spent_ns, uint64_t now_ns)
 {
     struct flow *served = flows->served;
+    uint64_t cost_ns = max_of(spent_ns, 1); /* the queues alternate if the clock stands still */
 
     served->left_ns -= (int64_t)spent_ns;
-    served->is_bulk_next = !flows->is_bulk_peer;
+    served->bulk_pause_ns =
+        flows->is_bulk_peer ? cost_ns : subtract_or_zero(served->bulk_pause_ns, cost_ns);
     if (flows->is_last_peer && served == flows->fresh.first)
         rotate(&flows->fresh, flows->last_fresh);
     if (served->key != FLOW_ROUTES)

@@ -12,8 +12,9 @@
  *
  * A flow that had nothing to do before goes first. RFC 8290 describes this scheme for the packets in a router.
  *
- * Within a flow, *bulk* peers wait in a queue of their own, and alternate with the others. So a request does not wait
- * for a burst to thousands of subscribers. Their publishers are bulk peers too, and thus cannot outrun the writes.
+ * Within a flow, *bulk* peers wait in a queue of their own. After each of them, the other peers get as much time as it
+ * took. So requests do not wait for a burst to thousands of subscribers, however long each write is. The publishers of
+ * a burst are bulk peers too, and thus cannot outrun the writes.
  *
  * turn_serve() calls flows_next(), serves that peer, and reports the time with flows_charge(). The time is taken from
  * the flow's *quantum*. When that is used up, the flow goes to the end of the list, and gets a new quantum.
@@ -52,9 +53,9 @@ struct flow {
     struct peer_queue peers;
     struct peer_queue bulk; /* see peer_mark_dirty() */
     uint32_t key;
-    bool is_bulk_next;
-    bool is_listed;  /* in <fresh> or <waiting> */
-    int64_t left_ns; /* of its quantum; negative if serving it took longer */
+    bool is_listed;         /* in <fresh> or <waiting> */
+    uint64_t bulk_pause_ns; /* how long <peers> may be served before the next bulk peer */
+    int64_t left_ns;        /* of its quantum; negative if serving it took longer */
     struct flow *next;
 };
 

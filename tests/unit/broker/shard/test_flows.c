@@ -67,6 +67,24 @@ Test(flows, let_a_quiet_account_go_before_a_busy_one)
     cr_expect_eq(serve(1), busy[2]);
 }
 
+Test(flows, give_other_peers_as_much_time_as_a_large_write_took)
+{
+    struct peer *subscribers[] = {peer_in(SHOP), peer_in(SHOP)};
+    struct peer *callers[] = {peer_in(SHOP), peer_in(SHOP), peer_in(SHOP), peer_in(SHOP)};
+
+    fixture.shards[0]->is_fanout = true;
+    for (int i = 0; i < 2; i++)
+        peer_mark_dirty(subscribers[i]);
+    fixture.shards[0]->is_fanout = false;
+    cr_expect_eq(serve(30000), subscribers[0]);
+    for (int i = 0; i < 4; i++)
+        peer_mark_ready(callers[i]);
+    for (int i = 0; i < 3; i++)
+        cr_expect_eq(serve(10000), callers[i]);
+    cr_expect_eq(serve(30000), subscribers[1]);
+    cr_expect_eq(serve(10000), callers[3]);
+}
+
 Test(flows, let_a_request_overtake_large_writes_but_not_their_publisher)
 {
     struct peer *publisher = peer_in(SHOP);
@@ -80,7 +98,7 @@ Test(flows, let_a_request_overtake_large_writes_but_not_their_publisher)
     peer_mark_ready(publisher);
     peer_mark_ready(requester);
     peer_mark_ready(listeners[3]); /* it has sent a request, too */
-    publisher->flow->is_bulk_next = false;
+    publisher->flow->bulk_pause_ns = 1;
     cr_expect_eq(serve(1), requester);
     cr_expect_eq(serve(1), listeners[0]);
     cr_expect_eq(serve(1), listeners[3]);
