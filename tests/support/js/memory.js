@@ -37,8 +37,9 @@ async function join(node, login = BACKEND, text = "") {
         .on("error", () => {})
         .on("close", () => socket.onAnswer(false))
         .on("data", (data) => {
-            const recent = socket.tail.slice(-5) + data.toString("latin1");
-            socket.tail = recent.slice(-50);
+            const text = data.toString("latin1");
+            const recent = socket.tail.slice(-5) + text;
+            socket.tail = (socket.tail + text.slice(-50)).slice(-50);
             if (recent.includes("PING\r\n")) socket.write("PONG\r\n");
             if (recent.includes("PONG\r\n")) socket.onAnswer(true);
         });
