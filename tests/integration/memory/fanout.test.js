@@ -173,7 +173,7 @@ it("keeps to its limit when short messages go to thousands of stalled MQTT subsc
     const readers = await addReaders(t, node, 4000, mqttReader);
     readers.forEach((reader) => reader.readAt(0));
     const isPublished = await say(await join(node), numbered(1000, 200));
-    await node.logs("memory.closed");
+    await node.logs("memory.evicted");
     await node.page("connz"); // every shard answers, so none is still within the delivery that filled the memory
     t.diagnostic(
         `at most ${peakMib(node).toFixed(0)} MiB; the publisher is ${isPublished ? "still connected" : "closed"}`,
@@ -194,7 +194,7 @@ async function burstWaitsWithinLimit(t, rules) {
     await until(async () => (await node.page("varz")).subscriptions === before + readers.length);
 
     await say(publisher, pub("feed.0", 30).repeat(10_000));
-    await node.logs("memory.closed");
+    await node.logs("memory.evicted");
     await node.page("connz");
     t.diagnostic(`at most ${peakMib(node).toFixed(0)} MiB`);
     assert.ok(peakMib(node) < (4 / 3) * 96, `${peakMib(node)} MiB`);
