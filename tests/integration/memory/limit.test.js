@@ -372,7 +372,7 @@ it("keeps to its limit when one batch goes to 200,000 sids", async (t) => {
     const stalled = await Promise.all(times(20, async (i) => (await join(node, BACKEND, subs(i))).pause()));
     const publishers = await Promise.all(times(4, () => join(node)));
     await Promise.all(publishers.map((publisher) => say(publisher, pub("flood", 240).repeat(250))));
-    await node.logs("memory.closed");
+    await node.logs("memory.evicted");
     assertInContainer(t, node);
     stalled.forEach((socket) => socket.destroy());
 });
