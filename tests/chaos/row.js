@@ -204,12 +204,11 @@ class Row {
         }
     }
 
-    // Waits until each operation has begun once more.
+    // Waits until each operation has begun once more. The limit counts ticks, so a stall of this process does not count.
     async nextRound() {
         const from = Date.now();
-        while (this.activities.some(({ lastBegin }) => lastBegin <= from)) {
-            if (Date.now() - from - this.stalledMs(from) > TIMEOUT_MS)
-                throw new Error("an operation does not begin again");
+        for (let ticks = 0; this.activities.some(({ lastBegin }) => lastBegin <= from); ticks++) {
+            if (ticks * TICK_MS > TIMEOUT_MS) throw new Error("an operation does not begin again");
             await pause(TICK_MS);
         }
     }
