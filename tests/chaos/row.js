@@ -204,7 +204,7 @@ class Row {
         }
     }
 
-    // Waits until each operation has begun once more. The limit counts ticks, so a stall of this process does not count.
+    // Waits until each operation has begun once more. The limit is in ticks, so it leaves out stalls of this process.
     async nextRound() {
         const from = Date.now();
         for (let ticks = 0; this.activities.some(({ lastBegin }) => lastBegin <= from); ticks++) {
