@@ -11,6 +11,16 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { startMember, until } = require("../../support/harness");
 const { condition, join, pub, say, times } = require("../../support/js/memory.js");
 
+// Returns the memory that a node without a backlog uses. The node only samples it, so the latest growth can be missing.
+async function sampledMemory(node) {
+    let varz;
+    await until(async () => {
+        varz = await node.page("varz");
+        return varz.natter.memory_used > varz.mem - 500_000;
+    });
+    return varz.natter.memory_used;
+}
+
 // Gives one client a backlog of 6 MB, and 60 clients a common one of 12 MB. Then lowers the limit, so that the node
 // must close one of these kinds. Only the kind <reading> still reads, slowly. Returns the number of each that is left.
 async function survivors(t, reading) {
@@ -75,7 +85,7 @@ it("does not close the readers of one large message if the node is full without 
     const readers = await Promise.all(times(20, () => subscriber("reader")));
     const publisher = await join(node);
     t.after(() => [...idle, stalled, ...readers].forEach((socket) => socket.destroy()));
-    const { memory_used: base } = await condition(node);
+    const base = await sampledMemory(node);
     while ((await named("stalled"))[0].pending_bytes < 12e6) await say(publisher, pub("stalled", 100_000));
     await say(publisher, pub("reader", 1_000_000));
     await node.reloadAndWait(`max_memory: ${base - 2e6}, write_deadline: "10m"`);
