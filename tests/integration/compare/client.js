@@ -75,6 +75,12 @@ class Client {
         if (user) await this.connection.ping();
     }
 
+    // Prepares for a reload, or for a push of new tokens.
+    expectNewRules() {
+        this.lastLine = undefined;
+        this.losesKey = this.setup.rules.some(({ owner, isKeyRemoved }) => isKeyRemoved && owner === this.client.name);
+    }
+
     // If a new token allows too few subscriptions, nats-server closes the client 20 ms after this error.
     async awaitClosing() {
         if (this.lastLine?.includes("maximum subscriptions")) await this.connection.closed;
@@ -106,6 +112,9 @@ class Client {
         if (operation === "INFO") return this.onInfo(JSON.parse(line.slice(5)));
         this.onTraffic(`${this.client.server} > ${this.client.name}: ${line}`);
         this.lastLine = line;
+        // Without its scoped key, a user may have no subscriptions. nats-server reports that from another goroutine,
+        // so the error only sometimes precedes the disconnect.
+        if (this.losesKey && line.includes("maximum subscriptions")) return;
         if (operation === "-ERR")
             return this.observe(
                 { kind: "error", client: this.client.name },

@@ -163,7 +163,7 @@ class Experiment {
     // A server may close links to apply new permissions. They come back.
     async reload() {
         this.time = "after";
-        for (const client of this.clients.values()) client.lastLine = undefined;
+        for (const client of this.clients.values()) client.expectNewRules();
         for (const server of this.setup.servers) {
             if (isPushed(this.setup, server.site)) {
                 if (server === serversOf(this.setup, server.site).at(-1)) await this.push(server);
