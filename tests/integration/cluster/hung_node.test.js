@@ -175,7 +175,8 @@ describe("neither HAProxy nor the kubelet takes the clients of a node", { concur
 
     it("that has max_connections clients", (t) =>
         expectNoLoss(t, { options: "max_connections: 20" }, async (node) => {
-            await fill(() => join(node, {}));
+            // One at a time: if two shards each accept a client for the last place, both can refuse theirs.
+            while ((await join(node, {})).isIn) continue;
             assert.equal((await node.fetch("readyz")).status, 503);
         }));
 
