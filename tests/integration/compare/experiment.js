@@ -104,7 +104,7 @@ class Experiment {
         const { name, isNatter, shards } = server;
         // Members of queue groups must keep their share on a slow machine.
         const [program, flags] = isNatter
-            ? [this.programs.natter, ["--shards", shards, "--queue_member_timeout", "0"]]
+            ? [this.programs.natter, ["--shards", shards, "--queue_member_timeout", "0", "--http_port", -1]]
             : [this.programs.reference, []];
         const started = new Server(program, flags, this.folder, name, this.config(server, "before"));
         this.servers.set(name, started);
@@ -160,6 +160,13 @@ class Experiment {
         await admin.close();
     }
 
+    async reloadServer(server) {
+        const running = this.servers.get(server.name);
+        const site = this.tokens.after[server.site];
+        if (!(await running.reload(this.config(server, "after")))) this.fail(server.name, "does not reload");
+        if (site && server.isNatter) await running.awaitTokens(site.accounts.values());
+    }
+
     // A server may close links to apply new permissions. They come back.
     async reload() {
         this.time = "after";
@@ -167,8 +174,7 @@ class Experiment {
         for (const server of this.setup.servers) {
             if (isPushed(this.setup, server.site)) {
                 if (server === serversOf(this.setup, server.site).at(-1)) await this.push(server);
-            } else if (!(await this.servers.get(server.name).reload(this.config(server, "after"))))
-                this.fail(server.name, "does not reload");
+            } else await this.reloadServer(server);
             await this.waitUntilIdle();
             await Promise.all([...this.clients.values()].map((client) => client.awaitClosing()));
             const closed = this.taps.filter((tap) => tap.state === "closed");

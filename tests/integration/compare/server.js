@@ -3,12 +3,13 @@
 
 const fs = require("node:fs");
 const path = require("node:path");
-const { Process } = require("../../support/harness");
+const { Process, until } = require("../../support/harness");
 
 const PORT_LINES = {
     clients: /Listening for client connections on [\d.]+:(\d+)\n/,
     routes: /Listening for route connections on [\d.]+:(\d+)\n/,
     leafnodes: /(?:Listening for leafnode connections on [\d.]+:|listener.open for=leafnodes .*port=)(\d+)\n/,
+    monitoring: /listener.open for=monitoring .*port=(\d+)\n/, // only natter
 };
 const RELOADED = /Reloaded server configuration|reload\.done/;
 const NOT_RELOADED = /Failed to reload server configuration|reload\.failed/;
@@ -41,7 +42,7 @@ class Server extends Process {
         });
     }
 
-    // Waits until the server listens for 'clients', 'routes' or 'leafnodes'. Returns 0 if it has ended.
+    // Waits until the server listens for a <kind> of PORT_LINES. Returns 0 if it has ended.
     async port(kind) {
         return Number((await this.waitForLog(PORT_LINES[kind]))?.[1] ?? 0);
     }
@@ -53,6 +54,19 @@ class Server extends Process {
         this.child.kill("SIGHUP");
         const match = await this.waitForLog(new RegExp(`${RELOADED.source}|${NOT_RELOADED.source}`), offset);
         return RELOADED.test(match?.[0]);
+    }
+
+    // natter verifies preloaded tokens on another thread, so it applies them shortly after the reload. Waits until each
+    // of the <accounts> has its new token, unless the node has not loaded it.
+    async awaitTokens(accounts) {
+        const url = `http://127.0.0.1:${await this.port("monitoring")}/accountz`;
+        for (const { public: key, jwt } of accounts) {
+            const { iat } = JSON.parse(Buffer.from(jwt.split(".")[1], "base64url"));
+            await until(async () => {
+                const page = await (await fetch(`${url}?acc=${key}`)).text();
+                return !page.includes("decoded_jwt") || JSON.parse(page).account_detail.decoded_jwt.iat === iat;
+            }, `the account ${key} has its new token`);
+        }
     }
 
     stop() {
