@@ -351,6 +351,17 @@ class Site {
         await backend.drain();
     }
 
+    // The daemons log an event for each of <count> subjects when it is added, and another when it is removed.
+    async subscribeBriefly(count) {
+        const backend = await nats.connect({ servers: this.running(NODE)[1].ip, ...BACKEND });
+        for (let i = 1; i <= count; i++) backend.subscribe(`brief.${i}`);
+        const knowsAll = async (daemon) => (await metric(daemon, "natter_lookupd_subjects")) >= count;
+        await until(
+            async () => (await Promise.all(this.running(DAEMON).map(knowsAll))).every(Boolean),
+            "each daemon knows the subjects",
+        ).finally(() => backend.close());
+    }
+
     async add(kind) {
         const { template, minReadySeconds } = this.spec(kind);
         const [container] = template.spec.containers;

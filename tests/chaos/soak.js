@@ -13,6 +13,7 @@ const DURATION_MS = 60_000 * (process.env.NATTER_SOAK_MINUTES ?? 60);
 const ROUNDS_MIN = 4;
 const TOKEN_MS = 3_600_000;
 const NEW_SUBJECTS = 100_000; // of 1 kB each, more than a store holds
+const LOGGED_EVENTS = 10_000; // EVENT_LOG_EVENTS of the daemons
 const GROWTH_MAX = { MiB: (before) => 2 + before / 10, descriptors: () => 10 };
 
 function measure({ pid }) {
@@ -54,6 +55,7 @@ module.exports = async function soak(site, forkRows, logs) {
     const rounds = [];
     try {
         await site.start();
+        await site.subscribeBriefly(LOGGED_EVENTS); // an event log that is still filling looks like a leak
         console.log(`MiB and descriptors after each round, of ${site.servers.map(({ name }) => name).join(", ")}:`);
         for (const end = Date.now() + DURATION_MS; Date.now() < end || rounds.length < ROUNDS_MIN; ) {
             const rows = forkRows();
