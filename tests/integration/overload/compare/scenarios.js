@@ -78,6 +78,12 @@ const NAMED = {
         subscribers: [slow(0, 120 * MB)],
         services: [bystander(0, 0)],
     },
+    large_messages_of_many: {
+        messageBytes: MB,
+        publishers: [burst(0, 200 * MB, 8)],
+        subscribers: [slow(0, 250 * MB)],
+        services: [bystander(0, 0)],
+    },
     tiny_messages: {
         messageBytes: 16,
         publishers: [burst(0, 64 * MB, 4)],
