@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 
 file(STRINGS lib/nats/version.h release REGEX "^#define NATTER_RELEASE ")
 string(REGEX MATCH "[0-9.]+" release "${release}")

@@ -1,7 +1,13 @@
 # natter_flags: the one place where compiler and linker flags are chosen. Every target links it.
+if(NOT (CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
+   AND NOT (CMAKE_C_COMPILER_ID STREQUAL "Clang" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 22))
+    message(FATAL_ERROR "natter needs GCC 16 or clang 22, but ${CMAKE_C_COMPILER} is version "
+        "${CMAKE_C_COMPILER_VERSION}: see \"Toolchain\" in docs/guides/install.md.")
+endif()
+
 add_library(natter_flags INTERFACE)
 
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -43,9 +49,9 @@ if(NATTER_SANITIZE)
     target_link_options(natter_flags INTERFACE -fsanitize=${NATTER_SANITIZE})
     target_compile_definitions(natter_flags INTERFACE NATTER_POISONS) # see lib/base/poison.h
     # Hundreds of binaries, each with a sanitizer's runtime in it: with lld they are linked four times as fast.
-    find_program(NATTER_LLD ld.lld)
+    find_program(NATTER_LLD ld.lld-22)
     if(NATTER_LLD AND CMAKE_C_COMPILER_ID STREQUAL "Clang")
-        target_link_options(natter_flags INTERFACE -fuse-ld=lld)
+        target_link_options(natter_flags INTERFACE --ld-path=${NATTER_LLD})
     endif()
 elseif(build_type MATCHES "^(RELEASE|RELWITHDEBINFO|MINSIZEREL)$")
     string(APPEND CMAKE_C_FLAGS_${build_type} " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2") # works only with -O

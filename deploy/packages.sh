@@ -6,9 +6,9 @@ if grep -qsx ID=debian /etc/os-release && ! grep -qx VERSION_CODENAME=bookworm /
     http_parser=libllhttp-dev
 fi
 
-# To build natter.
+# To build natter, besides GCC and CMake, which Debian 12 and 13 do not have in the required versions.
 packages_build=(
-    build-essential cmake ninja-build pkg-config ccache
+    libc6-dev binutils ninja-build pkg-config ccache
     libev-dev            # the event loop
     libc-ares-dev        # host names
     libjansson-dev       # INFO and CONNECT
@@ -22,20 +22,21 @@ packages_build=(
     libcurl4-openssl-dev # HTTP client of the CLI
     libsmartcols-dev     # tables of the CLI
     libssl-dev           # fast encryption; TLS of the load generator
-    file                 # for Debian packages of natter
+    file dpkg-dev        # for Debian packages of natter
     curl openssl         # for the commands in docs/: HTTP requests, keys and certificates
 )
 
-# To test natter: test framework, sanitizers, fuzzers, linters, and other clients and servers.
+# To test natter, besides Node.js: test framework, sanitizers, fuzzers, linters, and other clients and servers.
 packages_test=(
     libcriterion-dev
-    clang libclang-rt-dev lld llvm # llvm: function names in sanitizer reports
-    clang-format-19 clang-tidy     # 19: in Debian 12 and 13; other versions arrange some lines differently
+    clang-22 libclang-rt-22-dev lld-22
+    llvm-22 # function names in sanitizer reports
+    clang-format-22 clang-tidy-22
     nats-server
     redis-server redis-tools   # the reference for Redis clients; redis-cli
     mosquitto                  # the reference for MQTT clients
     mosquitto-clients          # mosquitto_pub and mosquitto_sub
-    nodejs npm ca-certificates # the official JavaScript clients
+    ca-certificates            # for npm, which fetches the JavaScript clients
     gnutls-bin                 # another implementation of TLS
     bind9-dnsutils             # dig
     valgrind                   # instruction counts for the benchmarks
@@ -86,5 +87,5 @@ packages_full=(
 packages_servers=(nats-server redis-server mosquitto prometheus haproxy nginx beanstalkd)
 
 # These commands may also come from other sources. If the command exists, its package is not installed.
-declare -A packages_command=([nodejs]=node [npm]=npm [nats-server]=nats-server [ccache]=ccache
+declare -A packages_command=([nats-server]=nats-server [ccache]=ccache
     [curl]=curl [openssl]=openssl [iproute2]=ip [nftables]=nft)

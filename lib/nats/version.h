@@ -26,6 +26,6 @@ static inline bool version_is_mismatch(int64_t natter_proto)
 }
 
 /* Reported as "go", which is the Go version in nats-server. */
-#define NATTER_LANGUAGE "c17"
+#define NATTER_LANGUAGE "c23"
 
 #endif

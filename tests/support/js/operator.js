@@ -28,11 +28,7 @@ class Key {
     // <kind>: 'O', 'A', 'U' or 'N'. The same <label> gives the same key. Without one, the key is random.
     constructor(kind, label) {
         const seed = label === undefined ? crypto.randomBytes(32) : crypto.createHash("sha256").update(label).digest();
-        // Node.js derives the public half from "d", and ignores "x".
-        this.secret = crypto.createPrivateKey({
-            format: "jwk",
-            key: { kty: "OKP", crv: "Ed25519", d: base64(seed), x: "" },
-        });
+        this.secret = crypto.createPrivateKey({ format: "raw-private", asymmetricKeyType: "ed25519", key: seed });
         const raw = Buffer.from(this.secret.export({ format: "jwk" }).x, "base64url");
         this.public = Buffer.from(Codec.encode(PREFIXES[kind], raw)).toString();
         this.seed = Buffer.from(Codec.encodeSeed(PREFIXES[kind], seed)).toString();

@@ -60,7 +60,7 @@ const char *daemon_info(const char *cluster)
     bool has_own = fixture.options.cluster != NULL && fixture.options.cluster[0] != '\0';
 
     return text_of("INFO {\"server_id\":\"OWN\",\"server_name\":\"OWN\",\"version\":"
-                   "\"" NATTER_VERSION "\",\"proto\":2,\"go\":\"c17\",\"host\":\"0.0.0.0\","
+                   "\"" NATTER_VERSION "\",\"proto\":2,\"go\":\"c23\",\"host\":\"0.0.0.0\","
                    "\"port\":4160,\"headers\":true,\"max_payload\":1048576,\"cluster\":\"%s\","
                    "\"lookupd\":true%s,\"natter_proto\":1} \r\n",
                    cluster, has_own ? "" : ",\"cluster_adopted\":true");
