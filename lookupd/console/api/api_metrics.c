@@ -41,7 +41,7 @@ static void put_http_answers(struct buffer *out, const struct api_facts *facts)
 {
     metrics_put_head(out, DAEMON "http_answers_total", "counter",
                      "HTTP responses by status class.");
-    for (unsigned class = 1; class < 6; class ++) {
+    for (unsigned class = 1; class < 6; class++) {
         buffer_printf(out, DAEMON "http_answers_total{class=\"%uxx\"} ", class);
         buffer_put_u64(out, facts->http_answers[class]);
         buffer_put_str(out, "\n");

@@ -350,12 +350,12 @@ static void reports_closed_clients(struct server *server, unsigned count)
 
 static void cut_off(const char *account, uint64_t cid, const char *name)
 {
-    const struct incident incident = {
-        .kind = INCIDENT_CUT_OFF,
-        .at_ns = fixture.wall_ns,
-        .cid = cid,
-        .texts = {
-            [INCIDENT_NODE_ID] = "a", [INCIDENT_ACCOUNT] = account, [INCIDENT_CLIENT] = name}};
+    const struct incident incident = {.kind = INCIDENT_CUT_OFF,
+                                      .at_ns = fixture.wall_ns,
+                                      .cid = cid,
+                                      .texts = {[INCIDENT_NODE_ID] = "a",
+                                                [INCIDENT_ACCOUNT] = account,
+                                                [INCIDENT_CLIENT] = name}};
 
     incidents_add(&fixture.registry.incidents, &incident, fixture.wall_ns);
 }
