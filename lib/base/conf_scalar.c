@@ -2,6 +2,8 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 
+#include <stdckdint.h>
+
 /* Removes the digits from the front of <text>, and returns them. */
 static struct bytes take_digits(struct bytes *text)
 {
@@ -64,7 +66,7 @@ bool conf_parse_integer(struct bytes text, int64_t *out)
     uint64_t magnitude;
 
     return factor != 0 && bytes_to_u64(digits, (uint64_t)INT64_MAX, &magnitude) &&
-           !__builtin_mul_overflow(sign * (int64_t)magnitude, factor, out);
+           !ckd_mul(out, sign * (int64_t)magnitude, factor);
 }
 
 /* Removes the unit from the front of <text> and returns its nanoseconds, or 0 if there is none. */
@@ -109,8 +111,8 @@ static bool take_number_with_unit(struct bytes *text, int64_t *out_ns)
         scale /= 10;
         part += (fraction.data[i] - '0') * scale;
     }
-    return !__builtin_mul_overflow((int64_t)whole, (int64_t)unit, &whole_ns) &&
-           !__builtin_add_overflow(whole_ns, (int64_t)(part * (double)unit + 0.5), out_ns);
+    return !ckd_mul(&whole_ns, (int64_t)whole, (int64_t)unit) &&
+           !ckd_add(out_ns, whole_ns, (int64_t)(part * (double)unit + 0.5));
 }
 
 bool conf_parse_duration(struct bytes text, int64_t *out_ns)
@@ -127,7 +129,7 @@ bool conf_parse_duration(struct bytes text, int64_t *out_ns)
     while (text.len > 0) {
         int64_t part;
 
-        if (!take_number_with_unit(&text, &part) || __builtin_add_overflow(total, part, &total))
+        if (!take_number_with_unit(&text, &part) || ckd_add(&total, total, part))
             return false;
     }
     *out_ns = is_negative ? -total : total;
