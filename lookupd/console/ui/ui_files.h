@@ -1,6 +1,6 @@
 /* ui_files: the files of the web UI, as constant data.
  *
- * embed.cmake writes the table from the directory files/ when natter is built. */
+ * CMakeLists.txt writes the table from the directory files/ when natter is built. */
 #ifndef NATTER_LOOKUPD_CONSOLE_UI_UI_FILES_H
 #define NATTER_LOOKUPD_CONSOLE_UI_UI_FILES_H
 
@@ -24,6 +24,9 @@ struct ui_file {
     const unsigned char *data;
     size_t len;
 };
+
+#define UI_FILE(name, type, hash, data)                                                            \
+    {name, type, "\"" hash "\"", UI_FIELDS(hash), data, sizeof(data)}
 
 extern const struct ui_file ui_files[];
 extern const size_t ui_file_count;

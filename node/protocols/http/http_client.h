@@ -28,7 +28,6 @@
 #define HTTP_NO_WILDCARDS "to publish, name a subject without wildcards, spaces or empty tokens"
 
 extern const unsigned http_slot;
-extern const unsigned char http_js_client[]; /* js_client/natter.js, and a NUL */
 
 struct http_options {
     struct port_settings port; /* unused: those of the WebSocket port apply */

@@ -92,9 +92,15 @@ static bool open_inbox(struct http_client *h)
 /* Serves /natter.js. That needs no login, and a client without a login must not stay, so the connection closes. */
 static bool send_js_client(struct http_client *h)
 {
+    static const unsigned char source[] = {
+#embed "js_client/natter.js"
+    };
+
     h->exchange->action = HTTP_GETS_JS_CLIENT;
     buffer_put_str(&h->exchange->fields, "Cache-Control: max-age=600\r\nVary: Origin\r\n");
-    buffer_put_str(&h->exchange->body, (const char *)http_js_client);
+    buffer_put(&h->exchange->body, bytes_of((const char *)source, sizeof source));
+    /* Only the served copy may use import.meta: React Native rejects it, and bundlers give it their output's URL. */
+    buffer_put_str(&h->exchange->body, "defaultUrl = import.meta.url.replace(/[^/]*$/, \"\");\n");
     return http_refuse(h, 200, "");
 }
 

@@ -27,7 +27,7 @@ export interface ConnectOptions {
     pass?: string;
     /** "include" sends cookies to another origin. */
     credentials?: "omit" | "same-origin" | "include";
-    /** Node.js before 22 needs the class of the package "ws". */
+    /** Replaces the global WebSocket, for example by the class of the package "ws". */
     WebSocket?: new (url: string) => unknown;
     onstate?: (state: State, error?: RequestError) => void;
 }

@@ -33,7 +33,7 @@ const AGE_HEADER = "Nats-Last-Value-Age";
 const DELETED_HEADER = "Nats-Last-Value-Deleted";
 const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
 
-const DEFAULT_URL = "/"; // the build sets it to the directory of this file in the copy that nodes serve
+let defaultUrl = "/"; // a node that serves this file appends a line that sets it to the file's directory
 const POST_MESSAGE = Symbol(); // names a method of Client that is private to this module
 
 const encoder = new TextEncoder();
@@ -53,13 +53,13 @@ async function call(callback, ...values) {
 }
 
 // The time starts again at <progressAt>(), on the clock of performance.now().
-function inTime(promise, what, { ms = RESPONSE_TIMEOUT_MS, progressAt = () => -Infinity } = {}) {
+function inTime(promise, what, { progressAt = () => -Infinity } = {}) {
     return new Promise((resolve, reject) => {
         let timer = setTimeout(function check() {
-            const leftMs = progressAt() + ms - performance.now();
+            const leftMs = progressAt() + RESPONSE_TIMEOUT_MS - performance.now();
             if (leftMs > 0) timer = setTimeout(check, leftMs);
             else reject(new Error(`${what} has timed out`));
-        }, ms);
+        }, RESPONSE_TIMEOUT_MS);
         Promise.resolve(promise)
             .then(resolve, reject)
             .finally(() => clearTimeout(timer));
@@ -467,7 +467,7 @@ class Client {
 
     constructor(options) {
         this.#options = options;
-        this.#url = resolveBaseUrl(options.url ?? DEFAULT_URL);
+        this.#url = resolveBaseUrl(options.url ?? defaultUrl);
         for (const name of ["pagehide", "pageshow", "online"]) {
             globalThis.addEventListener?.(name, () => this.#follow(name), { signal: this.#listeners.signal });
         }
@@ -631,10 +631,8 @@ class Client {
     #fetch(path, init, waitMs = 0) {
         this.#checkUsable();
         const { credentials } = this.#options;
-        const ms = RESPONSE_TIMEOUT_MS + waitMs;
-        const signal = AbortSignal.timeout(ms);
-        const response = fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
-        return inTime(response, "the request", { ms }); // fetch() in Node.js 18 sometimes misses its abort signal
+        const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS + waitMs);
+        return fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
     }
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
@@ -682,8 +680,6 @@ class Client {
     #add(sub) {
         this.#checkUsable();
         if (typeof sub.pattern !== "string") throw new TypeError("the pattern must be a string");
-        if (!this.#options.WebSocket && !globalThis.WebSocket)
-            throw new TypeError("connect() needs the option WebSocket");
         const { as, value } = sub.options;
         if (as && (value || !this.#holds.has(as))) {
             this.#holds.set(as, { value: heldValue(value || DEFAULT_VALUE), tokenNumber: this.#tokenNumber });

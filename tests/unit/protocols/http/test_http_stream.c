@@ -68,10 +68,15 @@ static void expect_in(const char *text, const char *part)
 
 Test(http_stream, script_is_served_as_javascript)
 {
+    static const unsigned char source[] = {
+#embed "../../../../node/protocols/http/js_client/natter.js" suffix(, 0)
+    };
     const char *text = heard(get("/natter.js"));
+    const char *body = strstr(text, "\r\n\r\n") + 4;
 
     expect_in(text, "Content-Type: text/javascript");
-    cr_expect_str_eq(strstr(text, "\r\n\r\n") + 4, (const char *)http_js_client);
+    cr_assert_eq(strncmp(body, (const char *)source, sizeof source - 1), 0);
+    expect_in(body + sizeof source - 1, "defaultUrl = import.meta.url");
 }
 
 Test(http_stream, typing_errors_are_refused_and_foreign_parameters_are_not)
