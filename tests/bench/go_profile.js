@@ -16,7 +16,7 @@ function readVarint(input) {
 // Returns a function that lists the values of a field. Profiles have only numbers and strings of bytes.
 function readMessage(bytes) {
     const fields = [];
-    for (const input = { bytes, at: 0 }; input.at < bytes.length; ) {
+    for (const input = { bytes, at: 0 }; input.at < bytes.length;) {
         const [key, value] = [readVarint(input), readVarint(input)];
         (fields[key >> 3] ??= []).push((key & 7) === 2 ? bytes.subarray(input.at, (input.at += value)) : value);
     }
@@ -28,7 +28,7 @@ const unpack = (values) =>
     values.flatMap((value) => {
         if (typeof value === "number") return [value];
         const numbers = [];
-        for (const input = { bytes: value, at: 0 }; input.at < value.length; ) numbers.push(readVarint(input));
+        for (const input = { bytes: value, at: 0 }; input.at < value.length;) numbers.push(readVarint(input));
         return numbers;
     });
 

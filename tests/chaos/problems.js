@@ -22,7 +22,8 @@ class Problems {
         const { problem, harms } = this.column;
         const lost = problem === "node_lost" ? harms : [];
         for (; !this.isStopped; await pause(POLL_MS)) {
-            for (const { kind, node, text } of (await this.lists().catch(() => [])).flat()) // a daemon may just stop
+            for (const { kind, node, text } of (await this.lists().catch(() => [])).flat())
+                // a daemon may just stop
                 if (kind === "no_nodes" || (kind === "node_lost" && !lost.includes(node)))
                     this.fault("healthy nodes missed", text);
             for (const { name, usedMb, limitMb } of this.site.memoryPeaks()) {

@@ -57,7 +57,7 @@ module.exports = async function soak(site, forkRows, logs) {
         await site.start();
         await site.subscribeBriefly(LOGGED_EVENTS); // an event log that is still filling looks like a leak
         console.log(`MiB and descriptors after each round, of ${site.servers.map(({ name }) => name).join(", ")}:`);
-        for (const end = Date.now() + DURATION_MS; Date.now() < end || rounds.length < ROUNDS_MIN; ) {
+        for (const end = Date.now() + DURATION_MS; Date.now() < end || rounds.length < ROUNDS_MIN;) {
             const rows = forkRows();
             await runRound(site, rounds.length, rows).finally(() => Promise.all(rows.map((row) => row.end())));
             await pause(2 * RECOVERY_MS); // presence, wills and instances of the clients end

@@ -23,7 +23,7 @@ class Connection {
 
     read(text) {
         this.input += text;
-        for (let lineEnd; (lineEnd = this.input.indexOf("\r\n")) >= 0; ) {
+        for (let lineEnd; (lineEnd = this.input.indexOf("\r\n")) >= 0;) {
             const line = this.input.slice(0, lineEnd).trimEnd();
             const end = lineEnd + 2 + (MESSAGE.test(line) ? Number(line.slice(line.lastIndexOf(" "))) + 2 : 0);
             if (end > this.input.length) return;

@@ -43,7 +43,7 @@ async function shrink(start, hasFault) {
         }
     };
 
-    for (let before; before !== setup; ) {
+    for (let before; before !== setup;) {
         before = setup;
         for (const list of ["servers", "clients", "steps", "rules", "remotes"]) await removeFrom(list);
         for (const [list, changes] of Object.entries(SIMPLER))

@@ -24,7 +24,7 @@ async function connection(t, port) {
     socket
         .on("error", () => {})
         .on("data", (data) => {
-            for (rest = Buffer.concat([rest, data]); rest.length > 2 && rest.length >= 2 + rest.readUInt16BE(); ) {
+            for (rest = Buffer.concat([rest, data]); rest.length > 2 && rest.length >= 2 + rest.readUInt16BE();) {
                 socket.ids.push(rest.readUInt16BE(2));
                 rest = rest.subarray(2 + rest.readUInt16BE());
             }

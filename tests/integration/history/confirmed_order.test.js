@@ -96,7 +96,7 @@ it("opens no lane under load, until the nodes enable lanes", async (t) => {
     };
     await until(async () => (await routeAfterBurst())?.out_msgs > 0);
     // A node measures its load four times per second.
-    for (const end = Date.now() + 2000; Date.now() < end; ) assert.equal((await routeAfterBurst()).lanes, 0);
+    for (const end = Date.now() + 2000; Date.now() < end;) assert.equal((await routeAfterBurst()).lanes, 0);
     for (const node of [far, near]) await node.reloadAndWait("lanes: auto");
     await until(async () => (await routeAfterBurst()).lanes > 0);
 });

@@ -132,7 +132,7 @@ async function retained(node) {
     await client.subscribe(end);
     await client.subscribe("status/#");
     client.publish(end, "end");
-    for (let m; (m = await client.next()).topic !== end; ) if (m.retain) found.push(`${m.topic}=${m.payload}`);
+    for (let m; (m = await client.next()).topic !== end;) if (m.retain) found.push(`${m.topic}=${m.payload}`);
     client.close();
     return found.sort();
 }

@@ -47,7 +47,7 @@ async function roundTripMs(node, socket) {
     const pauses = async () => (await node.page("varz")).stalled_clients;
     const [before, took] = [await pauses(), []];
     await say(socket, "SUB echo echo\r\n");
-    for (const end = Date.now() + 1000; Date.now() < end; ) {
+    for (const end = Date.now() + 1000; Date.now() < end;) {
         const begin = performance.now();
         assert.ok(await say(socket, pub("echo", 16)));
         took.push(performance.now() - begin);

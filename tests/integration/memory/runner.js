@@ -174,7 +174,7 @@ class Run {
     // misses it while it reconnects.
     async reach(clients, source, subject) {
         const countWaiting = () => clients.filter((client) => !client.hasLast && !client.isClosed).length;
-        for (const end = Date.now() + PROGRESS_TIMEOUT_MS; countWaiting() > 0; ) {
+        for (const end = Date.now() + PROGRESS_TIMEOUT_MS; countWaiting() > 0;) {
             assert.ok(Date.now() < end, `${countWaiting()} connected clients receive no new message`);
             await sendAsBackend(source, natsPublish(subject, payloadOf(LAST_NUMBER)));
             await until(() => countWaiting() === 0, "the message arrives", 1000).catch(() => {});

@@ -43,7 +43,7 @@ async function talk(address, level, steps) {
         const packets = [];
         client.write(step + encode.pingreq());
         try {
-            for (let next; (next = await client.next()).type !== "pingresp"; ) packets.push(describe(next));
+            for (let next; (next = await client.next()).type !== "pingresp";) packets.push(describe(next));
             packets.push(...(await client.sync()).map(describe));
         } catch (error) {
             if (!client.isClosed) throw error;

@@ -197,7 +197,7 @@ function propertiesOf(text) {
     const pairs = [];
     number();
     binary();
-    for (const end = number() + at; at < end; ) {
+    for (const end = number() + at; at < end;) {
         const name = integer(1);
         pairs.push([name, (readers[name] ?? binary)()]);
     }

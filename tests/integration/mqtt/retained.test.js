@@ -68,7 +68,7 @@ async function retained(server, filter, user, end = filter.replace("#", "end")) 
     const found = [];
     await device.subscribe(filter);
     device.publish(end, "end");
-    for (let m; (m = await device.next()).payload !== "end"; ) found.push(describe(m));
+    for (let m; (m = await device.next()).payload !== "end";) found.push(describe(m));
     device.close();
     return found.sort();
 }
@@ -244,7 +244,7 @@ itAlone("a subscription during a stream of retained messages gets each from its 
         await device.subscribe("r/+");
     }
     for (const device of devices) {
-        for (let last = Number((await device.next()).payload); last < n; ) {
+        for (let last = Number((await device.next()).payload); last < n;) {
             assert.equal(describe(await device.next()), `r/n=${++last} live`);
         }
     }

@@ -80,7 +80,8 @@ describe("system account of a cluster", { skip: isReference }, () => {
         ann.subscribe("orders");
         await ann.flush();
         const [load, info] = [await askAll(""), await askAll(".VARZ")];
-        for (const name of names.filter((other) => other !== place.server)) // there, requests need some themselves
+        for (const name of names.filter((other) => other !== place.server))
+            // there, requests need some themselves
             assert.equal(info[name].data.subscriptions, load[name].statsz.subscriptions);
     });
 });

@@ -227,7 +227,7 @@ function historyTest(from, to) {
 
         await publish();
         await bulk.send();
-        for (const end = Date.now() + TIMEOUT_MS; !bulk.isComplete() && Date.now() < end; ) {
+        for (const end = Date.now() + TIMEOUT_MS; !bulk.isComplete() && Date.now() < end;) {
             await publish();
             await (sent.length % 8 === 0 ? resuming.reconnect() : pause(PUBLISH_INTERVAL_MS));
         }

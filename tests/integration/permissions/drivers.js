@@ -36,7 +36,7 @@ class SocketDriver extends Driver {
         this.socket = net.connect(port, "127.0.0.1").setNoDelay().setEncoding("latin1");
         this.socket.on("data", (text) => {
             input += text;
-            for (let length; input !== "" && (length = this.read(input)) > 0; ) input = input.slice(length);
+            for (let length; input !== "" && (length = this.read(input)) > 0;) input = input.slice(length);
         });
         this.socket.on("error", () => {}); // "close" follows
         this.socket.on("close", () => {
@@ -144,7 +144,7 @@ class WebSocket extends Nats {
         const [start, size] = extended[head[1]] ?? [2, head[1]];
         if (text.length < start + size) return 0;
         if ((head[0] & 8) === 0) this.unframed += text.slice(start, start + size);
-        for (let length; (length = super.read(this.unframed)) > 0; ) this.unframed = this.unframed.slice(length);
+        for (let length; (length = super.read(this.unframed)) > 0;) this.unframed = this.unframed.slice(length);
         return start + size;
     }
 }

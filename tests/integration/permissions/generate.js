@@ -206,7 +206,8 @@ function configOf({ accounts, users }, epoch) {
     limits { max_messages_per_second: -1, max_connections: -1 }`,
             ),
         );
-    for (const { name } of accounts) // the users that revocations.js tries to revoke
+    for (const { name } of accounts)
+        // the users that revocations.js tries to revoke
         tokens.push(
             tokenEntry(
                 `    require { victim: ${name} }, account: ${name}, revocable: true, permissions { subscribe: none }`,

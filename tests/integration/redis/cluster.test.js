@@ -70,7 +70,7 @@ async function trial(here, publish) {
             const end = `${prefix}.${n}`;
             const client = await subscriber(here, "SUBSCRIBE", end);
             const readUntil = async (name) => {
-                for (let push; (push = await client.next())[1] !== name; ) result.arrived += push.at(-1) === "hi";
+                for (let push; (push = await client.next())[1] !== name;) result.arrived += push.at(-1) === "hi";
             };
             for (let i = 0; i < MESSAGES / SUBSCRIBERS; i++) {
                 const begun = Date.now();

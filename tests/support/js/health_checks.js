@@ -52,7 +52,7 @@ async function runLivenessProbe(server, address, probe) {
         terminationGracePeriodSeconds = 30,
     } = probe;
     let failures = 0;
-    for (let consecutive = 0; consecutive < failureThreshold; ) {
+    for (let consecutive = 0; consecutive < failureThreshold;) {
         const tick = pause(1000 * periodSeconds);
         const hasPassed = await passes(`http://${address}${httpGet.path}`, timeoutSeconds);
         if (server.hasExited) return failures;

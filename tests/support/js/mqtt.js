@@ -153,7 +153,7 @@ class Client extends resp.Client {
     async sync() {
         const packets = [];
         this.write(encode.pingreq());
-        for (let next; (next = await this.next()).type !== "pingresp"; ) packets.push(next);
+        for (let next; (next = await this.next()).type !== "pingresp";) packets.push(next);
         return packets;
     }
 

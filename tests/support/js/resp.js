@@ -59,7 +59,7 @@ class Client {
     }
 
     async #until(find) {
-        for (const end = Date.now() + TIMEOUT_MS; ; ) {
+        for (const end = Date.now() + TIMEOUT_MS; ;) {
             const found = find();
             if (found) return found;
             if (this.isClosed || Date.now() >= end) {

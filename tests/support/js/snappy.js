@@ -19,7 +19,7 @@ function decodeBlock(block) {
         }
     };
     const out = Buffer.alloc(length());
-    for (let end = 0; at < block.length; ) {
+    for (let end = 0; at < block.length;) {
         const tag = byte();
         const kind = tag & 3;
         if (kind === 0) {
@@ -39,7 +39,7 @@ function decodeBlock(block) {
 // Each chunk: its type, its length in three bytes, and a checksum of four bytes if it is compressed (0) or not (1).
 function decode(data) {
     const parts = [];
-    for (let at = 0; at < data.length; ) {
+    for (let at = 0; at < data.length;) {
         const size = data.readUIntLE(at + 1, 3);
         const chunk = data.subarray(at + 8, at + 4 + size);
         if (data[at] === 0) parts.push(decodeBlock(chunk));

@@ -52,7 +52,7 @@ export async function* relay(operations, { listen = "", signal } = {}) {
     });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     try {
-        for (let text = ""; ; ) {
+        for (let text = ""; ;) {
             const { value, done } = await reader.read();
             if (done) throw new Error("the lookup daemon has closed the connection");
             const lines = (text + value).split("\n");

@@ -276,7 +276,7 @@ class Connection {
     // A frame may end anywhere in a line or a payload.
     #read(frame) {
         let rest = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
-        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0; ) {
+        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0;) {
             const words = decoder.decode(rest.subarray(0, lineSize - 2)).split(" ");
             const isMessage = words[0] === "MSG" || words[0] === "HMSG";
             const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
@@ -1006,7 +1006,7 @@ const ANSWER_IDLE_MS = 15_000;
 async function publishWithRetries(client, subject, content, headers) {
     const message = { subject, data: JSON.stringify(content), headers };
     const deadline = performance.now() + ANSWER_DEADLINE_MS;
-    for (let unreplicated = 0; ; ) {
+    for (let unreplicated = 0; ;) {
         try {
             const { status } = await client[POST_MESSAGE](message, ANSWER_ATTEMPT_MS);
             if (status !== 202 || ++unreplicated === ANSWER_UNREPLICATED_MAX) return;

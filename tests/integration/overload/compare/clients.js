@@ -66,7 +66,7 @@ class Connection {
     }
 
     #parse(buffer, length) {
-        for (let at = 0; at < length; ) {
+        for (let at = 0; at < length;) {
             if (this.#skipBytes > 0) {
                 const skipped = Math.min(this.#skipBytes, length - at);
                 at += skipped;
@@ -156,7 +156,7 @@ class Publishers extends Group {
         const begin = now();
         await Promise.all(
             this.connections.map(async (connection) => {
-                for (let sent = 0; sent < messagesEach && !this.isStopped && !connection.isClosed; ) {
+                for (let sent = 0; sent < messagesEach && !this.isStopped && !connection.isClosed;) {
                     const count = Math.min(perWrite, messagesEach - sent);
                     sent += count;
                     this.sent += count;
