@@ -200,8 +200,7 @@ static void sample_loads(struct balance *balance, struct placement_load *loads)
 static bool limit_shards(struct balance *balance, unsigned cpus)
 {
     uint64_t bytes = atomic_load(&balance->node->pressure.budget_bytes);
-    uint64_t fitting =
-        bytes == MEMORY_BUDGET_NONE ? cpus : max_of(bytes / MEMORY_BYTES_PER_SHARD, 1);
+    uint64_t fitting = max_of(bytes / MEMORY_BYTES_PER_SHARD, 1);
 
     return balance->placement.policy == PLACEMENT_FILL &&
            placement_limit(&balance->placement, (unsigned)min_of(cpus, fitting));

@@ -126,7 +126,6 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
     const struct broker *broker = &node->broker;
     bool is_encrypted = node->options->https_port != 0;
     unsigned port = monitor_port(&node->monitor);
-    uint64_t limit = atomic_load(&node->pressure.budget_bytes);
 
     *facts = (struct monitor_facts){
         .server_id = broker->server_id,
@@ -165,9 +164,8 @@ static void collect_facts(void *arg, struct monitor_facts *facts)
     for (unsigned i = 0; i < node->worker_count; i++)
         facts->lock_wait_ns[i] = atomic_load(&node->locks.slots[i].wait_ns);
     node_measure(node, &facts->usage);
-    facts->memory_limit_bytes = limit == MEMORY_BUDGET_NONE ? 0 : limit;
-    facts->memory_used_bytes =
-        limit == MEMORY_BUDGET_NONE ? facts->usage.mem_bytes : pressure_used_bytes(&node->pressure);
+    facts->memory_limit_bytes = atomic_load(&node->pressure.budget_bytes);
+    facts->memory_used_bytes = pressure_used_bytes(&node->pressure);
     collect_refusals(broker, facts);
     collect_cluster(broker->cluster, facts);
 }

@@ -61,32 +61,58 @@
 
 /* --- the budget --------------------------------------------------------------------------------- */
 
-static void follow_cgroup(struct ev_loop *loop, ev_timer *timer, int events)
+static struct worker *worker_of_end(struct pressure_end *end)
 {
-    struct pressure *pressure = timer->data;
-    uint64_t limit = cgroup_memory_limit_bytes(&system_dirs_usual);
-    uint64_t bytes = memory_budget_default(limit);
+    return (struct worker *)((char *)end - offsetof(struct worker, pressure));
+}
 
-    (void)loop;
-    (void)events;
-    if (bytes == atomic_load(&pressure->budget_bytes))
-        return;
-    atomic_store(&pressure->budget_bytes, bytes);
-    log_event(LOG_INFO, "memory.limit", "cgroup=%llu budget=%llu", (unsigned long long)limit,
-              (unsigned long long)bytes);
+/* Returns whether the budget has changed. */
+static bool update_budget(struct pressure *pressure)
+{
+    struct memory_limit limit = memory_limit_read(&system_dirs_usual);
+    bool is_default = pressure->max_memory_bytes == 0;
+    uint64_t bytes = is_default ? memory_budget_default(limit.bytes) : pressure->max_memory_bytes;
+
+    pressure->limit = limit;
+    atomic_store(&pressure->follows_cgroup, is_default && limit.is_of_cgroup);
+    if (atomic_exchange(&pressure->budget_bytes, bytes) == bytes)
+        return false;
+    if (is_default)
+        log_event(LOG_INFO, "memory.limit", "%s=%llu budget=%llu",
+                  limit.is_of_cgroup ? "cgroup" : "machine", (unsigned long long)limit.bytes,
+                  (unsigned long long)bytes);
+    return true;
+}
+
+/* Even an idle shard needs a turn now and then, since its clients may hold the memory that others lack. It sleeps on
+ * while the node has plenty, because no rule applies then. */
+static void wake_workers(struct pressure *pressure, bool has_new_budget)
+{
+    bool has_plenty =
+        pressure_used_bytes(pressure) < atomic_load(&pressure->budget_bytes) / BACKLOG_PART;
+
+    if (has_new_budget || !has_plenty || !pressure->had_plenty) {
+        for (unsigned i = 1; i < pressure->shard_count; i++) {
+            struct worker *worker = worker_of_end(pressure->ends[i]);
+
+            ev_async_send(worker->loop, &worker->woken);
+        }
+    }
+    pressure->had_plenty = has_plenty;
+}
+
+static void follow_limit(struct ev_loop *, ev_timer *timer, int)
+{
+    wake_workers(timer->data, update_budget(timer->data));
 }
 
 void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct ev_loop *loop)
 {
     pressure_stop(pressure, loop);
-    ev_timer_init(&pressure->follower, follow_cgroup, FOLLOW_SECONDS, FOLLOW_SECONDS);
+    ev_timer_init(&pressure->follower, follow_limit, FOLLOW_SECONDS, FOLLOW_SECONDS);
     pressure->follower.data = pressure;
-    atomic_store(&pressure->follows_cgroup, max_memory_bytes == 0);
-    if (max_memory_bytes > 0) {
-        atomic_store(&pressure->budget_bytes, (uint64_t)max_memory_bytes);
-        return;
-    }
-    follow_cgroup(loop, &pressure->follower, 0);
+    pressure->max_memory_bytes = (uint64_t)max_memory_bytes;
+    wake_workers(pressure, update_budget(pressure));
     ev_timer_start(loop, &pressure->follower);
 }
 
@@ -94,8 +120,9 @@ void pressure_start(struct pressure *pressure)
 {
     uint64_t resident;
 
-    /* With an arena for each thread, no shard could use the memory that another one has freed. */
-    if (atomic_load(&pressure->budget_bytes) != MEMORY_BUDGET_NONE)
+    /* With an arena for each thread, no shard can use the memory that another one has freed, until the next trim. A
+     * node that has a whole machine accepts that, so that its shards do not compete for the allocator's lock. */
+    if (pressure->max_memory_bytes != 0 || pressure->limit.is_of_cgroup)
         mallopt(M_ARENA_MAX, 1);
     if (memory_used_bytes(&system_dirs_usual, &resident))
         pressure->program_bytes = (int64_t)(resident - memory_allocated_bytes());
@@ -109,7 +136,8 @@ void pressure_stop(struct pressure *pressure, struct ev_loop *loop)
 void pressure_attach(struct pressure_end *end, struct pressure *pressure)
 {
     end->pressure = pressure;
-    pressure->shard_count++;
+    end->budget.bytes = atomic_load(&pressure->budget_bytes);
+    pressure->ends[pressure->shard_count++] = end;
 }
 
 /* --- the memory in use -------------------------------------------------------------------------- */
@@ -315,17 +343,8 @@ static uint64_t excess_bytes(const struct pressure_end *end)
 
 void pressure_update(struct pressure_end *end, struct shard *shard)
 {
-    if (end->budget.bytes != MEMORY_BUDGET_NONE)
-        measure(end, shard);
+    measure(end, shard);
     shard->must_end_turn = shard->memory.is_full;
-}
-
-uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard)
-{
-    if (end->budget.bytes == MEMORY_BUDGET_NONE ||
-        (shard->peers == NULL && shard->index != SHARD_HOME))
-        return TIMERS_NEVER;
-    return (shard->now_ns / CLOCK_NS_PER_SEC + 1) * CLOCK_NS_PER_SEC;
 }
 
 bool pressure_wants_trim(const struct pressure_end *end)
@@ -370,7 +389,7 @@ static uint32_t socket_share(const struct pressure_end *end, const struct shard 
     uint64_t bytes = end->budget.bytes / SOCKETS_SHARE / (clients + 1);
     uint32_t share = SOCKET_BYTES_MAX;
 
-    if (end->budget.bytes == MEMORY_BUDGET_NONE || !atomic_load(&end->pressure->counts_buffers))
+    if (!atomic_load(&end->pressure->counts_buffers))
         return 0;
     while (share > bytes && share > SOCKET_BYTES_MIN)
         share /= 2;
@@ -571,8 +590,7 @@ static void subtract(_Atomic uint64_t *sum, uint64_t bytes)
 
 void pressure_note_release(struct pressure_end *end, uint64_t bytes)
 {
-    if (end->budget.bytes != MEMORY_BUDGET_NONE)
-        subtract(&end->pressure->block_bytes_peak, bytes);
+    subtract(&end->pressure->block_bytes_peak, bytes);
 }
 
 /* Drops the queued messages of a route, or else closes the connection. May free it. */
@@ -804,22 +822,14 @@ static void log_pressure(struct pressure_end *end, const struct shard *shard)
 void pressure_turn(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
+    struct store_settings *stores = &shard->broker->accounts.store_settings;
     uint64_t budget_bytes = atomic_load(&end->pressure->budget_bytes);
 
-    if (budget_bytes != end->budget.bytes) {
+    if (budget_bytes != end->budget.bytes)
         end->budget = (struct memory_budget){.bytes = budget_bytes};
-        shard->refills.bytes_max = SIZE_MAX;
-        if (budget_bytes == MEMORY_BUDGET_NONE)
-            atomic_store(&shard->broker->base_memory_percent, 0);
-        if (shard->index == SHARD_HOME)
-            atomic_store(&shard->broker->accounts.store_settings.memory_bytes, budget_bytes);
-    }
-    report_transit(end->pressure, shard); /* also without a budget: a reload can set one */
+    if (shard->index == SHARD_HOME && atomic_load(&stores->memory_bytes) != budget_bytes)
+        atomic_store(&stores->memory_bytes, budget_bytes);
     share_sockets(end, shard);
-    if (budget_bytes == MEMORY_BUDGET_NONE) {
-        shard->memory = (struct shard_memory){.message_bytes = shard_message_bytes(shard)};
-        return;
-    }
     measure(end, shard);
     log_pressure(end, shard);
     trim_if_underestimated(end, shard);

@@ -18,7 +18,7 @@
  * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
  * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
  *
- * The default budget follows the control group's limit when that changes.
+ * The default budget follows the control group's limit, or the machine's memory, when that changes.
  *
  * struct pressure is shared by all workers, and each worker has an *end* of its own. worker.c calls pressure_turn()
  * in each turn, and input.c calls pressure_update() after reading. *Holes* are freed parts of the heap that are still
@@ -57,8 +57,9 @@ struct pressure_end {
 };
 
 struct pressure {
-    unsigned shard_count;            /* constant while workers run */
-    _Atomic uint64_t budget_bytes;   /* MEMORY_BUDGET_NONE: no limit */
+    unsigned shard_count; /* constant while workers run */
+    struct pressure_end *ends[SHARDS_MAX];
+    _Atomic uint64_t budget_bytes;
     _Atomic uint64_t besides_bytes;  /* resident memory that no block needs */
     _Atomic uint64_t resident_bytes; /* all, with free memory that was not returned to the system */
     _Atomic uint64_t kernel_bytes;   /* mostly in sockets; 0 if it does not count */
@@ -76,10 +77,15 @@ struct pressure {
     _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
     _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
     _Atomic bool counts_buffers;       /* <kernel_bytes> includes the buffers of sockets */
+
+    /* Only for the first worker */
+    uint64_t max_memory_bytes; /* 0: the default */
+    struct memory_limit limit;
+    bool had_plenty; /* at the last check: see wake_workers() */
     ev_timer follower;
 };
 
-/* Sets the budget to <max_memory_bytes>; 0 means the default for the control group's limit, and follows it. Call it
+/* Sets the budget to <max_memory_bytes>; 0 means the default for the system's limit, and follows it. Call it
  * again after a reload. <loop> has a timer for that. */
 void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct ev_loop *loop);
 void pressure_stop(struct pressure *pressure, struct ev_loop *loop);
@@ -87,17 +93,14 @@ void pressure_stop(struct pressure *pressure, struct ev_loop *loop);
 /* Call this once, after pressure_choose() and before other threads allocate. */
 void pressure_start(struct pressure *pressure);
 
-/* Connects a worker. Call it for all workers before they run. */
+/* Connects the end of a worker. Call it for all workers before they run. */
 void pressure_attach(struct pressure_end *end, struct pressure *pressure);
 
-/* Returns the memory that counts against the budget, as last sampled. Call it only if there is one. Any thread. */
+/* Returns the memory that counts against the budget, as last sampled. Any thread. */
 uint64_t pressure_used_bytes(struct pressure *pressure);
 
 /* Call this for each new socket. */
 void pressure_add_socket(const struct pressure_end *end, const struct peer *p, int fd);
-
-/* Returns when even an idle shard needs a turn, since its clients may hold the memory that others lack. */
-uint64_t pressure_next_due(const struct pressure_end *end, const struct shard *shard);
 
 /* Call this after reading messages: one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);

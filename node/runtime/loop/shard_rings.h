@@ -7,8 +7,8 @@
  * nothing for workers that send nothing. If a worker has something to send and a ring is full, the reader of that ring
  * wakes it when there is room.
  *
- * A ring takes up to 1 MiB while its reader is behind. With a memory limit, it is also full when it holds its share of
- * 1/16 of that limit, but it always accepts one record. Once per second, the writer returns the memory that its rings
+ * A ring takes up to 1 MiB while its reader is behind. It is also full when it holds its share of 1/16 of the memory
+ * limit, but it always accepts one record. Once per second, the writer returns the memory that its rings
  * have not needed since the last time. So idle rings have none.
  *
  * Ownership  The rings and bells belong to struct shard_rings.

@@ -76,10 +76,7 @@ size_t unfinished_logins_bytes(struct connection *conn)
 
 static uint64_t limit_bytes(const struct worker *worker)
 {
-    uint64_t budget = worker->pressure.budget.bytes;
-
-    return (budget == MEMORY_BUDGET_NONE ? UNFINISHED_LOGINS_BYTES : budget / 4) /
-           worker->pressure.pressure->shard_count;
+    return worker->pressure.budget.bytes / 4 / worker->pressure.pressure->shard_count;
 }
 
 void unfinished_logins_count(struct connection *conn, size_t before)
@@ -100,8 +97,6 @@ static uint64_t waiting_limit_bytes(struct worker *worker, uint64_t usual_bytes)
 {
     struct pressure_end *end = &worker->pressure;
 
-    if (end->budget.bytes == MEMORY_BUDGET_NONE)
-        return UNFINISHED_LOGINS_BYTES;
     pressure_update(end, &worker->shard);
     if (pressure_used_bytes(end->pressure) < end->budget.bytes / 100 * FULL_FOR_END_USERS_PERCENT &&
         atomic_load(&worker->shard.broker->base_memory_percent) < FULL_FOR_END_USERS_PERCENT)

@@ -1,6 +1,6 @@
 /* unfinished_logins: limits the memory of all connections that have not logged in, on all ports of a worker.
  *
- * Their input, output and handshakes may use a quarter of the memory budget, or UNFINISHED_LOGINS_BYTES without one.
+ * Their input, output and handshakes may use a quarter of the memory budget.
  * Beyond that, some are closed without an error, so that clients try again. A second limit covers their sockets and
  * state, and all memory of those that wait for the check of their credentials, or only finish writing a response. It
  * is as high as the first, and higher while the node has room, since thousands of clients can reconnect at once.
@@ -14,8 +14,6 @@
 #define NATTER_NODE_RUNTIME_LOOP_UNFINISHED_LOGINS_H
 
 #include "node/runtime/loop/connection.h"
-
-#define UNFINISHED_LOGINS_BYTES (UINT64_C(256) << 20)
 
 /* Returns the bytes of a connection's socket, state, input, output, handshakes and credentials.
  * 0 if it has logged in, or its session has ended and its output is written. */

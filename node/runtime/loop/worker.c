@@ -267,8 +267,7 @@ void worker_free_closing(struct worker *worker)
 /* Makes the loop wake up at the shard's earliest deadline. */
 static void reschedule_ticker(struct worker *worker)
 {
-    uint64_t due =
-        min_of(turn_next_due(&worker->shard), pressure_next_due(&worker->pressure, &worker->shard));
+    uint64_t due = turn_next_due(&worker->shard);
     double in_seconds;
 
     if (due == worker->ticker_due_ns)

@@ -11,11 +11,9 @@ static_assert(MEMORY_HIGH_LEAVE < MEMORY_HIGH_ENTER, "or <is_high> changes const
 
 #define MESSAGES_PART_MIN 12
 
-uint64_t memory_budget_default(uint64_t cgroup_limit_bytes)
+uint64_t memory_budget_default(uint64_t limit_bytes)
 {
-    if (cgroup_limit_bytes == CGROUP_NO_LIMIT)
-        return MEMORY_BUDGET_NONE;
-    return cgroup_limit_bytes - cgroup_limit_bytes / 4;
+    return limit_bytes - limit_bytes / 4;
 }
 
 static uint64_t percent_of(uint64_t bytes, unsigned percent)
@@ -27,13 +25,41 @@ void memory_budget_update(struct memory_budget *budget, uint64_t used_bytes)
 {
     unsigned percent = budget->is_high ? MEMORY_HIGH_LEAVE : MEMORY_HIGH_ENTER;
 
-    budget->is_high =
-        budget->bytes != MEMORY_BUDGET_NONE && used_bytes >= percent_of(budget->bytes, percent);
+    budget->is_high = used_bytes >= percent_of(budget->bytes, percent);
 }
 
 bool memory_budget_is_under_pressure(const struct memory_budget *budget, uint64_t message_bytes)
 {
     return budget->is_high && message_bytes >= budget->bytes / MESSAGES_PART_MIN;
+}
+
+/* Prefers /proc/meminfo, because LXC shows the memory of its container there. */
+static uint64_t machine_bytes(const struct system_dirs *dirs)
+{
+    char path[SYSTEM_FILE_PATH_MAX];
+    char room[64];
+    struct bytes text;
+    uint64_t kib;
+    int len = snprintf(path, sizeof path, "%s/meminfo", dirs->proc);
+
+    if (len > 0 && (size_t)len < sizeof path && system_file_read(path, room, sizeof room, &text) &&
+        bytes_skip(&text, "MemTotal:")) {
+        while (bytes_skip(&text, " "))
+            continue;
+        if (system_file_take_number(&text, &kib) && kib > 0)
+            return kib << 10;
+    }
+    return (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+struct memory_limit memory_limit_read(const struct system_dirs *dirs)
+{
+    uint64_t machine = machine_bytes(dirs);
+    uint64_t cgroup = cgroup_memory_limit_bytes(dirs);
+
+    if (cgroup == CGROUP_NO_LIMIT || cgroup > machine)
+        return (struct memory_limit){.bytes = machine};
+    return (struct memory_limit){.bytes = cgroup, .is_of_cgroup = true};
 }
 
 uint64_t memory_allocated_bytes(void)

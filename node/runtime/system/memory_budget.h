@@ -2,7 +2,7 @@
  *
  * The memory is *high* from 85 % of the budget. That ends at 80 %, so that the node does not switch back and forth.
  *
- * This module only computes; pressure.h acts on it. Only the last two functions read from the system.
+ * This module only computes; pressure.h acts on it. Only the last three functions read from the system.
  *
  * Threads   A budget belongs to one thread. */
 #ifndef NATTER_NODE_RUNTIME_SYSTEM_MEMORY_BUDGET_H
@@ -13,19 +13,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define MEMORY_BUDGET_NONE 0
-
 #define MEMORY_HIGH_ENTER 85 /* percent of the budget */
 #define MEMORY_HIGH_LEAVE 80
 
 struct memory_budget {
-    uint64_t bytes; /* MEMORY_BUDGET_NONE: it is never high */
+    uint64_t bytes;
     bool is_high;
 };
 
-/* The default budget: three quarters of the control group's limit, because the kernel counts socket buffers against
- * that limit too. MEMORY_BUDGET_NONE if there is no limit. */
-uint64_t memory_budget_default(uint64_t cgroup_limit_bytes);
+/* The memory that the system lets this process use. */
+struct memory_limit {
+    uint64_t bytes;    /* never 0 */
+    bool is_of_cgroup; /* otherwise it is all memory of the machine */
+};
+
+/* The default budget: three quarters of the limit. The rest is for the kernel, and for the node's overshoot. */
+uint64_t memory_budget_default(uint64_t limit_bytes);
 
 /* Sets <is_high> for <used_bytes>. */
 void memory_budget_update(struct memory_budget *budget, uint64_t used_bytes);
@@ -33,6 +36,9 @@ void memory_budget_update(struct memory_budget *budget, uint64_t used_bytes);
 /* Whether the memory is high, and waiting messages use at least 1/12 of the budget. Backpressure frees only their
  * memory, so it does not help a node that is full of subscriptions. */
 bool memory_budget_is_under_pressure(const struct memory_budget *budget, uint64_t message_bytes);
+
+/* Returns the limit of the control group, or the machine's memory if that is less. */
+struct memory_limit memory_limit_read(const struct system_dirs *dirs);
 
 /* The bytes that this process has allocated and not freed; 0 with a sanitizer. It visits each hole in the heap, which
  * can take milliseconds. Other threads wait meanwhile if they allocate. */

@@ -7,22 +7,40 @@
 
 static struct memory_budget budget = {.bytes = 1000};
 
-Test(memory_budget, default_is_three_quarters_of_the_cgroup_limit)
+Test(memory_budget, default_is_three_quarters_of_the_limit)
 {
     cr_expect_eq(memory_budget_default(1 << 30), 3 << 28);
-    cr_expect_eq(memory_budget_default(CGROUP_NO_LIMIT), MEMORY_BUDGET_NONE);
+}
+
+static void expect_limit(uint64_t bytes, bool is_of_cgroup)
+{
+    struct memory_limit limit = memory_limit_read(&folders);
+
+    cr_expect_eq(limit.bytes, bytes);
+    cr_expect_eq(limit.is_of_cgroup, is_of_cgroup);
+}
+
+Test(memory_budget, limit_is_the_lower_of_machine_and_cgroup, .init = create_machine,
+     .fini = delete_machine)
+{
+    write_machine_file("proc/meminfo", "MemTotal:        1048576 kB\nMemFree:           1024 kB\n");
+    expect_limit(1 << 30, false);
+    write_machine_file("proc/self/cgroup", "0::/\n");
+    write_machine_file("cgroup/memory.max", "2147483648\n");
+    expect_limit(1 << 30, false);
+    write_machine_file("cgroup/memory.max", "268435456\n");
+    expect_limit(1 << 28, true);
+}
+
+Test(memory_budget, has_a_limit_without_proc, .init = create_machine, .fini = delete_machine)
+{
+    expect_limit((uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE), false);
 }
 
 static bool is_high_at(uint64_t used_bytes)
 {
     memory_budget_update(&budget, used_bytes);
     return budget.is_high;
-}
-
-Test(memory_budget, without_a_budget_memory_is_never_high)
-{
-    budget.bytes = MEMORY_BUDGET_NONE;
-    cr_expect_not(is_high_at(UINT64_MAX));
 }
 
 Test(memory_budget, memory_is_high_from_85_percent_until_it_falls_below_80)
