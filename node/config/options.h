@@ -90,9 +90,10 @@ struct leaf_remote {
 /* The beginning of the options of a module with protocols. Members that have no option stay zero. */
 struct port_settings {
     char *host;
-    int64_t port;    /* 0: none; -1: any free port */
-    char *advertise; /* like client_advertise */
-    struct tls_settings tls;
+    int64_t port;            /* 0: none; -1: any free port */
+    char *advertise;         /* like client_advertise */
+    struct tls_settings tls; /* if it has no certificate, that of the node applies */
+    bool no_tls;
     bool tls_names_users;       /* verify_and_map, for this port only */
     char *no_auth_user;         /* replaces that of the node */
     struct auth *auth;          /* the same */
@@ -260,6 +261,14 @@ struct options {
 static inline void *options_of_module(const struct options *options, unsigned slot)
 {
     return (void *)options->of_modules[slot];
+}
+
+/* Whether the configuration gives the monitoring port an address of its own, instead of <host>. */
+static inline bool options_has_monitoring_host(const struct options *options)
+{
+    const char *host = options->https_port != 0 ? options->https_host : options->http_host;
+
+    return host != nullptr && host[0] != '\0';
 }
 
 /* Who may connect as a leaf node. NULL: anyone. */

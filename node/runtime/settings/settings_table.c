@@ -675,9 +675,9 @@ static const struct command_flag command_table[] = {
 
 const char *monitoring_host(const struct options *options)
 {
-    const char *host = options->https_port != 0 ? options->https_host : options->http_host;
-
-    return host[0] != '\0' ? host : options->host;
+    if (!options_has_monitoring_host(options))
+        return options->host;
+    return options->https_port != 0 ? options->https_host : options->http_host;
 }
 
 static void describe_health_check(const struct options *options, struct health_check *check)
