@@ -6,9 +6,9 @@ if grep -qsx ID=debian /etc/os-release && ! grep -qx VERSION_CODENAME=bookworm /
     http_parser=libllhttp-dev
 fi
 
-# To build natter, besides GCC and CMake, which Debian 12 and 13 do not have in the required versions.
+# To build natter, besides GCC and CMake: see "Toolchain" in docs/guides/install.md.
 packages_build=(
-    libc6-dev binutils ninja-build pkg-config ccache
+    libc6-dev binutils make ninja-build pkg-config ccache
     libev-dev            # the event loop
     libc-ares-dev        # host names
     libjansson-dev       # INFO and CONNECT
