@@ -16,16 +16,16 @@ jobs:
     timeout-minutes: 60
     container:
       image: debian:bookworm
-      options: --privileged --init # deploy/release compiles in containers
+      options: --privileged --init # deploy/release compiles in containers, which have the toolchain
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: The tag names the version
         if: github.ref_type == 'tag'
         run: grep -F "NATTER_RELEASE \"${GITHUB_REF_NAME#v}\"" lib/nats/version.h
       - run: deploy/release build/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/dist

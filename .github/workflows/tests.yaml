@@ -24,12 +24,13 @@ jobs:
       options: --privileged --init # the tests make namespaces and containers
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2 # tests/chaos needs CoreDNS from conda-forge
+      - uses: mamba-org/setup-micromamba@v3 # for the toolchain, and for CoreDNS in tests/chaos
+      - run: deploy/install-toolchain /opt/toolchain && echo /opt/toolchain/bin >>"$GITHUB_PATH"
       - run: tests/run ${{ matrix.options }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ matrix.debian }}
           path: build/logs
