@@ -7,3 +7,4 @@ endif()
 natter_add_test(deploy/quickstart/sudo LABELS deploy slow
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run $<TARGET_FILE_DIR:natter>)
 natter_add_test(deploy/quickstart/install LABELS deploy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install)
+natter_add_test(deploy/quickstart/toolchain LABELS deploy COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/toolchain)
