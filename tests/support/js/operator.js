@@ -15,8 +15,9 @@
 //     scopedUser       true for a user of a scoped signing key, whose token must not have limits
 
 const crypto = require("node:crypto");
+const path = require("node:path");
 const jwt = require("@nats-io/jwt");
-const { Codec } = require("@nats-io/nkeys/lib/codec.js");
+const { Codec } = require(path.join(require.resolve("@nats-io/nkeys"), "../codec.js")); // it is not exported
 
 const PREFIXES = { O: 0x70, A: 0x00, U: 0xa0, N: 0x68 };
 const UNLIMITED = { subs: -1, data: -1, payload: -1, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 };
