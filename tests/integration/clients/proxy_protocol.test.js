@@ -3,6 +3,7 @@
 
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const fs = require("node:fs");
 const net = require("node:net");
 const tls = require("node:tls");
@@ -93,7 +94,10 @@ describe("proxy_protocol", { concurrency: true }, () => {
         await client.hears(/PONG/);
         const below = dial(server.websocketPort);
         await new Promise((resolve) => below.write(header("192.0.2.2"), resolve));
-        const browser = listen(new WebSocket("wss://127.0.0.1", { createConnection: () => secure(below) }), "message");
+        // The HTTP client of Node.js drops a socket that has unread input, even if that is the ServerHello.
+        const secured = secure(below);
+        await once(secured, "secureConnect");
+        const browser = listen(new WebSocket("wss://127.0.0.1", { createConnection: () => secured }), "message");
         await browser.hears(/^INFO /);
         browser.send(HELLO);
         await browser.hears(/PONG/);
