@@ -8,10 +8,13 @@
 /* Without a limit, version 1 shows the largest multiple of a page. No machine has that much memory. */
 #define V1_MEMORY_NONE (UINT64_C(1) << 62)
 
-#define FILE_SIZE_MAX 4096 /* of /proc/self/cgroup; the other files have one line */
+#define FILE_SIZE_MAX 4096 /* of /proc/self/cgroup and memory.stat */
 
 /* Reads the limit of the group in <dir>. CGROUP_NO_LIMIT if it has none. */
 typedef uint64_t limit_fn(const char *dir);
+
+/* Looks at the group in <dir>. Returns whether to go on with its parent. */
+typedef bool visit_fn(const char *dir, void *context);
 
 /* Where a controller may be mounted, below the root of all groups. */
 static const struct mount {
@@ -71,25 +74,33 @@ static uint64_t cpu_limit_v1(const char *dir)
                      read_number_in(dir, "cpu.cfs_period_us"));
 }
 
-/* memory.max contains a number or "max". */
+static uint64_t tighter_limit(uint64_t a, uint64_t b)
+{
+    if (a == CGROUP_NO_LIMIT || b == CGROUP_NO_LIMIT)
+        return a == CGROUP_NO_LIMIT ? b : a;
+    return a < b ? a : b;
+}
+
+/* Both files contain a number or "max". */
 static uint64_t memory_limit_v2(const char *dir)
 {
-    return read_number_in(dir, "memory.max");
+    return tighter_limit(read_number_in(dir, "memory.max"), read_number_in(dir, "memory.high"));
+}
+
+static uint64_t limit_or_none_v1(uint64_t limit)
+{
+    return limit < V1_MEMORY_NONE ? limit : CGROUP_NO_LIMIT;
 }
 
 static uint64_t memory_limit_v1(const char *dir)
 {
-    uint64_t limit = read_number_in(dir, "memory.limit_in_bytes");
-
-    return limit < V1_MEMORY_NONE ? limit : CGROUP_NO_LIMIT;
+    return limit_or_none_v1(read_number_in(dir, "memory.limit_in_bytes"));
 }
 
-/* Reads a line such as "sock 1234" of memory.stat. <key> ends with a space. */
-static uint64_t memory_stat_v2(const char *dir, const char *key)
+/* Finds a line such as "sock 1234" in the text of memory.stat. <key> ends with a space. */
+static uint64_t stat_number(struct bytes text, const char *key)
 {
-    char room[FILE_SIZE_MAX];
-
-    for (struct bytes text = read_file_in(dir, "memory.stat", room); text.len > 0;) {
+    while (text.len > 0) {
         struct bytes line = bytes_take_until(&text, '\n');
 
         if (bytes_skip(&line, key))
@@ -98,46 +109,57 @@ static uint64_t memory_stat_v2(const char *dir, const char *key)
     return 0;
 }
 
-/* Linux before 5.18 has no "kernel". */
-static uint64_t kernel_objects_v2(const char *dir)
+/* Version 1 also tells a container the limit of the parents that it cannot see. */
+static bool read_hierarchical_limit_v1(const char *dir, void *limit)
 {
-    return memory_stat_v2(dir, "kernel ");
+    char room[FILE_SIZE_MAX];
+    struct bytes text = read_file_in(dir, "memory.stat", room);
+
+    if (text.len > 0)
+        *(uint64_t *)limit = limit_or_none_v1(stat_number(text, "hierarchical_memory_limit "));
+    return text.len == 0;
 }
 
-static uint64_t kernel_objects_v1(const char *dir)
+/* A group without the memory controller has no memory.stat. The kernel charges the nearest parent that has it. */
+static bool read_kernel_memory_v2(const char *dir, void *out)
 {
-    return read_number_in(dir, "memory.kmem.usage_in_bytes");
+    char room[FILE_SIZE_MAX];
+    struct bytes text = read_file_in(dir, "memory.stat", room);
+
+    if (text.len > 0)
+        *(struct cgroup_kernel_memory *)out =
+            (struct cgroup_kernel_memory){.object_bytes = stat_number(text, "slab "),
+                                          .buffer_bytes = stat_number(text, "sock "),
+                                          .counts_buffers = true};
+    return text.len == 0;
 }
 
-static uint64_t kernel_memory_v2(const char *dir)
+static bool read_kernel_memory_v1(const char *dir, void *out)
 {
-    return kernel_objects_v2(dir) + memory_stat_v2(dir, "sock ");
+    char room[FILE_SIZE_MAX];
+    struct bytes text = read_file_in(dir, "memory.kmem.usage_in_bytes", room);
+
+    if (text.len == 0)
+        return true;
+    *(struct cgroup_kernel_memory *)out =
+        (struct cgroup_kernel_memory){.object_bytes = take_number(&text)};
+    return false;
 }
 
-static uint64_t tighter_limit(uint64_t a, uint64_t b)
-{
-    if (a == CGROUP_NO_LIMIT || b == CGROUP_NO_LIMIT)
-        return a == CGROUP_NO_LIMIT ? b : a;
-    return a < b ? a : b;
-}
-
-/* The tightest limit of the group <group> and its parents, up to the mount point. */
-static uint64_t limit_up_to_root(const char *root, const char *mount, struct bytes group,
-                                 limit_fn *limit)
+/* Visits <group> and its parents, up to the mount point. */
+static void visit_up_to_root(const char *root, const char *mount, struct bytes group,
+                             visit_fn *visit, void *context)
 {
     char dir[SYSTEM_FILE_PATH_MAX];
-    uint64_t tightest = CGROUP_NO_LIMIT;
     int len = snprintf(dir, sizeof dir, "%s%s%.*s", root, mount, BYTES_ARG(group));
 
     if (len < 0 || (size_t)len >= sizeof dir)
-        return CGROUP_NO_LIMIT;
-    for (;;) {
-        char *slash;
+        return;
+    while (visit(dir, context)) {
+        char *slash = strrchr(dir, '/');
 
-        tightest = tighter_limit(tightest, limit(dir));
-        slash = strrchr(dir, '/');
-        if (slash == NULL || (size_t)(slash - dir) < strlen(root) + strlen(mount))
-            return tightest;
+        if (slash == nullptr || (size_t)(slash - dir) < strlen(root) + strlen(mount))
+            return;
         *slash = '\0';
     }
 }
@@ -152,10 +174,9 @@ static bool lists_controller(struct bytes controllers, const char *name)
     return false;
 }
 
-static uint64_t tightest_limit(const struct system_dirs *dirs, const char *controller,
-                               limit_fn *limit)
+static void visit_groups(const struct system_dirs *dirs, const char *controller, visit_fn *visit,
+                         void *context)
 {
-    uint64_t tightest = CGROUP_NO_LIMIT;
     char room[FILE_SIZE_MAX];
 
     for (struct bytes groups = read_file_in(dirs->proc, "self/cgroup", room); groups.len > 0;) {
@@ -166,11 +187,31 @@ static uint64_t tightest_limit(const struct system_dirs *dirs, const char *contr
             continue;
         for (size_t i = 0; i < sizeof mounts / sizeof mounts[0]; i++) {
             if (strcmp(mounts[i].controller, controller) == 0)
-                tightest = tighter_limit(
-                    tightest, limit_up_to_root(dirs->cgroup, mounts[i].path, line, limit));
+                visit_up_to_root(dirs->cgroup, mounts[i].path, line, visit, context);
         }
     }
-    return tightest;
+}
+
+struct limit_search {
+    limit_fn *read;
+    uint64_t tightest;
+};
+
+static bool tighten_limit(const char *dir, void *context)
+{
+    struct limit_search *search = context;
+
+    search->tightest = tighter_limit(search->tightest, search->read(dir));
+    return true;
+}
+
+static uint64_t tightest_limit(const struct system_dirs *dirs, const char *controller,
+                               limit_fn *read)
+{
+    struct limit_search search = {.read = read, .tightest = CGROUP_NO_LIMIT};
+
+    visit_groups(dirs, controller, tighten_limit, &search);
+    return search.tightest;
 }
 
 uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs)
@@ -181,18 +222,18 @@ uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs)
 
 uint64_t cgroup_memory_limit_bytes(const struct system_dirs *dirs)
 {
-    return tighter_limit(tightest_limit(dirs, "", memory_limit_v2),
-                         tightest_limit(dirs, "memory", memory_limit_v1));
+    uint64_t limit = CGROUP_NO_LIMIT;
+
+    visit_groups(dirs, "memory", read_hierarchical_limit_v1, &limit);
+    limit = tighter_limit(limit, tightest_limit(dirs, "memory", memory_limit_v1));
+    return tighter_limit(limit, tightest_limit(dirs, "", memory_limit_v2));
 }
 
-/* A parent's memory includes that of its children, so the lowest number is that of the group itself. */
-uint64_t cgroup_kernel_memory_bytes(const struct system_dirs *dirs)
+struct cgroup_kernel_memory cgroup_kernel_memory(const struct system_dirs *dirs)
 {
-    return tightest_limit(dirs, "", kernel_memory_v2);
-}
+    struct cgroup_kernel_memory memory = {};
 
-uint64_t cgroup_kernel_object_bytes(const struct system_dirs *dirs)
-{
-    return tighter_limit(tightest_limit(dirs, "", kernel_objects_v2),
-                         tightest_limit(dirs, "memory", kernel_objects_v1));
+    visit_groups(dirs, "", read_kernel_memory_v2, &memory);
+    visit_groups(dirs, "memory", read_kernel_memory_v1, &memory);
+    return memory;
 }

@@ -17,15 +17,20 @@
 /* CPU quota in millicores (1500: one and a half), or CGROUP_NO_LIMIT. */
 uint64_t cgroup_cpu_limit_milli(const struct system_dirs *dirs);
 
-/* Memory in bytes, or CGROUP_NO_LIMIT. */
+/* Memory in bytes, or CGROUP_NO_LIMIT. memory.high is a limit too, because the kernel throttles a group above it. */
 uint64_t cgroup_memory_limit_bytes(const struct system_dirs *dirs);
 
-/* Memory that the kernel uses for this group, if the buffers of sockets count against its limit. 0 with version 1,
- * which has a separate limit for them. */
-uint64_t cgroup_kernel_memory_bytes(const struct system_dirs *dirs);
+/* The kernel's memory that counts against that limit. */
+struct cgroup_kernel_memory {
+    /* Each socket needs a few kilobytes of these, even if it is idle. They also include caches of the file system,
+     * which the kernel frees when the group is full. It does not tell the two apart: it calls the inode of an open
+     * socket reclaimable too. */
+    uint64_t object_bytes;
+    uint64_t buffer_bytes; /* of sockets */
+    bool counts_buffers;   /* false with version 1, which has a separate limit for them */
+};
 
-/* The kernel's memory without those buffers, which counts with both versions. Each socket needs a few kilobytes of it,
- * even if it is idle. */
-uint64_t cgroup_kernel_object_bytes(const struct system_dirs *dirs);
+/* Returns that of the group which is charged for this process, and not that of its parents. Zeroed if there is none. */
+struct cgroup_kernel_memory cgroup_kernel_memory(const struct system_dirs *dirs);
 
 #endif

@@ -1,5 +1,7 @@
 #include "lib/net/tcp_socket.h"
 
+#include "lib/base/system_file.h"
+
 #include <ev.h>
 #include <linux/sock_diag.h>
 #include <linux/sockios.h>
@@ -9,8 +11,6 @@
 #include <stddef.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
-
-#define RECEIVE_BUFFER_MAX (128u << 10)
 
 void tcp_socket_disable_delay(int fd)
 {
@@ -30,18 +30,32 @@ void tcp_socket_limit_unacknowledged(int fd, uint32_t ms)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
 
-/* SO_RCVBUF accepts no more than rmem_max, usually 208 KiB, and turns off the automatic size, which has higher limits.
- * SO_BUF_LOCK turns it on again (Linux 5.14). */
-void tcp_socket_limit_buffers(int fd, uint32_t bytes)
+uint32_t tcp_socket_automatic_unread_bytes(void)
 {
-    int unread = (int)bytes;
+    char room[64];
+    struct bytes text;
+    uint64_t bytes;
+
+    if (!system_file_read("/proc/sys/net/ipv4/tcp_rmem", room, sizeof room, &text))
+        return UINT32_MAX;
+    bytes_take_until(&text, '\t'); /* the minimum and the default */
+    bytes_take_until(&text, '\t');
+    return system_file_take_number(&text, &bytes) ? (uint32_t)bytes : UINT32_MAX;
+}
+
+/* SO_RCVBUF turns off the automatic size, and SO_BUF_LOCK turns it on again (Linux 5.14). In older kernels, the window
+ * of a connected socket only grows with the automatic size, so it must be set too. */
+void tcp_socket_limit_unread(int fd, uint32_t bytes)
+{
+    int half = (int)(bytes / 2); /* the kernel doubles it */
     int no_lock = 0;
 
-    tcp_socket_limit_unsent(fd, bytes != 0 ? bytes : UINT32_MAX);
-    if (bytes != 0 && bytes <= RECEIVE_BUFFER_MAX)
-        (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &unread, sizeof unread);
-    else
+    if (bytes == 0) {
         (void)setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &no_lock, sizeof no_lock);
+        return;
+    }
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &half, sizeof half);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, &bytes, sizeof bytes);
 }
 
 void tcp_socket_keep_alive(int fd, uint64_t interval_ns, uint64_t unanswered_max)

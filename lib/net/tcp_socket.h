@@ -14,12 +14,16 @@
 /* Disables Nagle's delay: every write is sent at once, so callers collect small writes themselves. */
 void tcp_socket_disable_delay(int fd);
 
-/* Limits what the kernel holds for the socket: data that it cannot send yet, and data that the program has not read. 0:
- * the kernel decides; it takes up to tcp_wmem and tcp_rmem, usually 4 and 6 MiB. */
-void tcp_socket_limit_buffers(int fd, uint32_t bytes);
+/* Returns the size up to which the kernel enlarges a receive buffer by itself: usually 6 MiB, and 32 MiB in newer
+ * versions of Linux. UINT32_MAX if the system does not say. It reads a file. */
+uint32_t tcp_socket_automatic_unread_bytes(void);
 
-/* Limits only the data that it cannot send yet. The rest waits in the program, which can still choose what goes first.
- * This costs no speed on long lines, since data that is on its way does not count. */
+/* Limits the data that the kernel holds until the program reads it. 0: the kernel decides again. The kernel grants at
+ * most twice net.core.rmem_max, which is often 208 KiB, and the peer can only send about that much per round trip. */
+void tcp_socket_limit_unread(int fd, uint32_t bytes);
+
+/* Limits the data that the kernel cannot send yet. The rest waits in the program, which can still choose what goes first.
+ * This costs no speed on long lines, since data that is on its way does not count. 0: the kernel decides again. */
 void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 
 /* Breaks the connection if the peer acknowledges nothing for so long, while data waits for it. */

@@ -157,7 +157,7 @@ bool connection_open(struct worker *worker, const struct connection_setup *setup
     conn->worker = worker;
     conn->peer->owner = conn;
     add_to_worker(conn);
-    pressure_add_socket(&worker->pressure, conn->peer, stream.fd);
+    pressure_add_socket(&worker->pressure, conn);
     if (conn->peer->type == PEER_ROUTE)
         tcp_socket_limit_unsent(stream.fd, ROUTE_UNSENT_BYTES);
 
@@ -199,6 +199,7 @@ void connection_end_session(struct connection *conn)
 {
     input_drop(conn);
     leave_paused_list(conn);
+    pressure_remove_socket(&conn->worker->pressure, conn);
     peer_free(conn->peer);
     conn->peer = NULL;
     worker_trim_soon(conn->worker);

@@ -73,8 +73,9 @@ static bool update_budget(struct pressure *pressure)
     bool is_default = pressure->max_memory_bytes == 0;
     uint64_t bytes = is_default ? memory_budget_default(limit.bytes) : pressure->max_memory_bytes;
 
-    pressure->limit = limit;
-    atomic_store(&pressure->follows_cgroup, is_default && limit.is_of_cgroup);
+    atomic_store(&pressure->cgroup_bytes, limit.is_of_cgroup ? limit.bytes : 0);
+    atomic_store(&pressure->counts_buffers,
+                 limit.is_of_cgroup && cgroup_kernel_memory(&system_dirs_usual).counts_buffers);
     if (atomic_exchange(&pressure->budget_bytes, bytes) == bytes)
         return false;
     if (is_default)
@@ -122,8 +123,9 @@ void pressure_start(struct pressure *pressure)
 
     /* With an arena for each thread, no shard can use the memory that another one has freed, until the next trim. A
      * node that has a whole machine accepts that, so that its shards do not compete for the allocator's lock. */
-    if (pressure->max_memory_bytes != 0 || pressure->limit.is_of_cgroup)
+    if (pressure->max_memory_bytes != 0 || atomic_load(&pressure->cgroup_bytes) != 0)
         mallopt(M_ARENA_MAX, 1);
+    pressure->automatic_unread_bytes = tcp_socket_automatic_unread_bytes();
     if (memory_used_bytes(&system_dirs_usual, &resident))
         pressure->program_bytes = (int64_t)(resident - memory_allocated_bytes());
 }
@@ -237,6 +239,23 @@ static uint64_t hard_limit_bytes(const struct pressure_end *end)
     return end->budget.bytes + end->budget.bytes / HARD_LIMIT_PART;
 }
 
+/* Without a control group's limit, the kernel bounds the memory of sockets itself (tcp_mem). */
+static void sample_kernel(const struct pressure_end *end)
+{
+    struct pressure *pressure = end->pressure;
+    uint64_t limit = atomic_load(&pressure->cgroup_bytes);
+    struct cgroup_kernel_memory kernel = {};
+    uint64_t sockets = 0;
+
+    for (unsigned i = 0; i < pressure->shard_count; i++)
+        sockets += atomic_load(&worker_of_end(pressure->ends[i])->connection_count);
+    if (limit != 0)
+        kernel = memory_budget_count_kernel(cgroup_kernel_memory(&system_dirs_usual), sockets,
+                                            end->budget.bytes, limit);
+    atomic_store(&pressure->kernel_bytes, kernel.object_bytes + kernel.buffer_bytes);
+    atomic_store(&pressure->kernel_object_bytes, kernel.object_bytes);
+}
+
 /* Reads from the system what the workers do not count themselves. One worker does it for all, every SAMPLE_NS. Near
  * the hard limit it does so more often, because memory can grow by about a byte per nanosecond.
  *
@@ -250,26 +269,17 @@ static void sample_if_due(const struct pressure_end *end, const struct shard *sh
     uint64_t sampled_ns = atomic_load_explicit(&pressure->sampled_ns, memory_order_relaxed);
     uint64_t headroom = hard_limit_bytes(end) -
                         min_of(hard_limit_bytes(end), atomic_load(&pressure->resident_bytes));
-    uint64_t kernel = 0;
-    uint64_t objects = 0;
     uint64_t used;
 
     if (shard->now_ns < sampled_ns + min_of(SAMPLE_NS_MIN + headroom, SAMPLE_NS) ||
         !atomic_compare_exchange_strong(&pressure->sampled_ns, &sampled_ns, shard->now_ns))
         return;
+    sample_kernel(end);
     if (memory_used_bytes(&system_dirs_usual, &used)) {
         atomic_store(&pressure->resident_bytes, used);
         atomic_store(&pressure->besides_bytes, used > blocks ? used - blocks : 0);
         sample_base(end, shard, used);
     }
-    if (atomic_load(&pressure->follows_cgroup)) {
-        kernel = cgroup_kernel_memory_bytes(&system_dirs_usual);
-        objects = cgroup_kernel_object_bytes(&system_dirs_usual);
-    }
-    atomic_store(&pressure->kernel_bytes, max_of(kernel, objects));
-    atomic_store(&pressure->kernel_object_bytes, objects);
-    if (kernel > 0)
-        atomic_store(&pressure->counts_buffers, true);
 }
 
 /* Returns the memory that the shard has allocated, but may not be using. That includes the missing part of
@@ -377,48 +387,64 @@ void pressure_end_trim(struct pressure_end *end)
 
 /* --- the kernel's buffers ----------------------------------------------------------------------- */
 
-#define SOCKETS_SHARE 8              /* all clients together may have this part of the budget */
-#define SOCKET_BYTES_MIN (16u << 10) /* for each client */
-#define SOCKET_BYTES_MAX (4u << 20)  /* as much as the kernel allows anyway */
+#define SOCKETS_SHARE 8 /* all peers of a type may have this part of the default budget */
+#define SOCKET_BYTES_MIN (16u << 10) /* for each peer */
 
-/* Returns the size of the kernel's buffers that each client may have, or 0 if these buffers do not count. It
+/* Returns how much the kernel may hold in each direction for a peer of this type, or 0 if these buffers do not count. It
  * is a power of two, so that it changes rarely. */
-static uint32_t socket_share(const struct pressure_end *end, const struct shard *shard)
+static uint32_t socket_share(struct pressure *pressure, enum peer_type type)
 {
-    uint64_t clients = atomic_load_explicit(&shard->broker->connections, memory_order_relaxed);
-    uint64_t bytes = end->budget.bytes / SOCKETS_SHARE / (clients + 1);
-    uint32_t share = SOCKET_BYTES_MAX;
+    uint64_t bytes;
 
-    if (!atomic_load(&end->pressure->counts_buffers))
+    if (!atomic_load(&pressure->counts_buffers))
         return 0;
-    while (share > bytes && share > SOCKET_BYTES_MIN)
-        share /= 2;
-    return share;
+    bytes = memory_budget_default(atomic_load(&pressure->cgroup_bytes)) / SOCKETS_SHARE /
+            max_of(atomic_load(&pressure->socket_counts[type]), 1);
+    return UINT32_C(1) << (63 -
+                           __builtin_clzll(min_of(max_of(bytes, SOCKET_BYTES_MIN), INT32_MAX)));
 }
 
-void pressure_add_socket(const struct pressure_end *end, const struct peer *p, int fd)
+/* A receive buffer keeps its automatic size if that cannot exceed the share, because it may then be larger than a fixed
+ * one. Routes and subscribers with a rule have their own, low limit for unsent data. */
+static void limit_socket(const struct pressure_end *end, const struct connection *conn)
 {
-    if (end->socket_bytes != 0 && p->type == PEER_CLIENT)
-        tcp_socket_limit_buffers(fd, end->socket_bytes);
-    if (p->cid % SAMPLE_CONNECTIONS == 0)
+    uint32_t share = end->socket_bytes[conn->peer->type];
+
+    tcp_socket_limit_unread(conn->stream.fd,
+                            share < end->pressure->automatic_unread_bytes ? share : 0);
+    if (conn->peer->type != PEER_ROUTE && !conn->limits_unsent)
+        tcp_socket_limit_unsent(conn->stream.fd, share);
+}
+
+/* Applies a new socket_share() to the shard's peers of that type. A share that has merely doubled is ignored. Otherwise
+ * one client that comes and goes at the boundary would cause system calls for all sockets each time. */
+static void share_sockets(struct pressure_end *end, enum peer_type type)
+{
+    uint32_t share = socket_share(end->pressure, type);
+
+    if (share == end->socket_bytes[type] || (share != 0 && share == end->socket_bytes[type] * 2))
+        return;
+    end->socket_bytes[type] = share;
+    for (struct connection *conn = worker_of_end(end)->connections; conn != nullptr;
+         conn = conn->next) {
+        if (conn->peer != nullptr && conn->peer->type == type)
+            limit_socket(end, conn);
+    }
+}
+
+void pressure_add_socket(struct pressure_end *end, const struct connection *conn)
+{
+    atomic_fetch_add(&end->pressure->socket_counts[conn->peer->type], 1);
+    share_sockets(end, conn->peer->type);
+    if (end->socket_bytes[conn->peer->type] != 0)
+        limit_socket(end, conn);
+    if (conn->peer->cid % SAMPLE_CONNECTIONS == 0)
         atomic_store(&end->pressure->sampled_ns, 0);
 }
 
-/* Applies a new socket_share() to all clients of the shard. A share that has merely doubled is ignored. Otherwise
- * one client that comes and goes at the boundary would cause system calls for all sockets each time. */
-static void share_sockets(struct pressure_end *end, struct shard *shard)
+void pressure_remove_socket(struct pressure_end *end, const struct connection *conn)
 {
-    uint32_t share = socket_share(end, shard);
-
-    if (share == end->socket_bytes || (share != 0 && share == end->socket_bytes * 2))
-        return;
-    end->socket_bytes = share;
-    for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        const struct connection *conn = p->owner;
-
-        if (p->type == PEER_CLIENT)
-            tcp_socket_limit_buffers(conn->stream.fd, share);
-    }
+    atomic_fetch_sub(&end->pressure->socket_counts[conn->peer->type], 1);
 }
 
 /* --- leaking subscribers ----------------------------------------------------------------------- */
@@ -829,7 +855,8 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
         end->budget = (struct memory_budget){.bytes = budget_bytes};
     if (shard->index == SHARD_HOME && atomic_load(&stores->memory_bytes) != budget_bytes)
         atomic_store(&stores->memory_bytes, budget_bytes);
-    share_sockets(end, shard);
+    for (enum peer_type type = PEER_CLIENT; type < PRESSURE_PEER_TYPES; type++)
+        share_sockets(end, type);
     measure(end, shard);
     log_pressure(end, shard);
     trim_if_underestimated(end, shard);

@@ -15,8 +15,10 @@
  * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
  * one batch makes (plan.h).
  *
- * Sockets: the kernel can keep 4 MiB for each client that does not read. Control groups of version 2 count this too, so
- * 60 such clients would fill a container of 256 MiB. There, all clients together get an eighth of the budget.
+ * Sockets: the kernel can keep 4 MiB for each peer that does not read, and 6 MiB or more for each that the node does not
+ * read. Control groups of version 2 count this too, so 30 such peers would fill a container of 256 MiB. There, all peers
+ * of one type together get an eighth of the default budget for each direction. Clients, routes and leaf connections have
+ * their own eighths, so that thousands of clients do not slow down a link.
  *
  * The default budget follows the control group's limit, or the machine's memory, when that changes.
  *
@@ -28,6 +30,7 @@
 #ifndef NATTER_NODE_RUNTIME_LOOP_PRESSURE_H
 #define NATTER_NODE_RUNTIME_LOOP_PRESSURE_H
 
+#include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 #include "node/runtime/system/memory_budget.h"
 
@@ -41,6 +44,8 @@ struct pressure;
 struct victim;
 struct worker;
 
+constexpr unsigned PRESSURE_PEER_TYPES = PEER_LEAF + 1;
+
 /* The side of one worker. */
 struct pressure_end {
     struct pressure *pressure;
@@ -53,7 +58,8 @@ struct pressure_end {
     struct victim *victims;    /* the result of a search */
     uint32_t victim_cap;
     unsigned base_percent; /* the base memory at the last search for a leaking subscriber */
-    uint32_t socket_bytes; /* what the kernel may hold for a client; 0: it decides */
+    uint32_t
+        socket_bytes[PRESSURE_PEER_TYPES]; /* what the kernel may hold for a peer; 0: it decides */
 };
 
 struct pressure {
@@ -75,13 +81,15 @@ struct pressure {
     _Atomic int64_t transit_bytes;
     _Atomic uint64_t trimmed_ns; /* when free memory was last returned to the system; 0: never */
     _Atomic uint64_t block_bytes_peak; /* the highest sum of <block_bytes> since then */
-    _Atomic bool follows_cgroup;       /* the budget is the default for the control group's limit */
-    _Atomic bool counts_buffers;       /* <kernel_bytes> includes the buffers of sockets */
+    _Atomic uint64_t
+        cgroup_bytes; /* its limit; 0: there is none, and the kernel's memory does not count */
+    _Atomic bool counts_buffers; /* the buffers of sockets count against that limit */
+    _Atomic uint32_t socket_counts[PRESSURE_PEER_TYPES];
+    uint32_t automatic_unread_bytes; /* see tcp_socket.h */
 
     /* Only for the first worker */
     uint64_t max_memory_bytes; /* 0: the default */
-    struct memory_limit limit;
-    bool had_plenty; /* at the last check: see wake_workers() */
+    bool had_plenty;           /* at the last check: see wake_workers() */
     ev_timer follower;
 };
 
@@ -99,8 +107,9 @@ void pressure_attach(struct pressure_end *end, struct pressure *pressure);
 /* Returns the memory that counts against the budget, as last sampled. Any thread. */
 uint64_t pressure_used_bytes(struct pressure *pressure);
 
-/* Call this for each new socket. */
-void pressure_add_socket(const struct pressure_end *end, const struct peer *p, int fd);
+/* Call these when a connection has got its peer, and before it loses it. */
+void pressure_add_socket(struct pressure_end *end, const struct connection *connection);
+void pressure_remove_socket(struct pressure_end *end, const struct connection *connection);
 
 /* Call this after reading messages: one turn can read from very many publishers. */
 void pressure_update(struct pressure_end *end, struct shard *shard);

@@ -1,6 +1,6 @@
 #include "node/runtime/system/memory_budget.h"
 
-#include "lib/base/cgroup.h"
+#include "lib/base/minmax.h"
 
 #include <assert.h>
 #include <malloc.h>
@@ -11,9 +11,26 @@ static_assert(MEMORY_HIGH_LEAVE < MEMORY_HIGH_ENTER, "or <is_high> changes const
 
 #define MESSAGES_PART_MIN 12
 
+/* The kernel's objects for a socket take 1.5 to 4 kB, depending on its version. */
+constexpr uint64_t SOCKET_OBJECT_BYTES_MAX = 4096;
+
 uint64_t memory_budget_default(uint64_t limit_bytes)
 {
     return limit_bytes - limit_bytes / 4;
+}
+
+struct cgroup_kernel_memory memory_budget_count_kernel(struct cgroup_kernel_memory kernel,
+                                                       uint64_t sockets, uint64_t budget_bytes,
+                                                       uint64_t limit_bytes)
+{
+    uint64_t default_bytes = memory_budget_default(limit_bytes);
+    uint64_t spare = default_bytes - min_of(default_bytes, budget_bytes);
+    uint64_t objects = min_of(kernel.object_bytes, sockets * SOCKET_OBJECT_BYTES_MAX);
+
+    kernel.object_bytes = objects - min_of(objects, spare);
+    spare -= objects - kernel.object_bytes;
+    kernel.buffer_bytes -= min_of(kernel.buffer_bytes, spare);
+    return kernel;
 }
 
 static uint64_t percent_of(uint64_t bytes, unsigned percent)

@@ -8,7 +8,7 @@
 #ifndef NATTER_NODE_RUNTIME_SYSTEM_MEMORY_BUDGET_H
 #define NATTER_NODE_RUNTIME_SYSTEM_MEMORY_BUDGET_H
 
-#include "lib/base/system_file.h"
+#include "lib/base/cgroup.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -29,6 +29,14 @@ struct memory_limit {
 
 /* The default budget: three quarters of the limit. The rest is for the kernel, and for the node's overshoot. */
 uint64_t memory_budget_default(uint64_t limit_bytes);
+
+/* Returns the part of a control group's <kernel> memory that counts against <budget_bytes>.
+ *
+ * If the budget is below the default for <limit_bytes>, the kernel has the difference to itself. Objects count only as
+ * far as <sockets> explain them, because the rest are caches, or belong to other processes. */
+struct cgroup_kernel_memory memory_budget_count_kernel(struct cgroup_kernel_memory kernel,
+                                                       uint64_t sockets, uint64_t budget_bytes,
+                                                       uint64_t limit_bytes);
 
 /* Sets <is_high> for <used_bytes>. */
 void memory_budget_update(struct memory_budget *budget, uint64_t used_bytes);

@@ -94,22 +94,64 @@ Test(cgroup, invalid_files_mean_no_limit)
     cr_expect_eq(cgroup_memory_limit_bytes(&folders), CGROUP_NO_LIMIT);
 }
 
-Test(cgroup, kernel_memory_is_that_of_the_own_group)
+Test(cgroup, memory_high_is_a_limit)
+{
+    write_machine_file("proc/self/cgroup", "0::/a/b\n");
+    write_machine_file("cgroup/a/b/memory.max", "900000\n");
+    write_machine_file("cgroup/a/b/memory.high", "max\n");
+    cr_expect_eq(cgroup_memory_limit_bytes(&folders), 900000);
+    write_machine_file("cgroup/a/memory.high", "500000\n");
+    cr_expect_eq(cgroup_memory_limit_bytes(&folders), 500000);
+}
+
+Test(cgroup, version_1_has_the_limit_of_a_parent_outside_the_container)
+{
+    write_machine_file("proc/self/cgroup", "4:memory:/pod/natter\n");
+    write_machine_file("cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+    write_machine_file("cgroup/memory/memory.stat",
+                       "hierarchical_memory_limit 9223372036854771712\n");
+    cr_expect_eq(cgroup_memory_limit_bytes(&folders), CGROUP_NO_LIMIT);
+    write_machine_file("cgroup/memory/memory.stat", "rss 4096\nhierarchical_memory_limit 500000\n");
+    cr_expect_eq(cgroup_memory_limit_bytes(&folders), 500000);
+}
+
+static void expect_kernel_memory(uint64_t object_bytes, uint64_t buffer_bytes, bool counts_buffers)
+{
+    struct cgroup_kernel_memory memory = cgroup_kernel_memory(&folders);
+
+    cr_expect_eq(memory.object_bytes, object_bytes);
+    cr_expect_eq(memory.buffer_bytes, buffer_bytes);
+    cr_expect_eq(memory.counts_buffers, counts_buffers);
+}
+
+Test(cgroup, kernel_memory_is_that_of_the_own_group_even_if_it_is_zero)
 {
     write_machine_file("proc/self/cgroup", "0::/pod/natter\n");
-    write_machine_file("cgroup/pod/memory.stat", "anon 1\nkernel 9000\nsock 9000\n");
+    write_machine_file("cgroup/pod/memory.stat", "anon 1\nsock 9000\nslab 9000\n");
     write_machine_file("cgroup/pod/natter/memory.stat",
-                       "anon 123\nfile 456\nkernel 1000\nkernel_stack 77\nsock 2000\nshmem 5\n");
-    cr_expect_eq(cgroup_kernel_memory_bytes(&folders), 3000);
-    cr_expect_eq(cgroup_kernel_object_bytes(&folders), 1000);
+                       "anon 1\nsock 2000\nslab_reclaimable 7\nslab 1000\n");
+    expect_kernel_memory(1000, 2000, true);
+    write_machine_file("cgroup/pod/natter/memory.stat", "anon 1\nsock 0\nslab 0\n");
+    expect_kernel_memory(0, 0, true);
+}
+
+Test(cgroup, group_without_the_memory_controller_is_charged_to_its_parent)
+{
+    write_machine_file("proc/self/cgroup", "0::/pod/natter\n");
+    write_machine_file("cgroup/pod/natter/cpu.max", "max 100000\n");
+    expect_kernel_memory(0, 0, false);
+    write_machine_file("cgroup/memory.stat", "sock 9000\nslab 9000\n");
+    write_machine_file("cgroup/pod/memory.stat", "sock 2000\nslab 1000\n");
+    expect_kernel_memory(1000, 2000, true);
 }
 
 Test(cgroup, version_1_counts_kernel_objects_but_no_buffers)
 {
-    write_machine_file("proc/self/cgroup", "4:memory:/natter\n");
+    write_machine_file("proc/self/cgroup", "4:memory:/natter\n0::/\n");
     write_machine_file("cgroup/memory/natter/memory.stat", "cache 4096\nrss 4096\n");
     write_machine_file("cgroup/memory/memory.kmem.usage_in_bytes", "9000\n");
     write_machine_file("cgroup/memory/natter/memory.kmem.usage_in_bytes", "1000\n");
-    cr_expect_eq(cgroup_kernel_memory_bytes(&folders), 0);
-    cr_expect_eq(cgroup_kernel_object_bytes(&folders), 1000);
+    expect_kernel_memory(1000, 0, false);
+    write_machine_file("cgroup/memory/natter/memory.kmem.usage_in_bytes", "0\n");
+    expect_kernel_memory(0, 0, false);
 }

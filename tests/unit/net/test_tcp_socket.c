@@ -8,6 +8,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 Test(tcp_socket, has_the_options_for_an_event_loop)
@@ -186,14 +187,41 @@ Test(tcp_socket, limits_what_the_kernel_keeps_for_a_slow_receiver, .init = conne
 {
     uint32_t limited;
 
-    tcp_socket_limit_buffers(sender, LIMIT_BYTES);
+    tcp_socket_limit_unsent(sender, LIMIT_BYTES);
     fill();
     limited = tcp_socket_unsent_bytes(sender);
     cr_expect_gt(limited, 0);
     cr_expect_lt(limited, LIMIT_BYTES + SLACK_BYTES);
-    tcp_socket_limit_buffers(sender, 0);
+    tcp_socket_limit_unsent(sender, 0);
     fill();
     cr_expect_gt(tcp_socket_unsent_bytes(sender), 2 * limited);
+}
+
+/* Passes 64 MiB through the sockets, so that the kernel would enlarge its buffers. Returns how much the receiver's kernel
+ * takes when the program stops reading then. */
+static int unread_bytes_after_a_transfer(void)
+{
+    static char block[1 << 20];
+    int unread = 0;
+
+    for (size_t received = 0; received < 64 * sizeof block;) {
+        ssize_t n;
+
+        (void)send(sender, block, sizeof block, MSG_DONTWAIT);
+        n = recv(receiver, block, sizeof block, 0);
+        received += n > 0 ? (size_t)n : 0;
+    }
+    fill();
+    cr_assert_eq(ioctl(receiver, FIONREAD, &unread), 0);
+    return unread;
+}
+
+Test(tcp_socket, limits_what_the_kernel_keeps_for_a_program_that_stops_reading,
+     .init = connect_pair, .fini = close_pair, .timeout = 120)
+{
+    tcp_socket_limit_unread(receiver, 256 << 10);
+    cr_expect_leq(unread_bytes_after_a_transfer(), (256 << 10) + SLACK_BYTES);
+    cr_expect_geq(tcp_socket_automatic_unread_bytes(), 4096);
 }
 
 Test(tcp_socket, reports_room_until_it_is_full, .init = connect_pair, .timeout = 45)

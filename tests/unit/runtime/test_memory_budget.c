@@ -37,6 +37,32 @@ Test(memory_budget, has_a_limit_without_proc, .init = create_machine, .fini = de
     expect_limit((uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE), false);
 }
 
+Test(memory_budget, kernel_objects_count_only_as_far_as_sockets_explain_them)
+{
+    struct cgroup_kernel_memory kernel = {.object_bytes = 90 << 20};
+
+    cr_expect_lt(memory_budget_count_kernel(kernel, 10, 96 << 20, 128 << 20).object_bytes, 1 << 20);
+    kernel.object_bytes = 15'000'000;
+    cr_expect_eq(memory_budget_count_kernel(kernel, 10'000, 96 << 20, 128 << 20).object_bytes,
+                 15'000'000);
+}
+
+Test(memory_budget, kernel_memory_counts_beyond_the_room_that_max_memory_leaves)
+{
+    static const struct {
+        uint64_t budget, objects, buffers;
+    } cases[] = {{400, 10, 50}, {300, 10, 50}, {295, 5, 50}, {260, 0, 20}, {100, 0, 0}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct cgroup_kernel_memory counted = memory_budget_count_kernel(
+            (struct cgroup_kernel_memory){.object_bytes = 10, .buffer_bytes = 50}, 1,
+            cases[i].budget, 400);
+
+        cr_expect_eq(counted.object_bytes, cases[i].objects, "case %zu", i);
+        cr_expect_eq(counted.buffer_bytes, cases[i].buffers, "case %zu", i);
+    }
+}
+
 static bool is_high_at(uint64_t used_bytes)
 {
     memory_budget_update(&budget, used_bytes);
