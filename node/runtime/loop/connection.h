@@ -99,6 +99,13 @@ size_t connection_message_bytes(const struct connection *connection);
 /* Estimates the rest of its memory, such as caches and the buffers of TLS and compression, but not subscriptions. */
 size_t connection_state_bytes(const struct connection *connection);
 
+/* Whether the node has read all input and is ready for more, so that a silence is the peer's own. */
+static inline bool connection_awaits_input(const struct connection *connection)
+{
+    return ev_is_active(&connection->watcher) &&
+           (connection->watcher.events & ~connection->events & EV_READ) != 0;
+}
+
 /* Writes the peer's output before its turn. The peer must have finished its handshake. It stays in its queue and is not
  * freed, so it is flushed as usual afterwards. */
 void connection_write_early(struct connection *connection);

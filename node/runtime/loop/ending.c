@@ -129,6 +129,8 @@ static void write_unsent(struct connection *conn)
             return;
         }
         outbox_consume(&ending->unsent.outbox, &conn->worker->shard.slices, (size_t)n);
+        if (n > 0)
+            ending->moved_ns = conn->worker->shard.now_ns;
     }
     (void)has_output_in_kernel(conn); /* for connection_message_bytes() */
     if (ending->unsent.outbox.pending == 0 && ending->has_reason)
@@ -186,6 +188,8 @@ void ending_begin(struct connection *conn)
         return;
     }
     ending->has_reason = has_reason;
+    ending->moved_ns =
+        conn->peer->blocked_ns != 0 ? conn->peer->blocked_ns : conn->worker->shard.now_ns;
     ending->may_read_on = peer_may_read_on(ending->why) ||
                           (ending->why == STATUS_SLOW_PENDING && !has_reason && !discards);
     /* Keep reading if the other side may still read our output. Also do so if the protocol has sent a reason: the body

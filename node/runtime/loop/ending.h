@@ -36,6 +36,7 @@ struct ending {
     size_t discarded_bytes; /* input discarded since then */
     uint32_t kernel_bytes;  /* output in the socket, if that was measured */
     ev_timer timer;
+    uint64_t moved_ns;       /* when the socket last took output */
     uint64_t ends_by_ns;     /* stop writing or lingering at this time */
     uint64_t delivers_by_ns; /* stop waiting for the kernel at this time */
 };

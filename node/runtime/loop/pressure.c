@@ -37,7 +37,10 @@
 /* Eviction spares connections with less memory than this for messages and for other state. */
 #define IDLE_MESSAGE_BYTES 1024
 #define IDLE_STATE_BYTES (16u << 10)
-#define EXCESS_STEPS 256 /* see victim_bytes_min() */
+#define EXCESS_STEPS 256 /* see victim_rank_min() */
+
+/* Bytes that are moving count as this old, so that the larger of two healthy connections goes first. */
+constexpr uint64_t AGE_NS_MIN = 10 * CLOCK_NS_PER_MS;
 
 /* The pause between two searches through all connections, as a multiple of the time that one takes. */
 #define SEARCH_PAUSE_FACTOR 10
@@ -492,35 +495,30 @@ static void close_leaking_subscriber(struct pressure_end *end, struct shard *sha
 
 /* --- eviction ---------------------------------------------------------------------------------- */
 
-/* Returns the memory that evicting the connection releases, or 0 if it is spared. */
+/* Whether the peer has output that its socket may take now, so that it is the node that is late. */
+static bool awaits_write(const struct connection *conn)
+{
+    struct peer *p = conn->peer;
+
+    return p != nullptr && conn->handshake == nullptr && !peer_is_closing(p) &&
+           (p->blocked_ns == 0 || (conn->events & EV_WRITE) != 0) && peer_writable(p) > 0;
+}
+
+/* Returns the memory that evicting the connection releases, or 0 if it is spared. Output that several connections share
+ * counts proportionally, and output that awaits a write does not count. */
 static uint64_t releasable_bytes(const struct pressure_end *end, const struct connection *conn)
 {
     struct route *route = conn->peer == NULL ? NULL : route_of(conn->peer);
-    size_t messages = connection_message_bytes(conn);
+    size_t messages = awaits_write(conn) ? conn->cut_len : connection_message_bytes(conn);
     size_t state = connection_state_bytes(conn);
 
     if (conn->peer != NULL && peer_is_closing(conn->peer))
         return 0;
     if (route != NULL && route->queue.pending > 0)
-        return route->queue.pending;
+        return awaits_write(conn) ? 0 : route->queue.pending;
     if (route != NULL && messages < end->budget.bytes / ROUTE_PART)
         return 0;
     return messages < IDLE_MESSAGE_BYTES && state < IDLE_STATE_BYTES ? 0 : messages + state;
-}
-
-/* Whether this is a client or leaf node that holds only a little output, which the node has not tried to write yet. The
- * node delays such writes to combine them (peer_mark_unwritten()), so this memory is no fault of the receiver. */
-static bool only_awaits_write(const struct connection *conn)
-{
-    struct peer *p = conn->peer;
-    size_t waiting;
-
-    if (p == NULL || p->type == PEER_ROUTE || conn->handshake != NULL || p->blocked_ns != 0)
-        return false;
-    waiting = client_of(p) == NULL ? 0 : client_waiting_bytes(client_of(p));
-    return p->outbox.pending < PEER_BULK_BYTES && peer_writable(p) == p->outbox.pending &&
-           conn->cut_len + waiting < IDLE_MESSAGE_BYTES &&
-           connection_state_bytes(conn) < IDLE_STATE_BYTES;
 }
 
 /* Returns for how many connections this one stands. Otherwise an end user could spread its backlog, so that each of its
@@ -535,27 +533,40 @@ static uint64_t weight_of(const struct connection *conn)
     return usage == NULL ? 1 : min_of(atomic_load(&usage->connections), END_USER_CONNECTIONS);
 }
 
-/* Returns the rank of a connection whose eviction releases <bytes>. Shared output counts proportionally, but in full
- * for a peer that has stopped reading. Otherwise hundreds of stalled subscribers of one subject would each seem to hold
- * less than a healthy client with a single large message. For the same reason, a peer that reads but is behind ranks
- * above a publisher or link whose large message is just arriving, by one step of victim_bytes_min(). */
-static uint64_t rank_of(const struct connection *conn, uint64_t bytes)
+/* Returns <bytes> times the seconds since they last moved. <moved_ns> 0: they wait for the node, not for the peer. */
+static double byte_seconds(uint64_t bytes, uint64_t moved_ns, uint64_t now_ns)
 {
-    const struct peer *p = bytes > 0 ? conn->peer : NULL;
+    uint64_t age_ns = moved_ns == 0 ? 0 : now_ns - min_of(moved_ns, now_ns);
 
-    if (p != NULL && peer_has_stopped(p))
-        bytes = max_of(bytes, p->outbox.pending);
-    else if (p != NULL && p->outbox.pending >= pace_behind_bytes(p))
-        bytes = max_of(
-            bytes, min_of(p->outbox.pending, bytes + 2 * (uint64_t)p->shard->options->max_payload));
-    return bytes * weight_of(conn);
+    return (double)bytes * (double)(AGE_NS_MIN + age_ns) / CLOCK_NS_PER_SEC;
+}
+
+/* Returns the rank of a connection whose eviction releases <bytes>: its bytes times how long they have not moved. Shared
+ * output counts in full here, because the receiver that takes it last keeps all of it in memory. */
+static double rank_of(const struct connection *conn, uint64_t bytes)
+{
+    const struct peer *p = conn->peer;
+    uint64_t now_ns = conn->worker->shard.now_ns;
+    uint64_t input = min_of(conn->cut_len, bytes);
+    uint64_t output = bytes - input;
+    double rank;
+
+    if (p == nullptr) {
+        rank = byte_seconds(max_of(bytes, conn->ending->unsent.outbox.pending),
+                            conn->ending->moved_ns, now_ns);
+    } else {
+        rank = byte_seconds(input, connection_awaits_input(conn) ? p->heard_ns : 0, now_ns);
+        rank += awaits_write(conn)
+                    ? byte_seconds(output, 0, now_ns)
+                    : byte_seconds(max_of(output, p->outbox.pending), p->blocked_ns, now_ns);
+    }
+    return rank * (double)weight_of(conn);
 }
 
 struct victim {
-    uint64_t rank;
+    double rank;
     uint64_t bytes;
     struct connection *conn;
-    bool awaits_write; /* it is written to instead of evicted */
 };
 
 static int compare_victims(const void *a, const void *b)
@@ -566,13 +577,12 @@ static int compare_victims(const void *a, const void *b)
     return (x->rank < y->rank) - (x->rank > y->rank);
 }
 
-/* Lists the connections of at least <rank_min> in end->victims, the largest first, and returns their number.
+/* Lists the connections of at least <rank_min> in end->victims, the highest first, and returns their number.
  *
- * Evictions end where the remaining connections hold less than this shard's part of 1/BACKLOG_PART of the budget,
- * without those that only await a write. If the node is still full then, the cause is at another shard, in the base
- * memory, or in the holes of the heap. Closing the readers of a single large message would cure none of these. */
-static uint32_t list_victims(struct pressure_end *end, const struct worker *worker,
-                             uint64_t rank_min)
+ * Evictions end where the remaining connections hold less than this shard's part of 1/BACKLOG_PART of the budget. If
+ * the node is still full then, the cause is at another shard, in the base memory, or in the holes of the heap. Closing
+ * the readers of a single large message would cure none of these. */
+static uint32_t list_victims(struct pressure_end *end, const struct worker *worker, double rank_min)
 {
     uint64_t spared =
         end->budget.bytes / BACKLOG_PART / broker_used_shard_count(worker->shard.broker);
@@ -582,27 +592,18 @@ static uint32_t list_victims(struct pressure_end *end, const struct worker *work
 
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         uint64_t bytes = releasable_bytes(end, conn);
-        uint64_t rank = rank_of(conn, bytes);
-        bool awaits_write = bytes > 0 && only_awaits_write(conn);
+        double rank = bytes == 0 ? 0 : rank_of(conn, bytes);
 
-        releasable += awaits_write ? 0 : bytes;
-        if (rank > 0 && rank >= rank_min &&
+        releasable += bytes;
+        if (bytes > 0 && rank >= rank_min &&
             array_grow(&end->victims, &end->victim_cap, count + 1, sizeof *end->victims))
-            end->victims[count++] = (struct victim){rank, bytes, conn, awaits_write};
+            end->victims[count++] = (struct victim){rank, bytes, conn};
     }
     if (count == 0)
         return 0;
     qsort(end->victims, count, sizeof *end->victims, compare_victims);
-    for (uint32_t i = 0; i < count; i++) {
-        struct victim victim = end->victims[i];
-
-        if (victim.awaits_write) {
-            end->victims[listed++] = victim;
-        } else if (releasable >= spared) {
-            end->victims[listed++] = victim;
-            releasable -= victim.bytes;
-        }
-    }
+    while (listed < count && releasable >= spared)
+        releasable -= end->victims[listed++].bytes;
     return listed;
 }
 
@@ -659,13 +660,13 @@ static void evict_connection(struct pressure *pressure, struct connection *conn)
     }
 }
 
-/* Returns how much a connection must hold to be evicted: half of the budget at first, and half as much for each further
- * 1/256 by which the node exceeds it. Each shard sees only its own connections, so this lets the shards with the
- * largest ones act first. */
-static uint64_t victim_bytes_min(const struct pressure_end *end)
+/* Returns the rank from which a connection is evicted: half of the budget for a second at first, and half as much for
+ * each further 1/256 by which the node exceeds it. Each shard sees only its own connections, so this lets the shards
+ * with the highest ranks act first. */
+static double victim_rank_min(const struct pressure_end *end)
 {
-    return end->budget.bytes / 2 >>
-           min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63);
+    return (double)(end->budget.bytes / 2 >>
+                    min_of(excess_bytes(end) * EXCESS_STEPS / end->budget.bytes, 63));
 }
 
 /* Returns when to repeat a search through all connections. <begun_ns> is the thread's CPU time at its start. */
@@ -704,13 +705,25 @@ static bool needs_victim(struct pressure_end *end, struct shard *shard)
     return excess_bytes(end) > 0;
 }
 
-/* Above the budget, evicts the connections that hold the most, until the rest fits. It measures after each of them,
- * because output that several connections share is only freed with the last one. */
-static void evict_largest(struct pressure_end *end, struct worker *worker)
+/* Writes the output that no socket has refused before its turn, until the node is within its budget. */
+static void write_early(struct pressure_end *end, struct worker *worker)
+{
+    for (struct connection *conn = worker->connections; conn != nullptr; conn = conn->next) {
+        if (!awaits_write(conn))
+            continue;
+        connection_write_early(conn);
+        if (!is_still_full(end, &worker->shard))
+            return;
+    }
+}
+
+/* Above the budget, writes what it can, and then evicts the connections of the highest rank until the rest fits. It
+ * measures after each of them, because output that several connections share is only freed with the last one. */
+static void evict_excess(struct pressure_end *end, struct worker *worker)
 {
     struct shard *shard = &worker->shard;
     uint64_t used;
-    uint64_t bytes_min;
+    double rank_min;
     uint64_t begun_ns;
     uint64_t due_ns;
     uint32_t count;
@@ -718,27 +731,24 @@ static void evict_largest(struct pressure_end *end, struct worker *worker)
 
     if (excess_bytes(end) == 0 || !is_still_full(end, shard))
         return;
-    used = pressure_used_bytes(end->pressure);
-    bytes_min = victim_bytes_min(end);
-    if (shard->now_ns < end->search_due_ns && bytes_min >= end->searched_bytes_min)
+    if (shard->now_ns < end->search_due_ns && victim_rank_min(end) >= end->searched_rank_min)
         return;
+    write_early(end, worker);
+    if (excess_bytes(end) == 0)
+        return;
+    used = pressure_used_bytes(end->pressure);
+    rank_min = victim_rank_min(end);
     begun_ns = clock_thread_ns();
-    count = list_victims(end, worker, bytes_min);
+    count = list_victims(end, worker, rank_min);
     due_ns = next_search_ns(shard, begun_ns);
-    for (uint32_t i = 0; i < count && needs_victim(end, shard); i++) {
-        if (end->victims[i].awaits_write) {
-            connection_write_early(end->victims[i].conn);
-        } else {
-            evict_connection(end->pressure, end->victims[i].conn);
-            evicted++;
-        }
-    }
+    while (evicted < count && needs_victim(end, shard))
+        evict_connection(end->pressure, end->victims[evicted++].conn);
     if (evicted > 0) {
         log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
                         (unsigned long long)used, (unsigned long long)end->budget.bytes);
     } else if (excess_bytes(end) > 0) {
         end->search_due_ns = due_ns;
-        end->searched_bytes_min = bytes_min;
+        end->searched_rank_min = rank_min;
     }
 }
 
@@ -861,7 +871,7 @@ void pressure_turn(struct pressure_end *end, struct worker *worker)
     log_pressure(end, shard);
     trim_if_underestimated(end, shard);
     limit_end_user_backlogs(end, worker);
-    evict_largest(end, worker);
+    evict_excess(end, worker);
     close_leaking_subscriber(end, shard);
     set_refill_allowance(end, shard);
 }

@@ -8,8 +8,8 @@
  *     refuse   As the base memory fills, the node refuses new clients (login_has_memory()) and subscriptions. It also
  *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.
  *     wait     From 85 % (memory_budget.h), shard/pace.h slows down messages whose consumers all lag.
- *     evict    From 100 %, the node closes the connections that hold the most. A route first loses its queued messages.
- *              Small output that the node itself has delayed is written instead.
+ *     evict    From 100 %, the node writes the output that no socket has refused. Then it closes connections, by their
+ *              bytes times how long these have not moved. A route first loses its queued messages.
  *              An end user loses connections earlier, once its own backlog takes 1/8 of the budget.
  *
  * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
@@ -51,9 +51,9 @@ struct pressure_end {
     struct pressure *pressure;
     struct memory_budget budget;
     bool has_logged_pressure;
-    /* After a search that did not help, the next one waits until this time, unless it is for smaller connections. */
+    /* After a search that did not help, the next one waits until this time, unless it is for a lower rank. */
     uint64_t search_due_ns;
-    uint64_t searched_bytes_min;
+    double searched_rank_min;
     uint64_t end_users_due_ns; /* when their backlogs may be checked again */
     struct victim *victims;    /* the result of a search */
     uint32_t victim_cap;

@@ -1,6 +1,5 @@
 "use strict";
-// When a node evicts connections, a subscriber counts only with its part of the messages that it shares with others,
-// unless it has stopped reading.
+// A node evicts connections by their bytes times how long these have not moved, whether or not they share them.
 //
 // tests/integration/run gives this test socket buffers of a fixed size. Otherwise the kernel could enlarge them at any
 // time, and take over a whole backlog.
@@ -42,7 +41,7 @@ async function survivors(t, reading) {
         ["own", 6e6],
     ])
         while ((await named(name))[0].pending_bytes < bytes) await say(publisher, pub(name, 100_000));
-    await sleep(2100); // a node regards a client as stopped after two seconds
+    await sleep(2100); // ten times as long as a reader pauses
     const { memory_used: used } = await condition(node);
     await node.reloadAndWait(`max_memory: ${used - 2e6}, write_deadline: "10m"`);
 
@@ -73,6 +72,27 @@ it("closes readers that are behind, and not the publisher whose large message is
 
     await node.logs("memory.closed");
     assert.ok(await say(publisher, message.slice(-10)));
+});
+
+it("closes stalled subscribers with small backlogs, and not the publisher whose large message is arriving", async (t) => {
+    const node = await startMember(t, 'max_memory: 128mb, write_deadline: "10m"');
+    const stalled = await Promise.all(times(100, async (i) => (await join(node, {}, `SUB own.${i} 1\r\n`)).pause()));
+    const publisher = await join(node);
+    t.after(() => stalled.forEach((socket) => socket.resetAndDestroy()));
+    while ((await node.page("connz")).connections[0].pending_bytes < 150_000)
+        await say(publisher, times(stalled.length, (i) => pub(`own.${i}`, 20_000)).join(""));
+    await sleep(2100);
+    const message = pub("other", 1_000_000);
+    let sent = 990_000;
+    await new Promise((resolve) => publisher.write(message.slice(0, sent), resolve));
+    const timer = setInterval(() => publisher.write(message[sent++]), 10);
+    t.after(() => clearInterval(timer));
+    const { memory_used: used } = await condition(node);
+    await node.reloadAndWait(`max_memory: ${used - 3e6}, write_deadline: "10m"`);
+
+    await node.logs("memory.closed");
+    clearInterval(timer);
+    assert.ok(await say(publisher, message.slice(sent)), node.log);
 });
 
 it("does not close the readers of one large message if the node is full without any backlog", async (t) => {
