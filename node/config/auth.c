@@ -280,10 +280,10 @@ static void choose_kind(struct auth_reading *r)
         auth_warn_of_open_user(r, r->place);
     check_not_empty(r, "user", r->user);
     check_not_empty(r, "token", auth->token);
-    auth->kind = has_token                                       ? AUTH_TOKEN
-                 : has_user                                      ? AUTH_USER
-                 : auth->user_count > 0 || auth->issuers != NULL ? AUTH_USERS
-                                                                 : AUTH_OPEN;
+    auth->kind = has_token                               ? AUTH_TOKEN
+                 : has_user                              ? AUTH_USER
+                 : r->has_users || auth->issuers != NULL ? AUTH_USERS
+                                                         : AUTH_OPEN;
     if (has_user) {
         auth->sole.name = text_or_empty(r->user);
         auth->sole.password = text_or_empty(r->password);
@@ -389,17 +389,26 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
         r->auth->no_auth_user = &r->auth->sole;
 }
 
-/* An empty list of users, an empty block, or one with only limits is easily taken for protection. */
-static void warn_if_open(struct auth_reading *r, const struct auth_sources *sources)
+/* An empty list of users admits nobody. An empty block, or one with only limits, admits everybody, although it is
+ * easily taken for protection. */
+static void warn_if_no_users(struct auth_reading *r, const struct auth_sources *sources)
 {
+    const struct auth *auth = r->auth;
     const struct conf_value *block =
         sources->authorization != NULL ? sources->authorization : sources->accounts;
     bool only_confirms = block != NULL && has_only_account_options(block) &&
                          block->first->next == NULL && !auth_is_key(block->first, "limits");
 
-    if (r->auth->kind == AUTH_OPEN && block != NULL &&
-        (r->has_users || (sources->authorization != NULL && !only_confirms)))
+    if (block == nullptr || auth->user_count > 0 || auth->issuers != nullptr)
+        return;
+    if (auth->kind == AUTH_OPEN && sources->authorization != nullptr && !only_confirms) {
         auth_warn(r, block->place, "%s: there are no users, so anyone can connect", block->key);
+    } else if (auth->kind == AUTH_USERS && auth->authority == nullptr) {
+        auth_warn(r, block->place,
+                  "%s: the list of users is empty, so nobody can connect; to admit everybody, "
+                  "remove the list",
+                  block->key);
+    }
 }
 
 /* Gives the top-level slow_subscribers to all users, except those of the system account. These rules drop messages,
@@ -497,7 +506,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
         auth_report(r, r->callout->key_place, "%s: this build has no auth callout module",
                     r->callout->key);
     }
-    warn_if_open(r, sources);
+    warn_if_no_users(r, sources);
     choose_decoy(r->auth);
     check_accounts_of_issuers(r);
     auth_read_jetstream(r, sources);
@@ -539,6 +548,6 @@ struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
     auth_read_leaf_users(&r, sources);
     index_users(&r);
     choose_decoy(r.auth);
-    r.auth->kind = r.auth->user_count > 0 ? AUTH_USERS : AUTH_OPEN;
+    r.auth->kind = r.auth->user_count > 0 || r.has_users ? AUTH_USERS : AUTH_OPEN;
     return finish_reading(&r);
 }

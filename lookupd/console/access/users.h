@@ -33,6 +33,7 @@ struct user {
 struct users {
     struct user items[USERS_MAX];
     uint32_t count;
+    bool is_configured; /* there is a list; an empty one admits nobody */
 };
 
 /* Receives each error. The text contains no value of the configuration. */

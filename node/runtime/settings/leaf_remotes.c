@@ -466,15 +466,15 @@ static void build_users(struct reading *r, struct options *options)
         if (!leaf_remotes_have_account(options, auth->users[i].account))
             report_auth_error(r, auth->users[i].place, "account: " NO_ACCOUNT);
     }
-    if (auth_asks(auth)) {
-        options->leaf_auth = auth;
+    if (!auth_asks(auth)) {
+        auth_free(auth);
         return;
     }
-    auth_free(auth);
-    if (options->leafnode_users != NULL) {
-        reading_report(
-            r, false, options->leafnode_users->place,
-            "leafnodes.authorization.users: the list is empty, so the client users apply");
+    options->leaf_auth = auth;
+    if (auth->user_count == 0) {
+        report_auth_warning(r, options->leafnode_users->place,
+                            "the list of users is empty, so no leaf node can connect; to admit "
+                            "the users of clients, remove the list");
     }
 }
 

@@ -227,12 +227,25 @@ Test(auth, empty_token_or_user_is_rejected)
     cr_expect_null(build_auth("T: \"\"\nauthorization { token: $T }"));
 }
 
+Test(auth, empty_list_of_users_admits_nobody)
+{
+    static const char *const closed[] = {
+        "authorization { users: [] }", "accounts { A { users: [] } }",
+        "authorization { confirm_subscriptions: true, users: [] }"};
+
+    for (size_t i = 0; i < sizeof closed / sizeof closed[0]; i++) {
+        const struct auth *built = build_auth(closed[i]);
+
+        cr_assert_not_null(built);
+        cr_expect(auth_asks(built) && built->no_auth_user == nullptr, "%s", closed[i]);
+        cr_expect_not_null(strstr(warnings, "so nobody can connect"), "%s", closed[i]);
+    }
+}
+
 Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
 {
-    static const char *const open[] = {"authorization { users: [] }", "authorization { }",
-                                       "accounts { A { users: [] } }",
-                                       "authorization { limits { max_connections: 9 } }",
-                                       "authorization { confirm_subscriptions: true, users: [] }"};
+    static const char *const open[] = {"authorization { }",
+                                       "authorization { limits { max_connections: 9 } }"};
 
     for (size_t i = 0; i < sizeof open / sizeof open[0]; i++) {
         cr_assert_not_null(build_auth(open[i]));
