@@ -6,7 +6,8 @@
 # Give NATS clients all three nodes as seeds: nats://127.0.0.1:4222,nats://127.0.0.1:4223,nats://127.0.0.1:4224
 #
 # There are no users and no TLS yet, so the ports are open on 127.0.0.1 only. NATTER_HOST=192.168.1.5 opens them on
-# another address of this machine; add users first. docs/guides/containers.md explains more.
+# another address of this machine; first add users and a cluster password.
+# docs/guides/containers.md explains more.
 name: natter
 
 x-container: &container
@@ -31,13 +32,14 @@ x-lookupd: &lookupd
     interval: 10s
 
 services:
+  # Without --addr, a daemon without passwords serves only its own container.
   lookupd-1:
     <<: *lookupd
-    command: ["--name", "lookupd-1"]
+    command: ["--name", "lookupd-1", "--addr", "0.0.0.0"]
     ports: ["${NATTER_HOST:-127.0.0.1}:4161:4161"] # the HTTP API
   lookupd-2:
     <<: *lookupd
-    command: ["--name", "lookupd-2"]
+    command: ["--name", "lookupd-2", "--addr", "0.0.0.0"]
     ports: ["${NATTER_HOST:-127.0.0.1}:4171:4161"]
 
   # Clients cannot reach the addresses of containers. So each node tells them the port of this machine that leads to it.

@@ -185,7 +185,8 @@ bool command_line_read(const struct settings_program *program, int argc, char **
         else if (is_flag ? !take_flag(&p) : !take_word(&p, p.at == 1))
             return false;
     }
-    if (out->is_test && out->action == COMMAND_SET && out->config_path == NULL)
+    if (out->is_test && out->action == COMMAND_SET && out->config_path == NULL &&
+        out->assignment_count == 0)
         return fail_usage(&p, "-t needs a configuration file; add -c <file>");
     return true;
 }

@@ -86,11 +86,8 @@ struct option {
     /* OPTION_DURATION: words it also accepts, ending with a NULL name; or NULL */
     const struct option_word *words;
     const char *choices; /* OPTION_CHOICE: separated by spaces */
-    /* The host of a port that can be open although nobody has asked for it. Its default is the option "host", unless
-     * the configuration opens that port itself. */
-    bool follows_host;
-    const char *prefix; /* OPTION_LISTEN: "http_" if it sets http_host and http_port; or NULL */
-    bool is_secret;     /* never shown */
+    const char *prefix;  /* OPTION_LISTEN: "http_" if it sets http_host and http_port; or NULL */
+    bool is_secret;      /* never shown */
     /* OPTION_TEXT: an empty text is an error. It would switch protection off, and is often the result of a template
      * with a missing value */
     bool is_never_empty;

@@ -4,6 +4,7 @@
 #include "lib/settings/password_file.h"
 #include "lib/settings/settings_help.h"
 #include "lib/settings/settings_show.h"
+#include "lib/settings/settings_url.h"
 #include "lib/settings/settings_value.h"
 
 #include <stdarg.h>
@@ -24,6 +25,7 @@ struct reading {
     unsigned warnings;
     bool is_merged; /* a reload derives a second time; the warnings were reported the first time */
     const struct options *running; /* a reload: the options in use; otherwise NULL */
+    bool shows_notes;              /* -t */
     bool had_options;              /* a reload: the file had some before */
 };
 
@@ -73,6 +75,19 @@ void reading_warn(struct reading *r, struct conf_place place, const char *format
     r->warnings++;
 }
 
+void reading_note(struct reading *r, struct conf_place place, const char *format, ...)
+{
+    char text[LINE_SIZE];
+    va_list args;
+
+    if (!r->shows_notes)
+        return;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    reading_report(r, false, place, "%s", text);
+}
+
 static struct conf_place *place_of(struct reading *r, const struct option *option)
 {
     return &r->places[option - r->program->options];
@@ -94,13 +109,19 @@ const struct settings_program *reading_program(const struct reading *r)
     return r->program;
 }
 
-static void set_place(struct reading *r, const struct option *option, struct conf_place place)
+/* <text> is the value, if it is no list or block. */
+static void set_place(struct reading *r, const struct option *option, struct conf_place place,
+                      const char *text)
 {
+    struct settings_url url;
+
     *place_of(r, option) = place;
-    if (option->type == OPTION_LISTEN) {
+    if (option->type != OPTION_LISTEN)
+        return;
+    *place_of(r, option_sibling(r->program, option, "port")) = place;
+    if (text != nullptr && settings_url_read(bytes_of_str(text), &url) == nullptr &&
+        url.address.host[0] != '\0')
         *place_of(r, option_sibling(r->program, option, "host")) = place;
-        *place_of(r, option_sibling(r->program, option, "port")) = place;
-    }
 }
 
 /* --- the configuration file --- */
@@ -201,7 +222,7 @@ static void read_option(struct reading *r, const struct option *option,
     if (option->type == OPTION_TREE && place_of(r, option)->line > 0)
         reading_report(r, true, value->key_place, "%s: already set at %.255s:%u", option->name,
                        place_of(r, option)->file, place_of(r, option)->line);
-    set_place(r, option, value->place);
+    set_place(r, option, value->place, value->kind == CONF_STRING ? value->text : nullptr);
     if (is_list || option->type == OPTION_WORDS) /* a single word needs no array */
         option_clear(option, r->options);
     if (!is_list) {
@@ -328,7 +349,7 @@ static struct conf *read_file(struct reading *r, const char *path)
         return NULL;
     }
     /* A reload can read the file after an editor has emptied it and before it writes the new
-     * text. Without this error, the reload would remove all users and let everybody in. */
+     * text. Without this error, the reload would reset all options. */
     if (conf_root(conf)->first == NULL && r->had_options)
         reading_report(r, true, (struct conf_place){.file = path}, "the file has no options");
     else if (conf_root(conf)->first == NULL)
@@ -338,19 +359,6 @@ static struct conf *read_file(struct reading *r, const char *path)
 }
 
 /* --- flags --- */
-
-/* A flag with a URL replaces the user in the file, as in nats-server. If the URL has none, anyone may connect. */
-static void warn_of_open_port(struct reading *r, const struct assignment *a)
-{
-    const struct option *user = option_sibling(r->program, a->option, "authorization.user");
-    struct conf_place place = user == NULL ? READING_NOWHERE : *place_of(r, user);
-
-    if (place.line > 0 && a->text[0] != '\0' && strchr(a->text, '@') == NULL) {
-        reading_warn(r, (struct conf_place){.file = a->flag},
-                     "the URL has no user, so anyone may connect; %s at %.255s:%u is ignored",
-                     user->name, place.file, place.line);
-    }
-}
 
 static void apply_flags(struct reading *r, const struct command_line *command_line)
 {
@@ -366,26 +374,7 @@ static void apply_flags(struct reading *r, const struct command_line *command_li
         }
         if (!option_set_from_flag(r->program, a->option, r->options, a->text, &problem))
             reading_report(r, true, place, "%s", problem.text);
-        else if (a->option->type == OPTION_LISTEN)
-            warn_of_open_port(r, a);
-        set_place(r, a->option, place);
-    }
-}
-
-static void follow_host(struct reading *r)
-{
-    const struct option *rows = r->program->options;
-
-    for (const struct option *o = rows; o < rows + r->program->option_count; o++) {
-        const struct option *port = o->follows_host ? option_sibling(r->program, o, "port") : NULL;
-
-        if (port == NULL || place_of(r, o)->file != NULL ||
-            (port->default_number == 0 && *(int64_t *)option_field(port, r->options) != 0))
-            continue;
-        if (!option_put_text(
-                o, r->options,
-                *(char **)option_field(option_by_name(r->program, "host"), r->options)))
-            reading_report(r, true, READING_NOWHERE, "out of memory");
+        set_place(r, a->option, place, a->text);
     }
 }
 
@@ -402,7 +391,6 @@ static bool read_all(struct reading *r, const struct command_line *command_line)
         if (command_line->config_path != NULL)
             r->conf = read_file(r, command_line->config_path);
         apply_flags(r, command_line);
-        follow_host(r);
         password_files_read(r, r->options);
         if (r->program->imply != NULL)
             r->program->imply(r->options);
@@ -455,7 +443,9 @@ static enum settings_action read_options(struct settings *s, FILE *out, FILE *er
     struct console console = {
         .program = s->program->name, .err = err, .has_warnings = !is_health_check};
     struct settings_listener listener = {.problem = print_problem, .arg = &console};
-    struct reading r = {.program = s->program, .listener = &listener};
+    struct reading r = {
+        .program = s->program, .listener = &listener, .shows_notes = s->command_line.is_test};
+    const char *path = s->command_line.config_path;
 
     if (!read_all(&r, &s->command_line))
         return SETTINGS_EXIT_FAILURE;
@@ -467,14 +457,11 @@ static enum settings_action read_options(struct settings *s, FILE *out, FILE *er
         return SETTINGS_RUN;
     if (s->program->print_summary != NULL)
         s->program->print_summary(s->options, out);
-    if (r.warnings > 0) {
-        fprintf(err, "%s: configuration file %s has warnings, which -t counts as errors\n",
-                s->program->name, s->command_line.config_path);
-        return SETTINGS_EXIT_FAILURE;
-    }
-    fprintf(err, "%s: configuration file %s is valid\n", s->program->name,
-            s->command_line.config_path);
-    return SETTINGS_EXIT_OK;
+    fprintf(err, "%s: %s%s %s\n", s->program->name,
+            path != nullptr ? "configuration file " : "the command line",
+            path != nullptr ? path : "",
+            r.warnings > 0 ? "has warnings, which -t counts as errors" : "is valid");
+    return r.warnings > 0 ? SETTINGS_EXIT_FAILURE : SETTINGS_EXIT_OK;
 }
 
 static enum settings_action read_into(struct settings *s, int argc, char **argv, FILE *out,
@@ -620,6 +607,11 @@ struct settings *settings_reload(const struct settings *running,
 const struct options *reading_running(const struct reading *r)
 {
     return r->running != NULL ? r->running : r->options;
+}
+
+bool reading_is_merged(const struct reading *r)
+{
+    return r->is_merged;
 }
 
 bool settings_are_equal(const struct settings *a, const struct settings *b)

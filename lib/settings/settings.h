@@ -94,12 +94,19 @@ __attribute__((format(printf, 4, 5))) void reading_report(struct reading *readin
 __attribute__((format(printf, 3, 4))) void
 reading_warn(struct reading *reading, struct conf_place place, const char *format, ...);
 
+/* Reports a consequence of a default that an operator may not expect. Only -t prints it, and still succeeds. */
+[[gnu::format(printf, 3, 4)]] void reading_note(struct reading *reading, struct conf_place place,
+                                                const char *format, ...);
+
 /* Returns where the option <name> was set. If it has its default value, returns where <other> was set; <other> may be
  * NULL. Use it to point at one of two conflicting options. */
 struct conf_place reading_place(const struct reading *reading, const char *name, const char *other);
 
 /* The options that the program runs with during a reload. At the start, those that are being read. */
 const struct options *reading_running(const struct reading *reading);
+
+/* Whether a reload is checking the merged options, with which the program would go on. They have no places. */
+bool reading_is_merged(const struct reading *reading);
 
 /* Reads <map> like the block <name> ("cluster.tls") of the file, but into <options>. For blocks that can occur several
  * times, such as those in a list. */

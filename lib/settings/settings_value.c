@@ -137,8 +137,7 @@ static bool set_listen(const struct settings_program *program, const struct opti
     return set_host_and_port(program, option, options, &address, problem);
 }
 
-/* The flag also replaces the user and password of the configuration file, even if it contains none: then anyone may
- * connect, as in nats-server. */
+/* Credentials in the URL of a flag replace those of the configuration file. */
 static bool set_authorization(const struct settings_program *program, const struct option *option,
                               struct options *options, const struct settings_url *url,
                               struct value_problem *problem)
@@ -148,9 +147,9 @@ static bool set_authorization(const struct settings_program *program, const stru
 
     if (file != NULL && !set_text(file, options, "", problem))
         return false;
-    return user == NULL || (set_text(user, options, url->user, problem) &&
-                            set_text(option_sibling(program, option, "authorization.password"),
-                                     options, url->password, problem));
+    return set_text(user, options, url->user, problem) &&
+           set_text(option_sibling(program, option, "authorization.password"), options,
+                    url->password, problem);
 }
 
 /* An empty URL closes the port; that of the cluster also leaves the cluster. */
@@ -178,7 +177,7 @@ static bool set_listen_url(const struct settings_program *program, const struct 
             option_clear(lookupd, options);
     }
     return set_host_and_port(program, option, options, &url.address, problem) &&
-           set_authorization(program, option, options, &url, problem);
+           (!url.has_user || set_authorization(program, option, options, &url, problem));
 }
 
 /* Returns NULL, or an error message. */

@@ -10,6 +10,7 @@
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
 #include "lib/process/files.h"
+#include "lib/settings/ports.h"
 #include "lookupd/registry/choice/choice.h"
 
 #include <assert.h>
@@ -150,7 +151,9 @@ static void on_certificates_changed(void *arg)
  * collect passwords. */
 static void warn_if_unprotected(const struct options *options)
 {
-    if (!text_is_set(options->cluster_user) && !tls_is_configured(&options->cluster_tls)) {
+    if (!port_host_is_loopback(options->host) &&
+        port_admits_anybody(port_protection_of_cluster(
+            options->cluster_password, &options->cluster_tls, options->cluster_allow_non_tls))) {
         log_event(LOG_WARN, "lookupd.unauthenticated",
                   "reason=\"any server can register, and clients are sent to it with their "
                   "passwords: set cluster.authorization or cluster.tls\"");
@@ -160,7 +163,7 @@ static void warn_if_unprotected(const struct options *options)
                   "reason=\"nodes may register without TLS: remove cluster.allow_non_tls when all "
                   "servers have cluster.tls\"");
     }
-    if (options->http_port != 0 && options->users->count == 0) {
+    if (options->http_port != 0 && !options->users->is_configured) {
         log_event(
             LOG_INFO, "http.read_only",
             "reason=\"there are no users, so everybody can read, and nobody can drain nodes: set "

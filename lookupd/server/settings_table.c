@@ -5,6 +5,7 @@
 #include "lib/net/address.h"
 #include "lib/process/health_check.h"
 #include "lib/settings/checks.h"
+#include "lib/settings/ports.h"
 #include "lib/settings/shared_options.h"
 #include "lookupd/discovery/dns/dns.h"
 #include "lookupd/registry/catalog/zones.h"
@@ -40,11 +41,14 @@ static const char *const sections[SECTION_COUNT] = {
  * an error with reading_report(reading, true, ...), and a warning with false. */
 static const struct option options_table[] = {
     /* server */
-    {"listen", NULL, NULL, NULL, SECTION_SERVER, OPTION_LISTEN, 0, .default_label = "0.0.0.0:4160",
+    {"listen", NULL, NULL, NULL, SECTION_SERVER, OPTION_LISTEN, 0,
+     .default_label = "port 4160 of host",
      .help = "Host and port for nodes: \"0.0.0.0:4160\", \"[::1]:4160\", \":4160\" or 4160. Sets "
              "host and port"},
     {"host", "net", "a addr net", "<host>", SECTION_SERVER, OPTION_TEXT, FIELD(host),
-     .default_text = "0.0.0.0", .help = "Listen for nodes on this address or host name"},
+     .default_text = "0.0.0.0", .default_label = "0.0.0.0; 127.0.0.1 without a login",
+     .help = "Listen for nodes on this address or host name. It is also the default of [the other "
+             "ports](../guides/security.md#listening-addresses)"},
     {"port", NULL, "p port", "<port>", SECTION_SERVER, OPTION_INTEGER, FIELD(port),
      .default_number = 4160, .min = -1, .max = 65535, .zero_is_default = true,
      .help = "Listen for nodes on this port; -1 picks a free one"},
@@ -138,7 +142,7 @@ static const struct option options_table[] = {
      .default_label = "port 4161 of host",
      .help = "Host and port of the HTTP API. The flag also takes \"\" to disable it"},
     {"http.host", "net", NULL, NULL, SECTION_HTTP, OPTION_TEXT, FIELD(http_host),
-     .follows_host = true, .default_text = "0.0.0.0", .default_label = "the value of host",
+     .default_text = "0.0.0.0", .default_label = "the value of host; 127.0.0.1 without a login",
      .help = "Serve the HTTP API on this address or host name"},
     {"http.port", NULL, "m http_port", "<port>", SECTION_HTTP, OPTION_INTEGER, FIELD(http_port),
      .default_number = 4161, .min = -1, .max = 65535,
@@ -181,7 +185,8 @@ static const struct option options_table[] = {
     {"dns.listen", NULL, NULL, NULL, SECTION_DNS, OPTION_LISTEN, 0, .default_label = "disabled",
      .help = "Host and port of the DNS server. Sets dns.host and dns.port"},
     {"dns.host", "net", NULL, NULL, SECTION_DNS, OPTION_TEXT, FIELD(dns_host),
-     .default_text = "0.0.0.0", .help = "Answer DNS queries on this address or host name"},
+     .default_text = "0.0.0.0", .default_label = "the value of host",
+     .help = "Answer DNS queries on this address or host name"},
     {"dns.port", NULL, NULL, NULL, SECTION_DNS, OPTION_INTEGER, FIELD(dns_port), .min = -1,
      .max = 65535, .default_label = "disabled",
      .help = "Answer [DNS queries](../guides/service-discovery.md#dns) for services and nodes on "
@@ -307,13 +312,71 @@ static void complain_of_user(void *arg, struct conf_place place, const char *tex
     reading_report(arg, true, place, "%s", text);
 }
 
-/* Builds the users of the HTTP API from http.users. release() frees them. */
+static struct port_protection node_protection(const struct options *options)
+{
+    return port_protection_of_cluster(options->cluster_password, &options->cluster_tls,
+                                      options->cluster_allow_non_tls);
+}
+
+static struct port_protection http_protection(const struct options *options)
+{
+    return (struct port_protection){
+        .login = !options->users->is_configured ? PORT_LOGIN_NONE
+                 : options->http_public_reads   ? PORT_LOGIN_OPTIONAL
+                                                : PORT_LOGIN_REQUIRED,
+        .tls = options->http_no_tls ? PORT_TLS_NONE : port_tls_of(&options->tls, false)};
+}
+
+/* Anybody who can register receives the passwords of nodes and clients, and the API shows all subjects. So a port
+ * without a login is public only at an address that the operator has written. The address of a port that has a login
+ * does not count for one that has none. */
+static void place_ports(struct reading *reading, struct options *options)
+{
+    bool admits_any_node = port_admits_anybody(node_protection(options));
+
+    if (options->http_port != 0 && port_admits_anybody(http_protection(options)) &&
+        !(admits_any_node && port_host_is_written(reading, "host"))) {
+        port_keep_local(reading, options, "http.host", "anybody can read at the HTTP port",
+                        "set http.users without http.public_reads, or http.host: 0.0.0.0 (--http "
+                        "0.0.0.0:4161)");
+    } else if (options->http_port != 0) {
+        port_follow_host(reading, options, "http.host");
+    }
+    if (admits_any_node) {
+        port_keep_local(reading, options, "host", "anybody can register at the port for nodes",
+                        "set cluster.authorization on all nodes and then here, or set host: "
+                        "0.0.0.0 (--addr 0.0.0.0)");
+    }
+    if (options->dns_port != 0)
+        port_follow_host(reading, options, "dns.host");
+}
+
+static void check_reload(struct reading *reading, const struct options *running,
+                         const struct options *merged)
+{
+    port_check_reload(reading, "nodes", node_protection(running), node_protection(merged));
+    if (running->http_port != 0)
+        port_check_reload(reading, "HTTP", http_protection(running), http_protection(merged));
+}
+
+/* Builds the users of the HTTP API from http.users, and applies the rules that need them. release() frees them. */
 static void derive(struct reading *reading, struct options *options)
 {
     const struct users_listener listener = {.complain = complain_of_user, .arg = reading};
 
     options->users = users_read(options->http_users, &listener);
-    for (uint32_t i = 0; options->users != NULL && i < options->users->count; i++) {
+    if (options->users == nullptr)
+        return;
+    if (reading_is_merged(reading))
+        check_reload(reading, reading_running(reading), options);
+    place_ports(reading, options);
+    if (options->users->is_configured && options->http_users->kind == CONF_ARRAY &&
+        options->http_users->first == nullptr && !options->http_public_reads) {
+        reading_report(reading, false, options->http_users->place,
+                       "http.users: the list is empty, so nobody can log in; to let everybody "
+                       "read, remove the list");
+    }
+    for (uint32_t i = 0; i < options->users->count; i++) {
         if (options->users->items[i].account_count == 0 || !options->http_public_reads)
             continue;
         reading_report(reading, true, reading_place(reading, "http.public_reads", NULL),
@@ -346,7 +409,8 @@ const struct settings_program lookupd_program = {
     .noun = "lookup daemon",
     .purpose = "natter-lookupd connects the nodes of a cluster, and lists nodes, subjects and\n"
                "services. By default nodes register on port 4160, and the HTTP API is on\n"
-               "port 4161.",
+               "port 4161. A port without a login serves only this machine, unless you set an\n"
+               "address.",
     .document = "lookupd-options.md",
     .rows = "lookupd/server/settings_table.c",
     .signals = "stop quit term reopen reload",

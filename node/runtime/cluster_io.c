@@ -413,20 +413,6 @@ bool cluster_io_init(struct cluster_io *cluster_io, struct worker *home)
            membership_init(&cluster_io->cluster, &home->shard, &of_cluster, seed);
 }
 
-/* A node may publish and receive everything, so an open cluster port bypasses the clients' authentication. */
-static void warn_of_open_port(const struct options *options, uint16_t port)
-{
-    bool nodes_need_auth = text_is_set(options->cluster_user);
-    bool clients_need_auth = options->auth != NULL && auth_asks(options->auth);
-
-    if (clients_need_auth && !nodes_need_auth && !tls_is_configured(&options->cluster_tls)) {
-        log_event(LOG_WARN, "cluster.unauthenticated",
-                  "port=%u reason=\"clients must authenticate, but other nodes need not: set "
-                  "cluster.authorization or cluster.tls\"",
-                  port);
-    }
-}
-
 bool cluster_io_start(struct cluster_io *cluster_io)
 {
     const struct options *options = cluster_io->home->shard.options;
@@ -441,7 +427,6 @@ bool cluster_io_start(struct cluster_io *cluster_io)
             return false;
         acceptor_serve(&cluster_io->acceptor, on_accepted, cluster_io);
         port = (uint16_t)listener_port(cluster_io->acceptor.listener);
-        warn_of_open_port(options, port);
     }
     if (options->cluster_allow_non_tls && tls_is_configured(&options->cluster_tls)) {
         log_event(LOG_WARN, "cluster.non_tls_allowed",

@@ -24,21 +24,26 @@ static struct port_options nats_options(const struct options *o)
                                  .proxies = proxies_of(o)};
 }
 
-/* The port takes the certificate and the ping interval of the NATS port, unless it has its own. */
+/* A port takes the TLS settings of the NATS port, unless it has a certificate of its own. */
+static const struct tls_settings *choose_tls(const struct options *o,
+                                             const struct tls_settings *own, bool is_off)
+{
+    if (is_off)
+        return &without_tls;
+    return tls_is_configured(own) ? own : &o->tls;
+}
+
 static struct port_options websocket_options(const struct options *o)
 {
-    struct port_options port = {.host = o->websocket_host,
-                                .port = o->websocket_port,
-                                .advertise = o->websocket_advertise,
-                                .tls = &o->websocket_tls,
-                                .tls_first_ns = TLS_FIRST_ALWAYS,
-                                .ping_interval_ns = o->websocket_ping_interval_ns,
-                                .proxies = proxies_of(o)};
+    struct port_options port = {
+        .host = o->websocket_host,
+        .port = o->websocket_port,
+        .advertise = o->websocket_advertise,
+        .tls = choose_tls(o, &o->websocket_tls, o->websocket_port == 0 || o->websocket_no_tls),
+        .tls_first_ns = TLS_FIRST_ALWAYS,
+        .ping_interval_ns = o->websocket_ping_interval_ns,
+        .proxies = proxies_of(o)};
 
-    if (port.port == 0 || o->websocket_no_tls)
-        port.tls = &without_tls;
-    else if (!tls_is_configured(port.tls))
-        port.tls = &o->tls;
     if (port.ping_interval_ns == 0)
         port.ping_interval_ns = o->ping_interval_ns;
     return port;
@@ -69,15 +74,15 @@ static struct port_options module_options(enum port_kind kind, const struct opti
 {
     const struct port_settings *own = client_protocol_settings(kind, o);
 
-    return (struct port_options){
-        .host = own->host == NULL ? o->host : own->host,
-        .port = own->port,
-        .advertise = own->advertise,
-        .tls = own->port == 0 || own->tls.cert_file == NULL ? &without_tls : &own->tls,
-        .tls_is_optional = o->allow_non_tls && client_protocols[kind].allows_non_tls,
-        .tls_first_ns = TLS_FIRST_ALWAYS,
-        .ping_interval_ns = o->ping_interval_ns,
-        .proxies = proxies_of(o)};
+    return (struct port_options){.host = own->host == NULL ? o->host : own->host,
+                                 .port = own->port,
+                                 .advertise = own->advertise,
+                                 .tls = choose_tls(o, &own->tls, own->port == 0 || own->no_tls),
+                                 .tls_is_optional =
+                                     o->allow_non_tls && client_protocols[kind].allows_non_tls,
+                                 .tls_first_ns = TLS_FIRST_ALWAYS,
+                                 .ping_interval_ns = o->ping_interval_ns,
+                                 .proxies = proxies_of(o)};
 }
 
 struct port_options client_protocol_options(enum port_kind kind, const struct options *options)

@@ -25,6 +25,7 @@ static const struct option option_rows[] = {
      .help =
          "Host and port for MQTT clients, in the format of listen. Sets mqtt.host and mqtt.port"},
     {"mqtt.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
+     .default_label = "the value of host; 127.0.0.1 without a login",
      .help = "Listen for MQTT clients on this address or host name"},
     {"mqtt.port", NULL, "mqtt_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
      .max = 65535, .default_label = "disabled",
@@ -54,6 +55,9 @@ static const struct option option_rows[] = {
      .choices = REFUSE_UNSUPPORTED_CHOICES, .is_reloadable = true,
      .help = "Reject clients that need unsupported features: \"harmful\" rejects those that "
              "request a persistent session, and \"all\" also those that subscribe at QoS 1 or 2"},
+    {"mqtt.no_tls", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.no_tls),
+     .help = "Serve MQTT without TLS. Otherwise the top-level tls block applies to this port, "
+             "unless it has its own"},
     /* A microcontroller on a mobile network needs many seconds for a handshake. */
     TLS_OPTIONS_WITH_TIMEOUT("mqtt.tls.", 0, port.tls, TLS_NO_FLAG, 30 * SECONDS),
     {"mqtt.tls.verify_and_map", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.tls_names_users),

@@ -18,6 +18,7 @@ static const struct option option_rows[] = {
      .help = "Host and port for Redis clients, in the format of listen. Sets redis.host and "
              "redis.port"},
     {"redis.host", "net", NULL, NULL, 0, OPTION_TEXT, FIELD(port.host), .default_text = "0.0.0.0",
+     .default_label = "the value of host; 127.0.0.1 without a login",
      .help = "Listen for Redis clients on this address or host name"},
     {"redis.port", NULL, "redis_port", "<port>", 0, OPTION_INTEGER, FIELD(port.port), .min = -1,
      .max = 65535, .default_label = "disabled",
@@ -37,6 +38,9 @@ static const struct option option_rows[] = {
      .help = "Disconnect clients that need unsupported features: \"harmful\" disconnects those "
              "that use keys, scripts or keyspace events, and \"all\" also those that get a partial "
              "PUBSUB NUMPAT"},
+    {"redis.no_tls", NULL, NULL, NULL, 0, OPTION_BOOL, FIELD(port.no_tls),
+     .help = "Serve Redis without TLS. Otherwise the top-level tls block applies to this port, "
+             "unless it has its own"},
     TLS_OPTIONS_WITH_TIMEOUT("redis.tls.", 0, port.tls, TLS_NO_FLAG, 30 * SECONDS),
     {0},
 };

@@ -1,6 +1,7 @@
 #include "node/runtime/settings/port_access.h"
 
-#include "lib/settings/settings.h"
+#include "lib/net/address.h"
+#include "lib/settings/ports.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/config/authority.h"
 
@@ -21,19 +22,17 @@ static bool needs_certificate(const struct options *o, enum port_kind kind)
 {
     struct port_options port = port_of(o, kind);
 
-    return port.tls->verify && !port.tls_is_optional;
+    return port_tls_of(port.tls, port.tls_is_optional) == PORT_TLS_MUTUAL;
 }
 
 unsigned port_access_unmapped_types(const struct options *o)
 {
-    unsigned mapped = CONNECTION_STANDARD;
+    unsigned mapped = 0;
 
-    if (port_of(o, PORT_WEBSOCKET).tls == &o->tls)
-        mapped |= CONNECTION_WEBSOCKET;
-    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        if (client_protocols[kind].is_http ? (mapped & CONNECTION_WEBSOCKET) != 0
-                                           : client_protocols[kind].follows_verify_and_map &&
-                                                 client_protocol_settings(kind, o)->tls.verify)
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        const struct tls_settings *tls = port_of(o, kind).tls;
+
+        if (tls == &o->tls || (client_protocols[kind].follows_verify_and_map && tls->verify))
             mapped |= client_protocols[kind].connection_type;
     }
     return ~mapped;
@@ -69,32 +68,254 @@ static void check_shared_port(struct reading *r, const struct options *o, enum p
     }
 }
 
-void port_access_check(struct reading *r, const struct options *o)
-{
-    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        if (shares_websocket_port(o, kind))
-            check_shared_port(r, o, kind);
-    }
-    for (enum port_kind strict = 0; strict < client_protocol_count; strict++) {
-        const struct user *user =
-            needs_certificate(o, strict) ? default_user_of_port(o, strict) : NULL;
+/* --- what each port demands --- */
 
-        for (enum port_kind other = 0; user != NULL && other < client_protocol_count; other++) {
-            if (needs_certificate(o, other) || default_user_of_port(o, other) != user)
-                continue;
+static struct port_protection protection_of(const struct auth *auth, enum connection_type type,
+                                            enum port_tls tls)
+{
+    const struct user *user = find_default_user(auth, type);
+
+    return (struct port_protection){.login = user == nullptr       ? PORT_LOGIN_REQUIRED
+                                             : user == &auth->sole ? PORT_LOGIN_NONE
+                                                                   : PORT_LOGIN_OPTIONAL,
+                                    .tls = tls,
+                                    .checks_certificate_name = auth_maps_certificates(auth, type)};
+}
+
+static struct port_protection client_protection(const struct options *o, enum port_kind kind)
+{
+    struct port_options port = port_of(o, kind);
+
+    return protection_of(client_protocol_auth(kind, o), client_protocols[kind].connection_type,
+                         port_tls_of(port.tls, port.tls_is_optional));
+}
+
+static struct port_protection leaf_protection(const struct options *o)
+{
+    return protection_of(options_leaf_auth(o), CONNECTION_LEAFNODE,
+                         port_tls_of(&o->leafnode_tls, false));
+}
+
+static struct port_protection cluster_protection(const struct options *o)
+{
+    struct port_protection port =
+        port_protection_of_cluster(o->cluster_password, &o->cluster_tls, o->cluster_allow_non_tls);
+
+    port.checks_certificate_name = o->cluster_tls_names_user || o->cluster_tls_names_host;
+    return port;
+}
+
+/* --- addresses --- */
+
+/* A port for clients or leaf nodes. */
+struct user_port {
+    const char *block; /* of its options */
+    const char *host;
+    struct port_protection protection;
+    const struct user *default_user; /* of connections without credentials; or NULL */
+    bool is_private_by_default;      /* as the servers of Redis and MQTT are */
+};
+
+static void place_user_port(struct reading *r, struct options *o, struct user_port port)
+{
+    bool is_open = port_admits_anybody(port.protection);
+    bool bypasses_certificate = is_open && needs_certificate(o, PORT_NATS) &&
+                                !auth_maps_certificates(o->auth, CONNECTION_STANDARD) &&
+                                port.default_user == default_user_of_port(o, PORT_NATS);
+    bool has_open_clients = port_admits_anybody(client_protection(o, PORT_NATS));
+    char name[64];
+    char reason[160];
+    char step[160];
+
+    snprintf(name, sizeof name, "%s.host", port.block);
+    if (option_by_name(reading_program(r), name) == nullptr)
+        return; /* the module always listens on host */
+    if (bypasses_certificate) {
+        snprintf(reason, sizeof reason,
+                 "clients need a certificate, but anybody gets the same rights at the %s port",
+                 port.block);
+        snprintf(step, sizeof step, "set %s.tls.verify, or add users to authorization", port.block);
+        /* With no_auth_user and an address, the operator has asked for exactly this. */
+        if (port.protection.login == PORT_LOGIN_NONE && port_host_is_written(r, name) &&
+            !port_host_is_loopback(port.host)) {
+            reading_report(r, true, reading_place(r, name, nullptr), "%s; %s", reason, step);
+        }
+        if (port.protection.login != PORT_LOGIN_NONE)
+            snprintf(step, sizeof step, "set %s.tls.verify, or %s: 0.0.0.0", port.block, name);
+        port_keep_local(r, o, name, reason, step);
+    } else if (is_open && port.is_private_by_default &&
+               !(has_open_clients && port_host_is_written(r, "host"))) {
+        snprintf(reason, sizeof reason, "anybody can connect to the %s port", port.block);
+        snprintf(step, sizeof step, "require authentication, or set %s: 0.0.0.0%s", name,
+                 has_open_clients ? " or --addr 0.0.0.0" : "");
+        port_keep_local(r, o, name, reason, step);
+    } else {
+        port_follow_host(r, o, name);
+    }
+}
+
+static bool is_other_machine(const char *host)
+{
+    return !port_host_is_loopback(host) && !address_is_any(host);
+}
+
+/* Returns an option which shows that the cluster extends to other machines, or NULL. */
+static const char *find_remote_option(const struct options *o)
+{
+    struct address advertised;
+    struct net_error error;
+
+    for (int64_t i = 0; i < o->seeds.count; i++) {
+        if (is_other_machine(o->seeds.items[i].host))
+            return "cluster.routes";
+    }
+    for (int64_t i = 0; i < o->lookupds.count; i++) {
+        if (is_other_machine(o->lookupds.items[i].host))
+            return "lookupd";
+    }
+    return address_parse(bytes_of_str(o->cluster_advertise), 0, &advertised, &error) &&
+                   is_other_machine(advertised.host)
+               ? "cluster.advertise"
+               : nullptr;
+}
+
+#define CLUSTER_STEP                                                                               \
+    "set the same user and password in cluster.authorization on all nodes, one at a time, and "    \
+    "then on the lookup daemons"
+
+/* Nodes that cannot reach each other form separate clusters without any error, so a default that could cause this
+ * always makes -t fail. */
+static void place_cluster_port(struct reading *r, struct options *o)
+{
+    /* A route reaches all accounts, so it is more open even than a client port with a no_auth_user. */
+    bool is_too_open = port_admits_anybody(cluster_protection(o)) &&
+                       (auth_asks(o->auth) || needs_certificate(o, PORT_NATS));
+    bool is_written = port_host_is_written(r, "cluster.host");
+    const char *remote = find_remote_option(o);
+    struct conf_place place = reading_place(r, "cluster.port", "lookupd");
+
+    if (is_too_open && is_written && !port_host_is_loopback(o->cluster_host)) {
+        reading_report(r, true, reading_place(r, "cluster.host", nullptr),
+                       "clients must authenticate, but anybody could join at the cluster port on "
+                       "%s, and read all messages; " CLUSTER_STEP,
+                       o->cluster_host);
+    } else if (is_too_open && remote != nullptr) {
+        reading_report(r, true, reading_place(r, remote, nullptr),
+                       "clients must authenticate, but other nodes need not, and %s names another "
+                       "machine; " CLUSTER_STEP,
+                       remote);
+    } else if (is_too_open) {
+        port_keep_local(r, o, "cluster.host",
+                        "clients must authenticate, but anybody can join at the cluster port",
+                        CLUSTER_STEP);
+    } else if (is_written || o->cluster_port == 0 || address_is_any(o->host) ||
+               (port_host_is_loopback(o->host) && remote == nullptr)) {
+        port_follow_host(r, o, "cluster.host");
+    } else if (port_host_is_loopback(o->host)) {
+        reading_report(r, true, place,
+                       "cluster.port would listen only on %s, the value of host, but %s names "
+                       "another machine; set cluster.host: 0.0.0.0",
+                       o->host, remote);
+    } else {
+        port_follow_host(r, o, "cluster.host");
+        reading_warn(r, place,
+                     "other nodes may not reach this one at %s; if they do, set cluster.host to "
+                     "that address",
+                     o->host);
+    }
+}
+
+static void place_ports(struct reading *r, struct options *o)
+{
+    for (enum port_kind kind = PORT_WEBSOCKET; kind < client_protocol_count; kind++) {
+        struct port_options port = client_protocol_options(kind, o);
+
+        if (port.port == 0)
+            continue;
+        place_user_port(
+            r, o,
+            (struct user_port){.block = client_protocols[kind].name,
+                               .host = port.host,
+                               .protection = client_protection(o, kind),
+                               .default_user = default_user_of_port(o, kind),
+                               .is_private_by_default = client_protocol_is_module(kind)});
+    }
+    if (o->leafnode_port != 0) {
+        place_user_port(r, o,
+                        (struct user_port){.block = "leafnodes",
+                                           .host = o->leafnode_host,
+                                           .protection = leaf_protection(o),
+                                           .default_user = find_default_user(options_leaf_auth(o),
+                                                                             CONNECTION_LEAFNODE)});
+    }
+    /* A reload that adds lookup daemons opens no port. */
+    if (options_route_port(reading_is_merged(r) ? reading_running(r) : o) != 0)
+        place_cluster_port(r, o);
+}
+
+/* --- all checks --- */
+
+static void check_reload(struct reading *r, const struct options *running,
+                         const struct options *merged)
+{
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (port_of(running, kind).port != 0) {
+            port_check_reload(r, client_protocols[kind].label, client_protection(running, kind),
+                              client_protection(merged, kind));
+        }
+    }
+    if (running->leafnode_port != 0) {
+        port_check_reload(r, "leaf nodes", leaf_protection(running), leaf_protection(merged));
+    } else if (running->websocket_port != 0 && running->leaf_auth != nullptr) {
+        port_check_reload(
+            r, "leaf nodes",
+            protection_of(running->leaf_auth, CONNECTION_LEAFNODE_WEBSOCKET, PORT_TLS_NONE),
+            protection_of(options_leaf_auth(merged), CONNECTION_LEAFNODE_WEBSOCKET, PORT_TLS_NONE));
+    }
+    port_check_reload(r, "other nodes", cluster_protection(running), cluster_protection(merged));
+}
+
+/* The NATS port is open by default, as that of nats-server, even if another port requires a certificate. */
+static void warn_of_open_clients(struct reading *r, const struct options *o)
+{
+    const struct user *user = default_user_of_port(o, PORT_NATS);
+
+    if (user == nullptr || needs_certificate(o, PORT_NATS) || port_host_is_loopback(o->host))
+        return;
+    for (enum port_kind kind = PORT_WEBSOCKET; kind < client_protocol_count; kind++) {
+        if (needs_certificate(o, kind) && default_user_of_port(o, kind) == user) {
             reading_report(r, false, READING_NOWHERE,
                            "the %s port requires a certificate, but anybody gets the same rights "
-                           "at the %s port; set verify there, too, or require authentication",
-                           client_protocols[strict].name, client_protocols[other].name);
+                           "at the nats port; set verify there, too, or require authentication",
+                           client_protocols[kind].name);
             return;
         }
     }
 }
 
+void port_access_check(struct reading *r, struct options *o)
+{
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (shares_websocket_port(o, kind))
+            check_shared_port(r, o, kind);
+    }
+    if (reading_is_merged(r))
+        check_reload(r, reading_running(r), o);
+    place_ports(r, o);
+    warn_of_open_clients(r, o);
+}
+
+/* --- the summary of -t --- */
+
+static const char *describe_reach(const char *host)
+{
+    return port_host_is_loopback(host) ? " (only from this machine)" : "";
+}
+
 /* Prints the line for one port: the user that clients without credentials become, and the users who have no
  * password. auth->sole is the user of a configuration without a list of users. <auth> is NULL if the port demands a
  * certificate. */
-static void print_users(FILE *out, const char *label, const struct auth *auth,
+static void print_users(FILE *out, const char *label, const char *host, const struct auth *auth,
                         enum connection_type type)
 {
     const struct user *by_default = auth == NULL ? NULL : find_default_user(auth, type);
@@ -114,29 +335,30 @@ static void print_users(FILE *out, const char *label, const struct auth *auth,
     }
     if (auth != NULL && auth->also_enters != NULL)
         fprintf(out, "%s%s", count++ > 0 ? "; " : "", auth->also_enters);
-    fputs(count > 0 ? "\n" : "nobody\n", out);
+    fprintf(out, "%s\n", count > 0 ? describe_reach(host) : "nobody");
 }
 
 void port_access_print(const struct options *o, FILE *out)
 {
     unsigned leaf_types =
         CONNECTION_LEAFNODE | (o->websocket_port != 0 ? CONNECTION_LEAFNODE_WEBSOCKET : 0);
-    bool guards_routes = o->cluster_password[0] != '\0' || options_require_route_tls(o);
 
     fputs("Who can connect without a password, token, key or certificate:\n", out);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (port_of(o, kind).port != 0) {
-            print_users(out, client_protocols[kind].label,
+            print_users(out, client_protocols[kind].label, port_of(o, kind).host,
                         needs_certificate(o, kind) ? NULL : client_protocol_auth(kind, o),
                         client_protocols[kind].connection_type);
         }
     }
     if (o->leafnode_port != 0)
-        print_users(out, "leafnodes", o->leafnode_tls.verify ? NULL : options_leaf_auth(o),
-                    leaf_types);
-    if (options_have_cluster(o))
-        fprintf(out, LABEL "%s\n", "routes",
-                guards_routes ? "nobody" : "anybody, with the messages of all accounts");
+        print_users(out, "leafnodes", o->leafnode_host,
+                    o->leafnode_tls.verify ? NULL : options_leaf_auth(o), leaf_types);
+    if (options_have_cluster(o) && port_admits_anybody(cluster_protection(o)))
+        fprintf(out, LABEL "anybody, with the messages of all accounts%s\n", "routes",
+                describe_reach(o->cluster_host));
+    else if (options_have_cluster(o))
+        fprintf(out, LABEL "nobody\n", "routes");
     if (o->http_port != 0 || o->https_port != 0)
         fprintf(out, LABEL "anybody\n", "monitoring");
 }

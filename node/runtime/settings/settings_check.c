@@ -162,12 +162,6 @@ static void check_monitoring(struct reading *r, const struct options *o)
         reading_report(r, true, place, "https_port: no certificate; set tls.cert_file");
 }
 
-static bool websocket_lacks_tls(const struct options *o)
-{
-    return o->websocket_port != 0 && !o->websocket_no_tls &&
-           !tls_is_configured(client_protocol_options(PORT_WEBSOCKET, o).tls);
-}
-
 /* Returns where an option was set whose name begins with <block>, a dot and <start>. */
 static struct conf_place place_in_block(struct reading *r, const char *block, const char *start)
 {
@@ -183,12 +177,12 @@ static struct conf_place place_in_block(struct reading *r, const char *block, co
     return place;
 }
 
-/* Checks the block of a module's port, such as mqtt { ... }. The top-level tls block does not apply to such a port. */
+/* Checks the block of a module's port, such as mqtt { ... }. */
 static void check_own_port(struct reading *r, const struct options *o, enum port_kind kind)
 {
     const char *block = client_protocols[kind].name;
-    const struct tls_settings *tls = &client_protocol_settings(kind, o)->tls;
-    bool is_open = client_protocol_settings(kind, o)->port != 0;
+    const struct port_settings *own = client_protocol_settings(kind, o);
+    const struct tls_settings *tls = &own->tls;
     struct conf_place port = place_in_block(r, block, "port");
     struct conf_place other = place_in_block(r, block, "");
     char name[32];
@@ -196,13 +190,17 @@ static void check_own_port(struct reading *r, const struct options *o, enum port
     snprintf(name, sizeof name, "%s.tls", block);
     if (tls->cert_file != NULL)
         check_tls(r, o, name, tls, false);
-    if (!is_open && port.file == NULL && other.file != NULL)
+    if (own->port == 0 && port.file == NULL && other.file != NULL)
         reading_report(r, false, other, "%s: the block has no port, so it has no effect", block);
-    if (is_open && tls_is_configured(&o->tls) && !tls_is_configured(tls)) {
-        reading_report(r, false, port,
-                       "%s: this port is not encrypted, because tls does not apply to it; "
-                       "add a tls block within %s",
-                       block, block);
+    if (own->no_tls && tls_is_configured(tls)) {
+        reading_report(r, true, place_in_block(r, block, "no_tls"),
+                       "%s: no_tls contradicts the tls block; remove one of them", block);
+    }
+    if (client_protocol_options(kind, o).tls == &o->tls && tls_is_configured(&o->tls)) {
+        reading_note(r, port,
+                     "%s.port uses the top-level tls block; for clients without TLS, set "
+                     "%s.no_tls: true",
+                     block, block);
     }
 }
 
@@ -230,7 +228,8 @@ void settings_check(struct reading *r, const struct options *o)
         reading_report(r, true, reading_place(r, "websocket.no_tls", NULL),
                        "websocket: no_tls contradicts the tls block; remove one of them");
     }
-    if (websocket_lacks_tls(o)) {
+    if (o->websocket_port != 0 && !o->websocket_no_tls &&
+        !tls_is_configured(client_protocol_options(PORT_WEBSOCKET, o).tls)) {
         reading_report(
             r, true, reading_place(r, "websocket.no_tls", "websocket.port"),
             "websocket: no certificate; set tls.cert_file, or no_tls: true in this block");
@@ -262,16 +261,6 @@ void settings_check_merged(struct reading *r, const struct options *merged)
             r, true, READING_NOWHERE,
             "max_payload cannot be larger than the running max_pending; restart the node to "
             "change that");
-    }
-    if (merged->https_port != 0 && !tls_is_configured(&merged->tls)) {
-        reading_report(r, true, READING_NOWHERE,
-                       "the running https_port needs the certificate in tls; restart the node to "
-                       "remove both");
-    }
-    if (websocket_lacks_tls(merged)) {
-        reading_report(r, true, READING_NOWHERE,
-                       "the running websocket port needs its certificate; restart the node to "
-                       "remove both");
     }
 }
 

@@ -66,7 +66,9 @@ static const struct option options_table[] = {
      .help = "Host and port for clients: \"0.0.0.0:4222\", \"[::1]:4222\", \":4222\" or 4222. Sets "
              "host and port"},
     {"host", "net", "a addr net", "<host>", SECTION_SERVER, OPTION_TEXT, FIELD(host),
-     .default_text = "0.0.0.0", .help = "Listen for clients on this address or host name"},
+     .default_text = "0.0.0.0",
+     .help = "Listen for clients on this address or host name. It is also the default of [all "
+             "other ports](../guides/security.md#listening-addresses)"},
     {"port", NULL, "p port", "<port>", SECTION_SERVER, OPTION_INTEGER, FIELD(port),
      .default_number = 4222, .min = -1, .max = 65535, .zero_is_default = true,
      .help = "Listen for clients on this port; -1 picks a free one"},
@@ -115,7 +117,7 @@ static const struct option options_table[] = {
      .help = "Host and port for WebSocket clients, in the format of listen. Sets websocket.host "
              "and websocket.port"},
     {"websocket.host", "net", NULL, NULL, SECTION_WEBSOCKET, OPTION_TEXT, FIELD(websocket_host),
-     .default_text = "0.0.0.0",
+     .default_text = "0.0.0.0", .default_label = "the value of host",
      .help = "Listen for WebSocket clients on this address or host name"},
     {"websocket.port", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_INTEGER, FIELD(websocket_port),
      .min = -1, .max = 65535, .default_label = "disabled",
@@ -373,8 +375,8 @@ static const struct option options_table[] = {
              "format of listen. The flag also takes nats://user:password@host:port, or \"\" to run "
              "without a cluster"},
     {"cluster.host", "net", NULL, NULL, SECTION_CLUSTER, OPTION_TEXT, FIELD(cluster_host),
-     .follows_host = true, .default_text = "0.0.0.0",
-     .default_label = "0.0.0.0; without cluster.port, the value of host",
+     .default_text = "0.0.0.0",
+     .default_label = "the value of host; 127.0.0.1 if clients must log in and nodes need not",
      .help = "Listen for other nodes on this address or host name"},
     {"cluster.port", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_INTEGER, FIELD(cluster_port),
      .min = -1, .max = 65535, .default_label = "disabled",
@@ -485,7 +487,8 @@ static const struct option options_table[] = {
      .help = "Listen for leaf nodes on this host and port. The usual port is 7422. See [the guide]"
              "(../guides/leaf-nodes.md)"},
     {"leafnodes.host", "net", NULL, NULL, SECTION_LEAFNODES, OPTION_TEXT, FIELD(leafnode_host),
-     .default_text = "0.0.0.0", .help = "Listen for leaf nodes on this address or host name"},
+     .default_text = "0.0.0.0", .default_label = "the value of host",
+     .help = "Listen for leaf nodes on this address or host name"},
     {"leafnodes.port", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_INTEGER, FIELD(leafnode_port),
      .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Listen for leaf nodes on this port; -1 picks a free one"},

@@ -123,7 +123,7 @@ it("opens a port that nobody has named only on its host", async (t) => {
     const start = (config) => startServer({ killAfter: t, config: `lookupd: [ "127.0.0.1:1" ]\n${config}` });
     assert.equal(await hostOf(await start(""), "routes"), "127.0.0.1");
     assert.equal(await hostOf(await start("cluster { host: 127.0.0.2 }"), "routes"), "127.0.0.2");
-    assert.equal(await hostOf(await start("cluster { port: -1 }"), "routes"), "0.0.0.0");
+    assert.equal(await hostOf(await start("cluster { port: -1 }"), "routes"), "127.0.0.1");
 });
 
 it("accepts 0 for durations that can be off", (t) =>

@@ -197,8 +197,13 @@ Test(lookupd, reload_changes_zones_of_new_servers)
     wire_close(&server);
 }
 
-Test(lookupd, warns_when_any_server_can_register)
+Test(lookupd, warns_when_other_machines_can_register_without_a_login)
 {
+    start_lookupd("");
+    cr_expect(node_logs(lookupd, "lookupd.ready"));
+    cr_expect_eq(node_log_count(lookupd, "lookupd.unauthenticated"), 0);
+    stop_lookupd();
+    setenv("NATTER_NODE_ARGS", "-a 0.0.0.0", 1);
     start_lookupd("");
     cr_expect(node_logs(lookupd, "lookupd.unauthenticated"));
     stop_lookupd();

@@ -156,9 +156,11 @@ describe("the MQTT port", { concurrency: 3 }, () => {
                 [["192.0.2.1", true]],
             );
             assert.ok((await node.page("varz")).mqtt.tls_cert_not_after);
-            await node.reloadAndWait("allow_non_tls: true", TLS);
             await isServed(device);
-            await isServed(await mqtt.connect(node.mqttPort));
+
+            const lenient = await mqttNode(cluster, "allow_non_tls: true", TLS);
+            await isServed(await mqtt.connect(lenient.mqttPort));
+            assert.equal(await codeOf(openTls(lenient, TRUST)), 0);
         }),
     );
 

@@ -92,7 +92,7 @@ Test(addresses, hub_with_only_ipv6_advertises_that_address_to_leaf_nodes)
 
     network_new(1);
     network_readdress(0, "fd00::1");
-    network_start_with(0, CLUSTER " }, leafnodes { port: 7422 }");
+    network_start_with(0, CLUSTER " }, leafnodes { listen: \"0.0.0.0:7422\" }");
     connect_client(&near, 0);
     cr_assert(wire_await(&near, "PONG")); /* the node has opened all its ports */
     wire_close(&near);

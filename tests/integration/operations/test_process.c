@@ -201,15 +201,6 @@ Test(operation, flags_override_the_file)
     cr_expect(node_stop(node));
 }
 
-Test(operation, warns_if_only_the_cluster_has_no_password)
-{
-    struct node *node = node_start("authorization { user: u, password: p }\n"
-                                   "cluster { listen: \"127.0.0.1:-1\" }\n");
-
-    cr_expect(node_is_reference() || node_logs(node, "cluster.unauthenticated"));
-    cr_expect(node_stop(node));
-}
-
 /* The node keeps dialling, but reports each route once. */
 Test(operation, unreachable_routes_are_reported_once)
 {

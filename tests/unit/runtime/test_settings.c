@@ -257,19 +257,17 @@ Test(settings, reload_reports_each_warning_once)
     cr_expect_null(strstr(warning + 1, "has no password"), "%s", reload_text);
 }
 
-Test(settings, redis_block_without_port_or_tls_causes_a_warning)
+Test(settings, redis_block_without_port_causes_a_warning)
 {
     cr_assert_not_null(config("redis { port: 0, separator: \":\" }"));
     cr_expect_str_empty(err_text);
     cr_assert_not_null(config("redis { separator: \":\" }"));
     cr_expect_not_null(strstr(err_text, "redis: the block has no port"), "%s", err_text);
-    config("redis { port: 6379 }, tls { cert_file: a, key_file: b }");
-    cr_expect_not_null(strstr(err_text, "redis: this port is not encrypted"), "%s", err_text);
 }
 
 Test(settings, mqtt_block_that_relies_on_stored_sessions_causes_a_warning)
 {
-    cr_assert_not_null(config("mqtt { port: 1883 }"));
+    cr_assert_not_null(config("mqtt { host: 127.0.0.1, port: 1883 }"));
     cr_expect_str_empty(err_text);
     cr_assert_not_null(config("mqtt { port: 1883, ack_wait: \"1m\" }"));
     cr_expect_not_null(strstr(err_text, "natter-node stores no sessions"), "%s", err_text);

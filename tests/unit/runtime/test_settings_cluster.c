@@ -496,8 +496,8 @@ Test(settings_cluster, flags_override_the_file)
     o = flags("-c", "n.conf", "--cluster=nats://h:2", NULL);
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_eq(o->cluster_port, 2);
-    cr_expect_str_empty(o->cluster_user, "the flag replaces the user, too");
-    cr_expect_str_empty(o->cluster_password);
+    cr_expect_str_eq(o->cluster_user, "u", "a URL without a user keeps that of the file");
+    cr_expect_str_eq(o->cluster_password, "p");
 }
 
 Test(settings_cluster, cluster_flag_replaces_the_password_file)
@@ -512,18 +512,6 @@ Test(settings_cluster, cluster_flag_replaces_the_password_file)
     o = flags("-c", "n.conf", "--cluster", "nats://v:p@h:1", NULL);
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_str_eq(o->cluster_password, "p");
-}
-
-Test(settings_cluster, cluster_flag_without_user_causes_a_warning)
-{
-    write_file("n.conf", "cluster {\n authorization { user: a, password: b } }");
-    cr_expect_str_eq(flags("-c", "n.conf", "--cluster", "nats://h:1", NULL)->cluster_user, "");
-    cr_expect_str_eq(err_text, "natter-node: warning: --cluster: the URL has no user, so anyone "
-                               "may connect; cluster.authorization.user at n.conf:2 is ignored\n");
-    cr_assert_not_null(flags("-c", "n.conf", "--cluster", "nats://c:d@h:1", NULL));
-    cr_expect_str_eq(err_text, "");
-    cr_assert_not_null(flags("-c", "n.conf", "--cluster", "", NULL));
-    cr_expect_str_eq(err_text, "");
 }
 
 Test(settings_cluster, empty_cluster_flag_leaves_the_cluster)

@@ -200,8 +200,7 @@ Test(settings_tls, reload_cannot_remove_the_certificate_of_the_https_port)
     cr_assert_not_null(options, "%s", err_text);
     cr_expect_str_eq(options->https_host, "127.0.0.1");
     cr_expect_null(reload("port: 4222"));
-    cr_expect_neq(strstr(reload_text, "the running https_port needs the certificate in tls"), NULL,
-                  "%s", reload_text);
+    cr_expect_neq(strstr(reload_text, "would no longer require TLS"), NULL, "%s", reload_text);
 }
 
 Test(settings_tls, reload_cannot_remove_the_certificate_of_the_websocket_port)
@@ -213,8 +212,8 @@ Test(settings_tls, reload_cannot_remove_the_certificate_of_the_websocket_port)
              key_file("server.pem"), key_file("server.key"));
     cr_assert_not_null(config(text), "%s", err_text);
     cr_expect_null(reload("port: 4222"));
-    cr_expect_neq(strstr(reload_text, "the running websocket port needs its certificate"), NULL,
-                  "%s", reload_text);
+    cr_expect_neq(strstr(reload_text, "websocket would no longer require TLS"), NULL, "%s",
+                  reload_text);
 }
 
 /* As in nats-server. */

@@ -18,8 +18,8 @@ Test(lookupd_settings, defaults_match_the_documentation)
 
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_eq(action, SETTINGS_RUN);
-    cr_expect_str_empty(err_text);
-    cr_expect_str_eq(o->host, "0.0.0.0");
+    cr_expect_not_null(strstr(err_text, "listens only on 127.0.0.1"), "%s", err_text);
+    cr_expect_str_eq(o->host, "127.0.0.1");
     cr_expect_eq(o->port, 4160);
     cr_expect_eq(o->http_port, 4161);
     cr_expect_str_empty(o->cluster_name);
@@ -98,7 +98,7 @@ Test(lookupd_settings, flags_move_and_disable_http)
     const struct options *o = flags("--http", ":8161", NULL);
 
     cr_assert_not_null(o, "%s", err_text);
-    cr_expect_str_eq(o->http_host, "0.0.0.0");
+    cr_expect_str_eq(o->http_host, "127.0.0.1");
     cr_expect_eq(o->http_port, 8161);
     o = flags("--http=", NULL);
     cr_assert_not_null(o, "%s", err_text);
@@ -150,14 +150,15 @@ Test(lookupd_settings, blocks_that_differ_in_case_are_merged)
 {
     const struct options *o = config(
         "cluster { authorization { user: u, password: p } }\nCluster { Authorization { timeout: 3 "
-        "}, name: shop }\nzones { \"10.0.0.0/8\": a }\nZones { \"11.0.0.0/8\": b }");
+        "}, name: shop }\nzones { \"10.0.0.0/8\": a }\nZones { \"11.0.0.0/8\": b }, http { port: 0 "
+        "}");
 
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_str_eq(o->cluster_password, "p");
     cr_expect_null(o->zones->first->next->next);
     cr_expect_str_eq(err_text, "");
-    cr_assert_not_null(
-        config("cluster { authorization { user: u, password: p } }\ncluster { name: shop }"));
+    cr_assert_not_null(config("cluster { authorization { user: u, password: p } }\ncluster { name: "
+                              "shop }, host: 127.0.0.1"));
     cr_expect_str_eq(err_text, "natter-lookupd: warning: n.conf:2:1: cluster replaces the block at "
                                "n.conf:1 and drops \"authorization\" of line 1; write one block\n");
 }
@@ -172,8 +173,8 @@ Test(lookupd_settings, ports_and_the_cluster_need_a_restart)
 {
     const struct options *o;
 
-    cr_assert_not_null(config("port: 5160, zones { \"10.0.0.0/8\": a }"));
-    o = reload("port: 5161, http { port: 2 }, cluster { name: x "
+    cr_assert_not_null(config("host: 127.0.0.1, port: 5160, zones { \"10.0.0.0/8\": a }"));
+    o = reload("host: 127.0.0.1, port: 5161, http { port: 2 }, cluster { name: x "
                "}\nzones { \"10.0.0.0/8\": b }, max_nodes: 1");
     cr_assert_not_null(o, "%s", reload_text);
     cr_expect_str_eq(reload_text,
@@ -191,13 +192,13 @@ Test(lookupd_settings, http_api_has_users)
     cr_assert_not_null(o, "%s", err_text);
     cr_expect_eq(o->users->count, 0);
     setenv("ADMIN_PASSWORD", "sesame", 1);
-    o = config(
-        "http { public_reads: true, users: [ { user: admin, password: $ADMIN_PASSWORD, role: "
-        "operator } ] }");
+    o = config("host: 127.0.0.1, http { public_reads: true, users: [ { user: admin, password: "
+               "$ADMIN_PASSWORD, role: "
+               "operator } ] }");
     cr_assert_not_null(o, "%s", err_text);
     cr_expect(o->http_public_reads);
     cr_expect_str_eq(users_find_name(o->users, "admin")->password, "sesame");
-    o = reload("http { users: [ { user: ali, password: secret } ] }");
+    o = reload("host: 127.0.0.1, http { users: [ { user: ali, password: secret } ] }");
     cr_assert_not_null(o, "%s", reload_text);
     cr_expect_str_eq(reload_text, "http.users: *** -> ***\nhttp.public_reads: true -> false\n");
     cr_expect_null(users_find_name(o->users, "admin"));
