@@ -13,10 +13,14 @@ function fail(text) {
 
 module.exports = async function* report(events) {
     let passed = 0;
+    let cancelled;
     for await (const { type, data } of events) {
         if (type === "test:fail") {
             const { error } = data.details;
-            fail(`${inspect(error.cause ?? error, { depth: 4 })}\nFAILED: ${data.name}`);
+            const text = `${inspect(error.cause ?? error, { depth: 4 })}\nFAILED: ${data.name}`;
+            // If a before() fails, its tests are cancelled first, and the error comes with their suite.
+            if (error.failureType === "cancelledByParent") cancelled ??= text;
+            else fail(text);
         } else if (type === "test:pass" && data.skip) {
             yield `skipped: ${data.name}${data.skip === true ? "" : ` (${data.skip})`}\n`;
         } else if (type === "test:pass" && data.details.type !== "suite") {
@@ -27,5 +31,6 @@ module.exports = async function* report(events) {
             yield `${data.message}\n`;
         }
     }
+    if (cancelled) fail(cancelled);
     if (passed === 0) fail("FAILED: no test has run");
 };
