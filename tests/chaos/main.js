@@ -23,7 +23,7 @@ const ANSWER_TIMEOUT_MS = 600_000;
 // Each row has a process, so that `fanout` does not delay the other clients. ask() calls a method of its Row.
 function forkRow(name) {
     const child = fork(path.join(__dirname, "row.js"), [name], {
-        execArgv: ["--no-warnings", "--min-semi-space-size=64", "--max-semi-space-size=64"],
+        execArgv: ["--min-semi-space-size=64", "--max-semi-space-size=64"],
     });
     const ended = new Promise((resolve) => child.once("exit", resolve));
     const ask = (method, ...args) =>

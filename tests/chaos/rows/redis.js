@@ -4,7 +4,7 @@
 const { AsyncLocalStorage } = require("node:async_hooks");
 const diagnostics = require("node:diagnostics_channel");
 const IoRedis = require("ioredis");
-const { createClient } = require("redis4");
+const { createClient } = require("redis");
 const { inTime, nodeBehind, several } = require("../clients.js");
 const { Feed } = require("../feed.js");
 

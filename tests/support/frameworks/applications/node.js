@@ -90,6 +90,9 @@ async function nest() {
 
 // A message is a call and its result.
 async function moleculer() {
+    // Moleculer requires ioredis 5, and npm cannot install that peer dependency next to ioredis 6 under the same name.
+    require("ioredis5");
+    require.cache[require.resolve("ioredis")] = require.cache[require.resolve("ioredis5")];
     const { ServiceBroker } = require("moleculer");
     const [service, caller] = ["service", "caller"].map(
         (nodeID) => new ServiceBroker({ nodeID, transporter: url, logger: false }),
@@ -130,8 +133,8 @@ async function mqemitter() {
 }
 
 const applications = {
-    "ioredis 5": () => ioredis("ioredis"),
-    "ioredis 6": () => ioredis("ioredis6"),
+    "ioredis 5": () => ioredis("ioredis5"),
+    "ioredis 6": () => ioredis("ioredis"),
     "node-redis 4": () => nodeRedis("redis4"),
     "node-redis 6": () => nodeRedis("redis"),
     "socket.io with ioredis": () => socketIo("createAdapter", "ioredis"),
