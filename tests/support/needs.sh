@@ -12,8 +12,8 @@ need() { # COMMAND PACKAGE
 }
 
 need_node() { # DIR...: and the npm packages that tests/tools/install-npm has put there
-    need node nodejs
-    [ "$(node --version | sed 's/^v\([0-9]*\).*/\1/')" -ge 18 ] || skip "node is $(node --version), but v18 is needed"
+    command -v node >/dev/null || skip "node is missing (install Node.js 26)"
+    [ "$(node --version | sed 's/^v\([0-9]*\).*/\1/')" -ge 26 ] || skip "node is $(node --version), but v26 is needed"
     for folder; do
         folder=$(cd "$folder" && pwd)
         cmp -s "$folder/package-lock.json" "$folder/node_modules/.installed" ||

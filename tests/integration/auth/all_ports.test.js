@@ -7,9 +7,8 @@ const { spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const https = require("node:https");
-const WebSocket = require("ws");
 const mqtt = require("../../support/js/mqtt.js");
-const { file, listen, programs, startMember, startNode, tlsBlock, until } = require("../../support/harness");
+const { file, listenToWebSocket, programs, startMember, startNode, tlsBlock, until } = require("../../support/harness");
 const { logIn } = require("../../support/js/callout.js");
 const { guideConfig } = require("../../support/js/tokens.js");
 
@@ -83,8 +82,10 @@ it("maps the certificate of an HTTP connection at each login, and still checks t
 it("keeps the no_auth_user of MQTT behind its certificate", async (t) => {
     const options = `${USERS} mqtt { port: -1, no_auth_user: lamp, ${tls("verify")} }\n`;
     const node = await httpNode(t, options);
-    const socket = listen(new WebSocket(`ws://127.0.0.1:${node.websocketPort}/mqtt`, "mqtt"), "message");
-    socket.on("open", () => socket.send(Buffer.from(mqtt.encode.connect(), "latin1")));
+    const socket = listenToWebSocket(`ws://127.0.0.1:${node.websocketPort}/mqtt`, {
+        protocols: "mqtt",
+        greeting: Buffer.from(mqtt.encode.connect(), "latin1"),
+    });
     await until(() => socket.isClosed || socket.text !== "");
     assert.equal(socket.text, "");
     assert.ok(!(await logIn(node.port, { user: "lamp" })).isIn);

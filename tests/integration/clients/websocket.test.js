@@ -6,6 +6,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
+const tls = require("node:tls");
 const WebSocket = require("ws");
 const {
     TIMEOUT_MS,
@@ -21,16 +22,14 @@ const {
 const folder = newFolder();
 const file = (name) => path.join(folder, name);
 
-// The clients use the global class, as in a browser. This one trusts the tests' own certificate authority.
-globalThis.WebSocket = class extends WebSocket {
-    constructor(url, protocols) {
-        super(url, protocols, { ca: fs.readFileSync(file("ca.pem")) });
-    }
-};
+// These use the global WebSocket, as in a browser.
 const clients = { wsconnect: require("@nats-io/nats-core").wsconnect, "nats.ws": require("nats.ws").connect };
 const overTcp = require("@nats-io/transport-node").connect;
 
-before(() => makeKeys(folder));
+before(async () => {
+    await makeKeys(folder);
+    tls.setDefaultCACertificates([fs.readFileSync(file("ca.pem"))]);
+});
 
 // Starts a node with <more> in its "websocket" block. server.websocketPort is the port of that block.
 const websocketNode = (more, others = "") =>

@@ -6,12 +6,12 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { describe, it } = require("node:test");
 const nats = require("@nats-io/transport-node");
-const WebSocket = require("ws");
 const {
     accepts,
     assertInTime,
     dial,
     listen,
+    listenToWebSocket,
     pause,
     startMember,
     startProcess,
@@ -41,10 +41,8 @@ function send(port, text) {
     return socket;
 }
 
-function openWebSocket(port) {
-    const socket = listen(new WebSocket(`ws://127.0.0.1:${port}/subscribe`), "message");
-    return socket.on("open", () => socket.send("CONNECT {}\r\nPING\r\n"));
-}
+const openWebSocket = (port) =>
+    listenToWebSocket(`ws://127.0.0.1:${port}/subscribe`, { greeting: "CONNECT {}\r\nPING\r\n" });
 
 // Clients that neither ping nor leave by themselves.
 const CLIENTS = {

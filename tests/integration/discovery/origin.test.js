@@ -6,7 +6,6 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
-globalThis.WebSocket = require("ws"); // the client uses the global class, as in a browser
 const { connect } = require("nats");
 const connectWebSocket = require("nats.ws").connect;
 const { TIMEOUT_MS, freePort, until, withCluster } = require("../../support/harness");

@@ -10,7 +10,7 @@ const http = require("node:http");
 const { fetchEventSource } = require("@microsoft/fetch-event-source");
 const { EventSource } = require("eventsource");
 const nats = require("nats");
-const WebSocket = require("ws");
+const ws = require("ws");
 const { clusterBlock, dial, pause, startNode, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
@@ -155,7 +155,7 @@ class Site {
         const { connect } = await importClient(constants);
         const states = [];
         const token = async () => tokenOf("ann", { rooms: ["a", "b", "c"], ...claims() });
-        const natter = connect({ url: this.url, token, WebSocket, onstate: (state) => states.push(state), ...options });
+        const natter = connect({ url: this.url, token, onstate: (state) => states.push(state), ...options });
         this.cleanups.push(() => natter.close());
         return Object.assign(natter, { states });
     }
@@ -197,9 +197,10 @@ async function receives({ got }, expected) {
     assert.deepEqual(got, expected);
 }
 
-// A WebSocket that calls onsend(text) for each frame, and lets onframe(socket, bytes, deliver) handle its input.
+// A WebSocket of the package ws that calls onsend(text) for each frame, and lets onframe(socket, bytes, deliver) handle
+// its input.
 const watchedSocket = ({ onsend, onframe = (socket, bytes, deliver) => deliver(bytes) }) =>
-    class extends WebSocket {
+    class extends ws.WebSocket {
         send(bytes) {
             onsend?.(String(Buffer.from(bytes)));
             super.send(bytes);
@@ -647,7 +648,7 @@ describe("natter.js", { concurrency: 3 }, () => {
         });
         const browser = new EventTarget();
         globalThis.addEventListener = browser.addEventListener.bind(browser);
-        const natter = connect({ url: site.url, user: "web", pass: "x", WebSocket });
+        const natter = connect({ url: site.url, user: "web", pass: "x" });
         delete globalThis.addEventListener;
         site.cleanups.push(() => natter.close());
         const room = await subscribe(natter, "room.a");

@@ -5,8 +5,7 @@ const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
 const { createHmac } = require("node:crypto");
 const fs = require("node:fs");
-const WebSocket = require("ws");
-const { dial, file, listen, startNode, until } = require("../../support/harness");
+const { dial, file, listen, listenToWebSocket, startNode, until } = require("../../support/harness");
 
 const stream = (fields = "") =>
     `GET /subscribe?subject=a HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n${fields}\r\n`;
@@ -75,7 +74,7 @@ describe("HTTP at a limit", { concurrency: true }, () => {
     it("keeps at most 256 refused connections, which take no place and get no WebSocket", async (t) => {
         const server = await httpNode(t, "max_connections: 1");
         const reader = await server.join();
-        const browser = listen(new WebSocket(`ws://127.0.0.1:${server.websocketPort}`), "message");
+        const browser = listenToWebSocket(`ws://127.0.0.1:${server.websocketPort}`);
         await browser.closes();
         assert.equal(browser.text, "");
         const silent = Array.from({ length: 300 }, () => server.send(""));

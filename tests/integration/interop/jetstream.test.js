@@ -3,7 +3,7 @@
 
 const { describe, it, before, after } = require("node:test");
 const assert = require("node:assert/strict");
-const { randomBytes, webcrypto } = require("node:crypto");
+const { randomBytes } = require("node:crypto");
 const { connect, createInbox } = require("@nats-io/transport-node");
 const { AckPolicy, jetstream, jetstreamManager, JetStreamNotEnabled } = require("@nats-io/jetstream");
 const { Kvm, KvWatchInclude } = require("@nats-io/kv");
@@ -11,7 +11,6 @@ const { Objm } = require("@nats-io/obj");
 const { assertInTime, until } = require("../../support/harness");
 const { StorageCluster, isReference, natsServerMinor } = require("./storage_cluster.js");
 
-globalThis.crypto ??= webcrypto; // Node.js 18 lacks it, and @nats-io/obj needs it
 const TIMEOUT_MS = 45_000;
 const SECOND_NS = 1_000_000_000;
 

@@ -209,11 +209,10 @@ describe("the HTTP API", () => {
 function events(daemon, headers = {}, query = "") {
     const stream = { all: [], abort: new AbortController() };
     stream.closed = (async () => {
-        const response = await fetch(`${daemon.url}/events${query}`, { headers });
+        const response = await fetch(`${daemon.url}/events${query}`, { headers, signal: stream.abort.signal });
         assert.match(response.headers.get("content-type"), /^text\/event-stream/);
         let text = "";
-        // The pipe gets the signal, because fetch() in Node.js 18 ignores it after a garbage collection.
-        for await (const chunk of response.body.pipeThrough(new TextDecoderStream(), { signal: stream.abort.signal })) {
+        for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
             text += chunk;
             for (let at; (at = text.indexOf("\n\n")) >= 0; text = text.slice(at + 2)) {
                 const lines = text

@@ -11,9 +11,9 @@ const dns = require("node:dns/promises");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
+const { setDefaultCACertificates } = require("node:tls");
 const nats = require("nats");
 const modern = require("@nats-io/transport-node");
-const WebSocket = require("ws");
 const { TIMEOUT_MS, file, programs, startProcess, until, withCluster } = require("../../support/harness");
 
 const BATCH = 30; // the clients of one process of reconnects.go
@@ -157,11 +157,7 @@ describe("with a certificate that names only nodes.natter", () => {
             ],
             { stdio: "pipe" },
         );
-        globalThis.WebSocket = class extends WebSocket {
-            constructor(address) {
-                super(address, { ca: fs.readFileSync(cert) });
-            }
-        };
+        setDefaultCACertificates([fs.readFileSync(cert)]); // for WebSocket
     });
 
     for (const [library, start, count = 1] of [

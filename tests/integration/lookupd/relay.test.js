@@ -37,8 +37,7 @@ async function relay(daemon, options) {
     const events = [];
     const reading = (async () => {
         let text = "";
-        // The pipe gets the signal too, because fetch() in Node.js 18 ignores it after a garbage collection.
-        for await (const chunk of response.body.pipeThrough(new TextDecoderStream(), { signal: abort.signal })) {
+        for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
             const lines = (text + chunk).split("\n");
             text = lines.pop();
             events.push(...lines.map((line) => JSON.parse(line)));

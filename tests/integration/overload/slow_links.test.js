@@ -23,7 +23,6 @@ const TO_HUB = "a leaf node's connection to its hub";
 const TO_LEAF = "a hub's connection to its leaf node";
 
 prepareLoopback();
-globalThis.WebSocket = require("ws");
 
 // --- nodes and clients
 

@@ -80,7 +80,14 @@ function readInfo(port) {
     });
 }
 
-// Collects the input of a socket or a WebSocket in its <text>. hears() waits for a pattern in it.
+function withWaits(socket) {
+    socket.hears = (pattern) => until(() => pattern.test(socket.text), `${pattern} arrives`);
+    socket.closes = () => until(() => socket.isClosed, "the connection closes");
+    return socket;
+}
+
+// Collects the input of a socket, or of a WebSocket of the package ws, in its <text>.
+// hears() waits for a pattern in it.
 function listen(socket, event = "data") {
     socket.text = "";
     socket.on(event, (data) => {
@@ -90,9 +97,16 @@ function listen(socket, event = "data") {
     socket.on("close", () => {
         socket.isClosed = true;
     });
-    socket.hears = (pattern) => until(() => pattern.test(socket.text), `${pattern} arrives`);
-    socket.closes = () => until(() => socket.isClosed, "the connection closes");
-    return socket;
+    return withWaits(socket);
+}
+
+// Like listen(), with the WebSocket of Node.js. It sends <greeting> when it is open.
+function listenToWebSocket(url, { protocols, greeting } = {}) {
+    const socket = Object.assign(new WebSocket(url, protocols), { binaryType: "arraybuffer", text: "" });
+    socket.onopen = () => greeting && socket.send(greeting);
+    socket.onmessage = ({ data }) => (socket.text += Buffer.from(data).toString("latin1"));
+    socket.onclose = () => (socket.isClosed = true);
+    return withWaits(socket);
 }
 
 const dial = (port, localAddress) => net.connect({ port, host: "127.0.0.1", localAddress, noDelay: true });
@@ -160,6 +174,7 @@ module.exports = {
     dial,
     freePort,
     listen,
+    listenToWebSocket,
     onFreePorts,
     readInfo,
     sendsInfo,
