@@ -105,10 +105,7 @@ async function startSite(t, html, config = blocks("conf")[0]) {
         url: `http://127.0.0.1:${server.address().port}/`,
         async open() {
             const tab = await browser.open(site.url);
-            // htmx logs the event of each error.
-            tab.expectErrors(
-                /net::ERR_|WebSocket connection to|status of (400|401|502)|^(JSHandle@object|\[object Event\])/,
-            );
+            tab.expectErrors(/net::ERR_|WebSocket connection to|status of (400|401|502)|^htmx: htmx:sse:error/);
             return tab;
         },
         async publish(subject, body) {
@@ -275,12 +272,14 @@ test("a guest reads only the public subjects, and members keep their permissions
 
 test("the htmx page shows stored and live HTML, also after an outage", async (t) => {
     const site = await startSite(t, blocks("html")[0]);
-    await site.publish("stock.tea", "<b>7</b> left");
+    const update = (name, html) =>
+        site.publish(`stock.${name}`, `<hx-partial hx-target="#${name}">${html}</hx-partial>`);
+    await update("tea", "<b>7</b> left");
     const tab = await site.open();
     await tab.sees("Tea: 7 left");
-    await site.publish("stock.coffee", "<b>3</b>\n\nevent: stock.tea\ndata: forged");
+    await update("coffee", "<b>3</b>\n\nevent: stock.tea\ndata: forged");
     await tab.sees("Tea: 7 left\nCoffee: 3 event: stock.tea data: forged");
-    await site.duringOutage(() => site.publish("stock.tea", "<b>6</b> left"));
+    await site.duringOutage(() => update("tea", "<b>6</b> left"));
     await tab.sees("Tea: 6 left");
 });
 

@@ -6,7 +6,6 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const { before, test } = require("node:test");
 const babel = require("@babel/core");
-const WebSocket = require("ws");
 const { file, freePort, newFolder, startNode, until } = require("../../support/harness");
 const { openBrowser } = require("./browser");
 const { SECRET, blocks, sign } = require("./guide");
@@ -55,13 +54,13 @@ async function startGuideNode(t) {
         .replace(/^websocket.*/, "")
         .replace("token.secret", `"${file("token.secret")}"`);
     const node = await startNode(rules, "no_tls: true, http: true", { killAfter: t });
-    return { url: `http://127.0.0.1:${node.websocketPort}`, user: "backend", pass: "example", WebSocket };
+    return { url: `http://127.0.0.1:${node.websocketPort}`, user: "backend", pass: "example" };
 }
 
 // Builds and renders APPLICATION, and serves it with a proxy to <target>. Returns its URL.
 async function serveApplication(t, target) {
     const vite = await import("vite");
-    const config = { root, logLevel: "error", esbuild: { jsx: "automatic" } };
+    const config = { root, logLevel: "error" };
     await vite.build(config);
     await vite.build({ ...config, build: { ssr: "server.jsx", outDir: "ssr" } });
     const { html } = await import(`${root}/ssr/server.js`),

@@ -5,11 +5,12 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const WebSocket = require("ws");
+const ws = require("ws");
 const {
     TIMEOUT_MS,
     clusterBlock,
     freePort,
+    listenToWebSocket,
     newFolder,
     pause,
     startProcess,
@@ -26,22 +27,40 @@ const importClient = () => import(`${ROOT}/node/protocols/http/js_client/natter.
 
 // It logs in with the cookie, and shows the answer whose subject is in the fragment of its URL.
 const PAGE = `<link rel="icon" href="data:,"><output></output><main></main><a>next</a>
-    <script src="react.js"></script><script src="react-dom.js"></script>
     <script type="module">
         import { connect, watchAnswer } from '/natter.js';
-        const { StrictMode, createElement, useEffect, useState } = React;
+        import { StrictMode, createElement, createRoot, useEffect, useState } from '/react.js';
         window.natter = connect({ onstate: (state) => { document.querySelector('output').value = state; } });
         ${withoutImports(blocks("jsx")[0])}
         function Answer({ subject }) {
             const { text, state } = window.answer = useAnswer(natter, subject);
             return state + ': ' + text.slice(-20);
         }
-        const root = ReactDOM.createRoot(document.querySelector('main'));
+        const root = createRoot(document.querySelector('main'));
         onhashchange = () => root.render(createElement(StrictMode, {}, createElement(Answer, { subject: location.hash.slice(1) })));
         onhashchange();
         onpageshow = ({ persisted }) => { window.wasCached = persisted; };
         document.querySelector('a').href = '?' + Math.random() + location.hash;
     </script>`;
+
+// Returns React as one module. It is the development build, because only that runs effects twice in StrictMode.
+async function bundleReact() {
+    const root = newFolder();
+    fs.symlinkSync(`${__dirname}/node_modules`, `${root}/node_modules`);
+    fs.writeFileSync(
+        `${root}/react.js`,
+        `export { StrictMode, createElement, useEffect, useState } from 'react';
+        export { createRoot } from 'react-dom/client';`,
+    );
+    const [{ output }] = await require("vite").build({
+        root,
+        logLevel: "error",
+        define: { "process.env.NODE_ENV": '"development"' },
+        build: { write: false, minify: false, lib: { entry: "react.js", formats: ["es"] } },
+    });
+    return output[0].code;
+}
+let react;
 
 // For each proxy: the language of its block in the guide, the file around these lines, and its arguments.
 const PROXIES = {
@@ -51,7 +70,8 @@ const PROXIES = {
             lines,
             port,
         ) => `daemon off; master_process off; pid pid; events { worker_connections ${1000 + 4 * PAGES}; }
-            http { access_log off; ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path tmp;`).join("")}
+            http { types { text/html html; text/javascript js; } access_log off;
+            ${["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path tmp;`).join("")}
             ${lines.replace("listen 80", `root .; listen 127.0.0.1:${port}`)} }`,
         args: (file) => ["-p", ".", "-c", file, "-e", "stderr"],
     },
@@ -86,8 +106,7 @@ async function startSite(t, proxy = "nginx") {
         nodes = [];
     fs.writeFileSync(`${folder}/token.secret`, SECRET);
     fs.writeFileSync(`${folder}/index.html`, PAGE);
-    for (const name of ["react", "react-dom"])
-        fs.symlinkSync(`${__dirname}/node_modules/${name}/umd/${name}.development.js`, `${folder}/${name}.js`);
+    fs.writeFileSync(`${folder}/react.js`, await (react ??= bundleReact()));
     const rules = blocks("conf")[0]
         .replace(/^websocket.*/, "drain_timeout: 25s")
         .replace("token.secret", `"${folder}/token.secret"`)
@@ -163,7 +182,7 @@ async function updateWithIdlePages(t, proxy) {
     const pages = Array.from({ length: PAGES }, (_, i) =>
         connect({
             url,
-            WebSocket: class extends WebSocket {
+            WebSocket: class extends ws.WebSocket {
                 constructor(address) {
                     super(address, { origin: url, headers: { cookie: `token=${sign(3600, `person${i}`)}` } });
                     this.on("error", ({ message }) => /response: 50[234]/.test(message) && refusals.push(message));
@@ -190,17 +209,12 @@ async function updateWithIdlePages(t, proxy) {
     assert.equal(refusals.length, 0, `${refusals.length} times: ${refusals[0]}`);
 }
 
-// Opens a WebSocket that never reconnects. <heard> is all its input.
+// Opens a WebSocket that never reconnects.
 async function openSocket(t, url) {
-    const socket = Object.assign(new WebSocket(`${url}/subscribe`), { heard: "" });
-    t.after(() => socket.terminate());
-    socket
-        .on("error", () => {})
-        .on("message", (data) => {
-            socket.heard += data;
-        });
-    socket.on("open", () => socket.send('CONNECT {"user":"backend","pass":"example","protocol":1}\r\nPING\r\n'));
-    await until(() => socket.heard.includes("PONG"), "a node accepts the WebSocket");
+    const greeting = 'CONNECT {"user":"backend","pass":"example","protocol":1}\r\nPING\r\n';
+    const socket = listenToWebSocket(`${url}/subscribe`, { greeting });
+    t.after(() => socket.close());
+    await socket.hears(/PONG/);
     return socket;
 }
 
@@ -210,15 +224,13 @@ async function steerNewConnections(t, proxy) {
         nodes: [node],
     } = await startSite(t, proxy);
     const { server_id: id } = await node.page("varz");
-    const openSocketAtNode = () =>
-        until(() => openSocket(t, url).then((socket) => socket.heard.includes(id) && socket));
+    const openSocketAtNode = () => until(() => openSocket(t, url).then((socket) => socket.text.includes(id) && socket));
     await openSocketAtNode();
 
     node.signal("SIGSTOP");
-    const getClient = async () => (await fetch(`${url}/natter.js`)).text();
+    const getClient = async () => (await fetch(`${url}/natter.js`, { signal: AbortSignal.timeout(1000) })).text();
     await until(async () => {
-        // fetch() in Node.js 18 sometimes misses an abort signal, hence the race
-        for (let i = 0; i < 30; i++) assert.match(await Promise.race([getClient(), pause(1000)]), /export/);
+        for (let i = 0; i < 30; i++) assert.match(await getClient(), /export/);
         return true;
     }, `${proxy} avoids the hung node`);
     await Promise.all(Array.from({ length: 20 }, () => openSocket(t, url)));
@@ -226,14 +238,14 @@ async function steerNewConnections(t, proxy) {
     const socket = await openSocketAtNode();
 
     node.signal("SIGTERM"); // /readyz fails for five seconds before the node asks its clients to move
-    await until(() => socket.heard.includes('"ldm":true') || socket.readyState === WebSocket.CLOSED);
-    assert.match(socket.heard, /"ldm":true/, "the proxy has cut the connection");
+    await until(() => socket.text.includes('"ldm":true') || socket.isClosed);
+    assert.match(socket.text, /"ldm":true/, "the proxy has cut the connection");
 }
 
 async function failAnswers(t) {
     const { connect, streamAnswer, watchAnswer } = await importClient();
     const { url } = await startSite(t);
-    const backend = connect({ url, user: "backend", pass: "example", WebSocket });
+    const backend = connect({ url, user: "backend", pass: "example" });
     t.after(() => backend.close());
     await assert.rejects(streamAnswer(connect({ url, token: sign(3600) }), "answer.7.1", []), { status: 403 });
     await assert.rejects(streamAnswer(backend, "answer.7.0", [{}]), TypeError);
