@@ -36,8 +36,15 @@ bool node_load_tls(struct node *node)
         file_watch_add_tls(&node->tls_watch, &options->leaf_remotes[i].tls);
     file_watch_start(&node->tls_watch);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
-        is_loaded &= tls_context_load(&node->client_ports[kind].tls, TLS_SERVER,
-                                      client_protocol_options(kind, options).tls,
+        struct tls_settings tls = *client_protocol_options(kind, options).tls;
+        int64_t own_ns = client_protocol_is_module(kind)
+                             ? client_protocol_settings(kind, options)->tls.timeout_ns
+                             : 0;
+
+        /* A port that inherits the certificate keeps its longer timeout, which slow devices need. */
+        if (own_ns > tls.timeout_ns)
+            tls.timeout_ns = own_ns;
+        is_loaded &= tls_context_load(&node->client_ports[kind].tls, TLS_SERVER, &tls,
                                       client_protocols[kind].label);
     }
     is_loaded &= cluster_io_load_tls(&node->cluster_io, &options->cluster_tls);

@@ -4,6 +4,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const fs = require("node:fs");
 const net = require("node:net");
 const tls = require("node:tls");
@@ -231,4 +232,14 @@ it("maps certificates to users at Redis and MQTT ports that inherit verify_and_m
     const [cert, key] = ["client.pem", "client.key"].map((name) => fs.readFileSync(file(name)));
     assert.deepEqual(await servesModules(node, (port) => dialTls(port, { cert, key })), [true, true]);
     assert.deepEqual(await servesModules(node, dialTls), [false, false]);
+});
+
+it("gives devices the long handshake timeout of the MQTT port, although it inherits the certificate", async (t) => {
+    const hasty = tlsBlock().replace("timeout: 45", "timeout: 0.1");
+    const node = await startServer({ killAfter: t, config: (node) => hasty + modulePorts(node) });
+    const slow = listen(dial(node.mqttPort));
+    await once(slow, "connect");
+    for (let i = 0; i < 3; i++) await listen(dial(node.port)).closes();
+    assert.ok(!slow.isClosed);
+    slow.destroy();
 });
