@@ -8,8 +8,15 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { createCurve } = require("@nats-io/nkeys");
 const { connect, credsAuthenticator } = require("@nats-io/transport-node");
-const WebSocket = require("ws");
-const { file, isReference, listen, startNode, startProcess, tlsBlock, until } = require("../../support/harness");
+const {
+    file,
+    isReference,
+    listenToWebSocket,
+    startNode,
+    startProcess,
+    tlsBlock,
+    until,
+} = require("../../support/harness");
 const { admit, logIn, startService } = require("../../support/js/callout.js");
 const { Key, Operator, scope } = require("../../support/js/operator.js");
 
@@ -114,11 +121,11 @@ describe("without an operator", () => {
     });
 
     it("asks about a WebSocket client", async () => {
-        const socket = listen(new WebSocket(`ws://127.0.0.1:${node.websocketPort}`), "message");
+        const socket = listenToWebSocket(`ws://127.0.0.1:${node.websocketPort}`);
         await socket.hears(/INFO/);
         socket.send('CONNECT {"user":"ann","pass":"sesame"}\r\nPING\r\n');
         await socket.hears(/PONG/);
-        socket.terminate();
+        socket.close();
         assert.equal(service.last().client_info.type, "websocket");
     });
 

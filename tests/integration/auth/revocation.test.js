@@ -7,7 +7,6 @@ const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
-const WebSocket = require("ws");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
 const {
@@ -15,6 +14,7 @@ const {
     dial,
     file,
     listen,
+    listenToWebSocket,
     programs,
     startMember,
     startNode,
@@ -74,7 +74,7 @@ const readers = {
         return () => socket;
     },
     async websocket(node, token) {
-        const socket = listen(new WebSocket(`ws://127.0.0.1:${node.websocketPort}`), "message");
+        const socket = listenToWebSocket(`ws://127.0.0.1:${node.websocketPort}`);
         await socket.hears(/INFO/);
         socket.send(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\nSUB news.a 1\r\nPING\r\n`);
         await socket.hears(/PONG/);
