@@ -1,6 +1,8 @@
 #include "lookupd/discovery/directory/directory.h"
 
 #include "lib/base/array.h"
+#include "lib/base/minmax.h"
+#include "lookupd/discovery/directory/instances.h"
 #include "lookupd/registry/catalog/subjects.h"
 
 #include <assert.h>
@@ -237,42 +239,87 @@ bool directory_instances(const struct directory *directory, const struct directo
            (query->near.len > 0 && directory_services(directory, query, walk_service, &far));
 }
 
-/* Stops at a silent instance that may be healthy out of the daemon's reach. */
-static bool until_doubted(void *arg, const struct instance *instance)
+bool directory_doubts(const struct directory *directory, const struct instance *instance)
 {
-    const struct directory *directory = arg;
-
     /* A node reports its client before each answer. If even that is missing, the daemon may be behind with reading. */
-    if (!directory->distrusts_silence && !instance->is_unreported)
-        return true;
+    if (instance->status != INSTANCE_SILENT ||
+        (!directory->distrusts_silence && !instance->is_unreported))
+        return false;
     /* If the daemon has seen a check fail or an instance deregister since then, it must say so. Otherwise load
      * balancers would keep that instance. */
-    return instance->may_not_answer || instance->lease_end_ns <= directory->distrust_from_ns ||
-           instance->lease_end_ns <= instance->service->last_loss_ns;
+    return !instance->may_not_answer && instance->lease_end_ns > directory->distrust_from_ns &&
+           instance->lease_end_ns > instance->service->last_loss_ns;
 }
 
-static bool until_service_doubted(void *arg, const struct instance *instance)
+/* The instance has missed a question by this time, unless it has answered again. */
+static uint64_t first_miss_ns(const struct instance *instance)
 {
-    return service_count(instance->service, DIRECTORY_HEALTHY) > 0 || until_doubted(arg, instance);
+    return instance->renewed_ns + INSTANCES_INTERVAL_NS;
+}
+
+struct doubt {
+    const struct directory *directory;
+    uint64_t missed_ns; /* the latest first_miss_ns() of the doubted instances; 0: there is none */
+};
+
+static bool note_doubted(void *arg, const struct instance *instance)
+{
+    struct doubt *doubt = arg;
+
+    if (directory_doubts(doubt->directory, instance))
+        doubt->missed_ns = max_of(doubt->missed_ns, first_miss_ns(instance));
+    return true;
+}
+
+static bool until_later_reply(void *arg, const struct instance *instance)
+{
+    return instance->renewed_ns <= ((const struct doubt *)arg)->missed_ns;
+}
+
+/* Like directory_instances(), but only in the <service>, unless that is nullptr. */
+static bool find_instance(struct doubt *doubt, const struct directory_query *query,
+                          const struct service *service, directory_instance_fn *each)
+{
+    return service == nullptr ? directory_instances(doubt->directory, query, each, doubt)
+                              : !walk_service(&(struct walk){query, each, doubt, false}, service);
+}
+
+/* A running lease is no sign of life: after a partition the leases end one by one, and load balancers would be left
+ * with the last instance. Only a reply to a later question shows that the daemon can still reach the service. */
+static bool is_answerable(const struct directory *directory, struct directory_query query,
+                          const struct service *service)
+{
+    struct doubt doubt = {.directory = directory};
+
+    query.near = bytes_of_str("");
+    query.statuses = DIRECTORY_STATUS(INSTANCE_SILENT);
+    find_instance(&doubt, &query, service, note_doubted);
+    query.statuses = DIRECTORY_HEALTHY;
+    return doubt.missed_ns == 0 ||
+           (!directory->is_blind && find_instance(&doubt, &query, service, until_later_reply));
+}
+
+struct service_check {
+    const struct directory *directory;
+    const struct directory_query *query;
+};
+
+static bool until_unanswerable(void *arg, const struct service *service)
+{
+    const struct service_check *check = arg;
+
+    return is_answerable(check->directory, *check->query, service);
 }
 
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query)
 {
-    struct directory_query healthy = *query;
-    struct directory_query silent = *query;
-    void *arg = (void *)(uintptr_t)directory;
-
-    healthy.statuses = DIRECTORY_HEALTHY;
-    silent.statuses = DIRECTORY_STATUS(INSTANCE_SILENT);
     if (!directory->is_known ||
-        (directory->is_blind && !directory_instances(directory, query, NULL, NULL)))
+        (directory->is_blind && !directory_instances(directory, query, nullptr, nullptr)))
         return false;
-    if (query->name.len == 0)
-        return query->statuses == 0 ||
-               !directory_instances(directory, &silent, until_service_doubted, arg);
-    /* Without any node, the leases end one by one, and load balancers would be left with the last instance. */
-    return (!directory->is_blind && directory_instances(directory, &healthy, NULL, NULL)) ||
-           !directory_instances(directory, &silent, until_doubted, arg);
+    if (query->name.len > 0)
+        return is_answerable(directory, *query, nullptr);
+    return query->statuses == 0 || !directory_services(directory, query, until_unanswerable,
+                                                       &(struct service_check){directory, query});
 }
 
 /* --- the index -------------------------------------------------------------------------------- */

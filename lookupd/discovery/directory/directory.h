@@ -104,10 +104,14 @@ struct directory_query {
  *
  *   - the directory is not known;
  *   - it is blind, and has nothing for the query;
- *   - a service has no healthy instance for the query, but a silent one, and the daemon distrusts silence or gets no
- *     timely reports from that instance's node. While it is blind, the silent one is enough. A query without a name
- *     fails for this reason only if it selects by status. */
+ *   - it doubts a silent instance of a service, and no healthy one has replied to a question that was asked after the
+ *     doubted ones first missed one. While it is blind, the doubted one is enough. A query without a name fails for
+ *     this reason only if it selects by status. */
 bool directory_can_answer(const struct directory *directory, const struct directory_query *query);
+
+/* Whether the instance is silent, but may be healthy out of the daemon's reach: the daemon distrusts silence, or gets
+ * no timely reports from that instance's node. */
+bool directory_doubts(const struct directory *directory, const struct instance *instance);
 
 /* Reads the name of a status, or "passing". False if it is neither. */
 bool directory_read_statuses(struct bytes text, unsigned *statuses);

@@ -136,3 +136,71 @@ Test(silence, silence_means_unknown_for_four_seconds_after_a_stall)
     run_for(0.7);
     expect_none();
 }
+
+/* --- partitions ------------------------------------------------------------------------------- */
+
+#define FABIO "/v1/health/state/any"
+#define TRAEFIK "/v1/health/service/web"
+
+static void start_all(void)
+{
+    for (unsigned id = 1; id < PROGRAMS; id++)
+        starts(id);
+    run_for(10);
+}
+
+/* Polls as a proxy does, which keeps its list after an error. Returns how often <status> is in its last list. */
+static size_t last_list_after(int seconds, const char *path, const char *status)
+{
+    size_t count = 0;
+
+    for (int step = 0; step < seconds * 10; step++) {
+        if (ask(path)->status == 200)
+            count = count_of(ask_text(path), status);
+        run_for(0.1);
+    }
+    return count;
+}
+
+static void expect_proxy_to_keep_all(const char *path)
+{
+    start_all();
+    server_leaves(a);
+    for (unsigned id = 1; id < PROGRAMS; id++)
+        programs[id].hangs = true;
+    cr_expect_eq(last_list_after(20, path, "\"passing\""), PROGRAMS - 1);
+}
+
+Test(silence, proxy_keeps_all_instances_while_their_leases_end_one_by_one)
+{
+    expect_proxy_to_keep_all(PASSING);
+}
+
+Test(silence, proxy_that_asks_for_all_services_at_once_keeps_all_instances)
+{
+    expect_proxy_to_keep_all(FABIO);
+}
+
+Test(silence, instance_that_has_long_been_silent_is_no_excuse_for_a_short_list)
+{
+    start_all();
+    programs[1].hangs = true;
+    run_for(20);
+    server_leaves(a);
+    for (unsigned id = 2; id < PROGRAMS; id++)
+        programs[id].hangs = true;
+    cr_expect_eq(last_list_after(20, PASSING, "\"passing\""), PROGRAMS - 2);
+}
+
+Test(silence, minority_side_serves_the_instance_that_still_replies_without_a_pause)
+{
+    start_all();
+    server_leaves(a);
+    for (unsigned id = 2; id < PROGRAMS; id++)
+        programs[id].hangs = true;
+    for (int step = 0; step < 200; step++) {
+        run_for(0.1);
+        cr_assert(ask(PASSING)->status == 200 && ask(FABIO)->status == 200);
+    }
+    cr_expect_eq(count_of(ask_text(PASSING), "\"passing\""), 1);
+}
