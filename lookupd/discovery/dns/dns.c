@@ -1,5 +1,7 @@
 #include "lookupd/discovery/dns/dns.h"
 
+#include "lib/base/ip_network.h"
+#include "lib/base/log.h"
 #include "lib/base/text.h"
 #include "lookupd/discovery/directory/host_names.h"
 #include "lookupd/discovery/directory/instances.h"
@@ -361,6 +363,12 @@ static bool leaves_to_others(const struct dns *dns, const struct dns_query *quer
            (directory->is_partial || dns->registry->members == NULL);
 }
 
+/* Networks that the internet does not route, so a forged query cannot direct an answer at a third party. Besides those
+ * of RFC 1918, clouds and VPNs give pods addresses in the three that follow them. */
+static constexpr char private_networks[] =
+    "10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10 198.18.0.0/15 240.0.0.0/4 "
+    "127.0.0.0/8 169.254.0.0/16 ::1 fc00::/7 fe80::/10";
+
 size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_transport transport,
                   char *out)
 {
@@ -369,12 +377,17 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     struct target targets[DNS_INSTANCES_MAX];
     struct lookup lookup = {.dns = dns, .zone = text_or_empty(zone), .targets = targets};
     struct dns_query query;
+    bool is_capped;
     int code;
 
     if (!dns_query_read(&query, in)) {
         counts->dns_ignored++;
         return 0;
     }
+    is_capped = transport == DNS_UDP && query.udp_max > NS_PACKETSZ &&
+                !ip_networks_contain(private_networks, ip);
+    if (is_capped)
+        query.udp_max = NS_PACKETSZ;
     dns_reply_begin(&lookup.reply, &query, out, transport == DNS_UDP ? query.udp_max : NS_MAXMSG);
     lookup.reply.ttl_s = dns->options.ttl_s;
     lookup.type = query.type;
@@ -383,6 +396,12 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     counts->dns_failed += code == ns_r_servfail;
     if (transport == DNS_UDP && leaves_to_others(dns, &query, code))
         return 0;
+    if (is_capped && lookup.reply.is_truncated) {
+        log_ratelimited(LOG_WARN, "dns.truncated",
+                        "ip=%s reason=\"public addresses get at most 512 bytes over UDP; let this "
+                        "client use TCP (HAProxy: nameserver NAME tcp@ADDRESS)\"",
+                        ip);
+    }
     counts->dns_answers++;
     counts->dns_truncated += lookup.reply.is_truncated;
     counts->dns_not_found += code == ns_r_nxdomain;

@@ -7,8 +7,8 @@
  *
  * Ownership  Borrows the registry and the texts of the options.
  * Threads    The registry's thread.
- * Limits     Those below. A UDP answer is as large as the query's EDNS size allows, and has no rate limit, so the
- *            port can amplify forged queries and must stay private. */
+ * Limits     Those below. A UDP answer to a private address is as large as the query's EDNS size allows. Other
+ *            addresses get at most 512 bytes, because a forged query could direct the answer at anybody. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DNS_DNS_H
 #define NATTER_LOOKUPD_DISCOVERY_DNS_DNS_H
 

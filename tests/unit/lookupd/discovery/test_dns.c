@@ -33,7 +33,7 @@ static void open_dns(void)
     cr_assert(zones_add(&fixture.options.zones, bytes_of_str("10.9.0.0/16"), "West", &why));
     dns_init(&dns, &fixture.registry,
              &(struct dns_options){.domain = "natter", .accounts = "SHOP $G", .ttl_s = 30});
-    last.ip = "192.0.2.1";
+    last.ip = "192.168.2.1";
     east = server_registers_with("a", "shop", ",\"zone\":\"east\"");
     west = server_registers_with("b", "shop", ",\"zone\":\"West\"");
     services_answer();
@@ -424,6 +424,38 @@ Test(dns, udp_answer_is_truncated_only_if_its_own_records_do_not_fit)
     last.transport = DNS_TCP;
     code_of("many.service.natter", ns_t_srv);
     cr_expect(count(ns_s_an) >= DNS_INSTANCES_MAX - 10 && (last.answer[2] & TC) == 0);
+}
+
+Test(dns, public_address_gets_512_bytes_over_udp_and_everything_over_tcp)
+{
+    static const char *const ips[] = {"192.0.2.1", "172.32.0.1", "100.128.0.1", "2001:db8::1"};
+
+    runs_many(100);
+    last.edns_bytes = UINT16_MAX;
+    for (size_t i = 0; i < sizeof ips / sizeof ips[0]; i++) {
+        last.ip = ips[i];
+        last.transport = DNS_UDP;
+        code_of("many.service.natter", ns_t_srv);
+        cr_expect(last.len <= 512 && count(ns_s_an) > 0 && (last.answer[2] & TC) != 0, "%s",
+                  ips[i]);
+        last.transport = DNS_TCP;
+        code_of("many.service.natter", ns_t_srv);
+        cr_expect_eq(count(ns_s_an), 100);
+    }
+}
+
+Test(dns, private_networks_get_large_udp_answers)
+{
+    static const char *const ips[] = {"10.1.2.3",  "172.31.0.1", "100.64.0.1", "240.1.0.1",
+                                      "127.0.0.1", "::1",        "fd00::1",    "fe80::1%eth0"};
+
+    runs_many(100);
+    last.edns_bytes = 8192;
+    for (size_t i = 0; i < sizeof ips / sizeof ips[0]; i++) {
+        last.ip = ips[i];
+        code_of("many.service.natter", ns_t_srv);
+        cr_expect_eq(count(ns_s_an), 100, "%s", ips[i]);
+    }
 }
 
 Test(dns, every_udp_answer_is_as_large_as_the_query_allows)
