@@ -18,13 +18,16 @@ struct answer {
     struct buffer *out;
     const char *datacenter;
     const char *only_status; /* of the checks to list; NULL: any */
+    uint64_t replied_ns;     /* not 0 if it lists held instances: see directory_can_hold() */
     json_t *listed;          /* the names so far, in a list without repeats */
 };
 
 /* As in Consul, DNS serves an instance with a warning, but a query for "passing" omits it. GitLab relies on that to
  * tell its primary database from the replicas. */
-static const char *check_status_of(const struct instance *instance)
+static const char *check_status_of(const struct answer *answer, const struct instance *instance)
 {
+    if (answer->replied_ns != 0 && directory_is_held(instance, answer->replied_ns))
+        return "warning";
     if ((DIRECTORY_STATUS(instance->status) & DIRECTORY_HEALTHY) == 0)
         return "critical";
     return instance->stats.has_warning ? "warning" : "passing";
@@ -33,7 +36,7 @@ static const char *check_status_of(const struct instance *instance)
 static bool is_omitted(const struct answer *answer, const struct instance *instance)
 {
     return answer->only_status != NULL &&
-           strcmp(answer->only_status, check_status_of(instance)) != 0;
+           strcmp(answer->only_status, check_status_of(answer, instance)) != 0;
 }
 
 /* "passing" without a value means true. */
@@ -73,8 +76,33 @@ static bool read_datacenter(struct api_call *call, struct answer *answer)
     return false;
 }
 
+/* Traefik polls the health of each service without "passing", and applies no change to any route if one request fails.
+ * So in place of 503 it gets the instances that it would have kept, with a warning, which it accepts by default. A
+ * blocking query concerns only its own service, and keeps the 503. */
+static bool hold_instances(struct api_call *call, struct answer *answer)
+{
+    struct query *query = &answer->query;
+    uint64_t replied_ns;
+    char index[32];
+
+    if (query->selects.statuses != 0 ||
+        http_request_parameter(call->request, "index", index, sizeof index) !=
+            HTTP_PARAMETER_MISSING ||
+        directory_can_answer(query->directory, &query->selects) ||
+        !directory_can_hold(query->directory, &query->selects, &replied_ns))
+        return false;
+    answer->replied_ns = replied_ns;
+    call->reply->is_last = true; /* another daemon may know better */
+    /* Not the index of these instances, so that a blocking query learns when the warnings end. */
+    snprintf(query->index, sizeof query->index, "1");
+    return true;
+}
+
+static bool put_health_entry(void *arg, const struct instance *instance);
+
 /* <statuses>: as in struct directory_query. */
-static bool begin_answer(struct api_call *call, struct answer *answer, unsigned statuses)
+static bool begin_answer(struct api_call *call, struct answer *answer, unsigned statuses,
+                         bool may_hold)
 {
     *answer = (struct answer){.out = &call->reply->body,
                               .datacenter = call->registry->options->datacenter};
@@ -83,7 +111,7 @@ static bool begin_answer(struct api_call *call, struct answer *answer, unsigned 
     answer->query.selects.statuses = statuses;
     answer->query.selects.ignores_case = true;
     if (!read_passing(call, answer) || !read_datacenter(call, answer) ||
-        !query_is_due(call, &answer->query))
+        !((may_hold && hold_instances(call, answer)) || query_is_due(call, &answer->query)))
         return false;
     /* Consul's client for Go refuses an answer without the last two. */
     snprintf(call->reply->fields, sizeof call->reply->fields,
@@ -97,7 +125,7 @@ static void list_instances(struct api_call *call, directory_instance_fn *put, un
 {
     struct answer answer;
 
-    if (!begin_answer(call, &answer, statuses))
+    if (!begin_answer(call, &answer, statuses, put == put_health_entry))
         return;
     if (only_status != NULL)
         answer.only_status = only_status;
@@ -189,7 +217,7 @@ void api_consul_services(struct api_call *call)
     struct tag_lists lists = {.out = &call->reply->body};
     struct answer answer;
 
-    if (!begin_answer(call, &answer, 0))
+    if (!begin_answer(call, &answer, 0, false))
         return;
     answer.query.selects.near = bytes_of_str("");
     buffer_init(&lists.tags, API_ANSWER_MAX);
@@ -244,7 +272,7 @@ static bool put_check(void *arg, const struct instance *instance)
     json_put_text(out, "Node", machine_of(instance));
     json_put_str(out, "CheckID", id);
     json_put_str(out, "Name", "natter");
-    json_put_str(out, "Status", check_status_of(instance));
+    json_put_str(out, "Status", check_status_of(answer, instance));
     json_put_str(out, "Notes", instance_status_name(instance->status));
     json_put_text(out, "Output",
                   answer->query.shows_details ? instance_reason(instance, reason)
@@ -372,7 +400,7 @@ void api_consul_other(struct api_call *call)
         return;
     }
     snprintf(call->name, sizeof call->name, ".");
-    if (begin_answer(call, &answer, 0)) {
+    if (begin_answer(call, &answer, 0, false)) {
         call->reply->status = 404;
         buffer_put_str(answer.out, "[]");
     }

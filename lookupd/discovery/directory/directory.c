@@ -322,6 +322,30 @@ bool directory_can_answer(const struct directory *directory, const struct direct
                                                        &(struct service_check){directory, query});
 }
 
+static bool note_reply(void *arg, const struct instance *instance)
+{
+    uint64_t *replied_ns = arg;
+
+    if (!instance->stats.fails_check)
+        *replied_ns = max_of(*replied_ns, instance->renewed_ns);
+    return true;
+}
+
+bool directory_can_hold(const struct directory *directory, const struct directory_query *query,
+                        uint64_t *replied_ns)
+{
+    *replied_ns = 0;
+    directory_instances(directory, query, note_reply, replied_ns);
+    return directory->is_known && directory->is_partial && !directory->is_blind &&
+           !directory->is_in_doubt;
+}
+
+/* After a later reply of another instance, the proxy got a list without this one, which may be a former primary. */
+bool directory_is_held(const struct instance *instance, uint64_t replied_ns)
+{
+    return instance->is_held && replied_ns <= first_miss_ns(instance);
+}
+
 /* --- the index -------------------------------------------------------------------------------- */
 
 static bool add_service_digest(void *arg, const struct service *service)

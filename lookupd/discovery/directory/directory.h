@@ -113,6 +113,14 @@ bool directory_can_answer(const struct directory *directory, const struct direct
  * no timely reports from that instance's node. */
 bool directory_doubts(const struct directory *directory, const struct instance *instance);
 
+/* For a proxy that reads all services in one pass, and applies nothing if one of them fails. If the daemon only misses
+ * a minority of the nodes, it can tell such a proxy what a 503 would have made it keep: the healthy instances, and the
+ * silent ones for which directory_is_held() is true. Otherwise this returns false, since no answer of the daemon is
+ * reliable. Sets *replied_ns for directory_is_held(). */
+bool directory_can_hold(const struct directory *directory, const struct directory_query *query,
+                        uint64_t *replied_ns);
+bool directory_is_held(const struct instance *instance, uint64_t replied_ns);
+
 /* Reads the name of a status, or "passing". False if it is neither. */
 bool directory_read_statuses(struct bytes text, unsigned *statuses);
 

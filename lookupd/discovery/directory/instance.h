@@ -148,6 +148,7 @@ struct instance {
     bool is_subscribed;     /* at any node */
     bool is_node_answering; /* it has answered the last question at <node> */
     bool is_unreported;     /* not even <node> has reacted to that question in time */
+    bool is_held; /* it was healthy until its lease ended, and has been doubted ever since */
     bool has_incident;
     char text[];
 };

@@ -146,6 +146,7 @@ static void review_instance(struct registry *registry, struct instance *instance
 {
     enum instance_status before = instance->status;
     bool was_broken = has_status(instance, DIRECTORY_BROKEN);
+    bool was_healthy = has_status(instance, DIRECTORY_HEALTHY);
 
     instance->lease_end_ns = find_lease_end(instance);
     instance->status = find_status(instance, registry->now_ns);
@@ -153,6 +154,8 @@ static void review_instance(struct registry *registry, struct instance *instance
         (instance->status == INSTANCE_FAILING ||
          (instance->status == INSTANCE_SILENT && instance->deregistered_ns != 0)))
         instance->service->last_loss_ns = registry->now_ns;
+    instance->is_held =
+        (was_healthy || instance->is_held) && directory_doubts(directory_of(registry), instance);
     directory_update(directory_of(registry), instance);
     if (has_status(instance, DIRECTORY_BROKEN) != was_broken)
         instance->status_since_wall_ns = registry->wall_ns;
@@ -803,7 +806,8 @@ static void review_lease(struct registry *registry, struct instance *instance)
     }
     if (is_gone(registry, instance))
         remove_instance(registry, instance, true);
-    else if (instance->status != find_status(instance, registry->now_ns))
+    else if (instance->status != find_status(instance, registry->now_ns) ||
+             (instance->is_held && !directory_doubts(directory_of(registry), instance)))
         review_instance(registry, instance);
 }
 

@@ -20,12 +20,12 @@ const {
 const { dnsDaemon, records, register } = require("./dns.js");
 
 // Starts a web server that answers with <text>, and registers it.
-async function startWeb(t, node, text, metadata = {}) {
+async function startWeb(t, node, text, metadata = {}, name = "web") {
     const server = http.createServer((request, response) => response.end(text));
     await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
     const connection = await nats.connect({ servers: node.url, reconnect: false });
     await connection.services.add({
-        name: "web",
+        name,
         version: "1.0.0",
         metadata: { port: String(server.address().port), ...metadata },
     });
@@ -204,6 +204,40 @@ describe("other programs", { concurrency: true }, () => {
                 "--providers.consulcatalog.refreshinterval=1h",
             ]),
         ),
+    );
+
+    it(
+        "Traefik keeps a service behind a broken link, and follows the other services",
+        withCluster(async (cluster, t) => {
+            const daemon = await cluster.daemon();
+            const link = await delayingProxy(daemon.routePort, 0);
+            const sockets = [];
+            link.on("connection", (socket) => sockets.push(socket));
+            const [near] = [await cluster.node(), await cluster.node()];
+            const far = await cluster.node({ daemons: [{ routePort: link.address().port }] });
+            await cluster.isMeshed();
+            const tags = (name) => `traefik.enable=true,traefik.http.routers.${name}.rule=Path(\`/${name}\`)`;
+            await startWeb(t, far, "far", { tags: tags("far") }, "far");
+            await until(async () => (await daemon.json("/v1/health/service/far?passing")).length === 1);
+            const port = await freePort();
+            await toolAt(t, "traefik", port, () => [
+                "--global.checknewversion=false",
+                `--entrypoints.web.address=127.0.0.1:${port}`,
+                "--providers.providersthrottleduration=10ms",
+                `--providers.consulcatalog.endpoint.address=127.0.0.1:${daemon.httpPort}`,
+                "--providers.consulcatalog.exposedbydefault=false",
+                "--providers.consulcatalog.refreshinterval=200ms",
+            ]);
+            const serves = async (name) => (await get(port, `/${name}`)).body === name;
+            await until(() => serves("far"), "Traefik has the first route");
+
+            link.close();
+            for (const socket of sockets) socket.destroy();
+            await until(async () => (await daemon.get("/v1/health/service/far?passing")).status === 503);
+            await startWeb(t, near, "near", { tags: tags("near") }, "near");
+            await until(() => serves("near"), "Traefik has the new route");
+            assert.ok(await serves("far"));
+        }),
     );
 
     it(

@@ -131,7 +131,7 @@ test(
 );
 
 test(
-    "HAProxy uses all instances of one machine",
+    "HAProxy uses all instances of one machine, over UDP and over TCP",
     withCluster(async (cluster, t) => {
         const daemon = await dnsDaemon(cluster);
         const node = await cluster.node();
@@ -145,7 +145,9 @@ test(
             await once(server, "listening");
             await register(t, node, "billing", { address: "127.0.0.2", port: String(server.address().port) });
         }
-        await reaches(await portOfHaproxy(t, linesOfGuide("haproxy", [daemon, daemon])), names);
+        const lines = linesOfGuide("haproxy", [daemon, daemon]);
+        await reaches(await portOfHaproxy(t, lines), names);
+        await reaches(await portOfHaproxy(t, lines.replace(/nameserver \w+ /g, "$&tcp@")), names);
     }),
 );
 

@@ -204,3 +204,78 @@ Test(silence, minority_side_serves_the_instance_that_still_replies_without_a_pau
     }
     cr_expect_eq(count_of(ask_text(PASSING), "\"passing\""), 1);
 }
+
+/* --- a broken link, and Traefik --------------------------------------------------------------- */
+
+#define expect_checks(status, count)                                                               \
+    cr_expect_eq(count_of(ask_text(TRAEFIK), "\"Status\":\"" status "\""), count)
+
+/* The daemon keeps two of three nodes, and b still hears a. */
+static void link_to_a_breaks(void)
+{
+    const char *json =
+        "{\"server\":{\"id\":\"b\"},\"statsz\":{\"routes\":[{\"name\":\"name-a\"}]}}";
+
+    server_registers_with("c", "shop", NATTER);
+    says(b, "RMSG $SYS $SYS.SERVER.b.STATSZ %zu\r\n%s\r\n", strlen(json), json);
+    server_leaves(a);
+}
+
+Test(silence, traefik_gets_the_instances_behind_a_broken_link_with_a_warning)
+{
+    start_all();
+    link_to_a_breaks();
+    for (unsigned id = 1; id < PROGRAMS; id++)
+        programs[id].hangs = true;
+    for (int step = 0; step < 200; step++) {
+        run_for(0.1);
+        cr_assert_eq(ask(TRAEFIK)->status, 200);
+        expect_checks("critical", 0);
+    }
+    expect_checks("warning", PROGRAMS - 1);
+    cr_expect(ask(TRAEFIK)->is_last, "Traefik must try another daemon");
+    expect_unknown();
+    cr_expect_eq(ask(TRAEFIK "?index=1")->status, 503);
+    run_for(600);
+    expect_checks("critical", PROGRAMS - 1);
+}
+
+Test(silence, traefik_does_not_get_back_an_instance_that_it_has_dropped)
+{
+    starts(1);
+    starts(2)->endpoint = FAILING_CHECK;
+    run_for(10);
+    programs[1].hangs = programs[2].hangs = true;
+    run_for(20);
+    expect_checks("critical", 2);
+    link_to_a_breaks();
+    run_for(2);
+    expect_checks("critical", 2);
+}
+
+Test(silence, traefik_does_not_fall_back_to_a_former_primary)
+{
+    starts(1);
+    run_for(10);
+    link_to_a_breaks();
+    programs[1].hangs = true;
+    run_for(20);
+    expect_checks("warning", 1);
+    starts(2);
+    run_for(1);
+    expect_checks("warning", 0);
+    programs[2].hangs = true;
+    run_for(20);
+    expect_checks("warning", 1);
+    expect_checks("critical", 1);
+    programs[2] =
+        (struct program){.server = b, .metadata = "", .endpoint = FAILING_CHECK, .ip = ""};
+    run_for(4);
+    expect_checks("critical", 2);
+}
+
+Test(silence, minority_side_tells_traefik_nothing_about_a_silent_service)
+{
+    partition_instance_from_its_node();
+    cr_expect_eq(ask(TRAEFIK)->status, 503);
+}
