@@ -312,8 +312,9 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     const char *index = json_read_text(document, "index");
 
     if (http_status == 503 && text_equal(message, "NO_NODES")) {
-        *failure =
-            (struct daemon_failure){"it has no node for clients (503)", COMMAND_NO_SERVER, true};
+        *failure = (struct daemon_failure){.text = "it has no node for clients (503)",
+                                           .status = COMMAND_NO_SERVER,
+                                           .is_not_ready = true};
         return failure->status;
     }
     if (http_status == 503) {

@@ -67,6 +67,7 @@ struct daemon_failure {
     char text[256];
     enum command_status status;
     bool is_not_ready; /* it works, but does not know the answer yet */
+    bool is_forbidden; /* a monitoring port has answered 403 */
 };
 
 struct daemon {

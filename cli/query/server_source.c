@@ -17,6 +17,10 @@
 #define SUBJECT_SIZE 256
 #define ANSWER_BYTES_MAX ((size_t)64 << 20) /* from one monitoring port */
 
+static constexpr char FORBIDDEN[] =
+    "HTTP status 403; log in as a system user, use --http localhost on the server's machine, or "
+    "give its monitoring port an address, as in http: \"0.0.0.0:8222\"";
+
 #define FIELD(name) offsetof(struct server_options, name)
 #define COMMON(name) offsetof(struct server_options, common.name)
 
@@ -60,6 +64,9 @@ static json_t *fetch(const struct server_options *o, const char *url,
         document = json_read(buffer_bytes(&body));
     else if (http_status == 400 && bytes_start_with(buffer_bytes(&body), bytes_of_str("Account ")))
         snprintf(failure->text, sizeof failure->text, "the account does not exist");
+    failure->is_forbidden = code == CURLE_OK && http_status == 403;
+    if (failure->is_forbidden)
+        snprintf(failure->text, sizeof failure->text, "%s", FORBIDDEN);
     buffer_fini(&body);
     curl_easy_cleanup(curl);
     return json_is_object(document) ? json_incref(document) : NULL;
@@ -328,6 +335,8 @@ static void ask_over_http(struct server_source *s, const struct server_question 
             json_array_append_new(
                 list, json_pack("{s:O, s:o, s:f}", "server", server, "data", data, "rtt_ms",
                                 (double)(clock_now_ns() - sent_ns) / (double)CLOCK_NS_PER_MS));
+        } else if (failure->is_forbidden && s->urls.count > 1) {
+            report_notice("leaving out %s: %s", s->urls.items[i].shown, failure->text);
         }
     }
 }
@@ -357,12 +366,21 @@ enum command_status server_source_ask(struct server_source *s, const struct serv
 {
     struct daemon_failure failure = {.text = ""};
     json_auto_t *list = json_array();
+    bool is_for_any_user = strcmp(q->endpoint, "CONNZ") == 0 ||
+                           strcmp(q->endpoint, "ACCSTATZ") == 0 ||
+                           strcmp(q->endpoint, "TRAFFICZ") == 0;
 
+    s->is_limited &= s->urls.count == 0; /* with a monitoring port, it holds for one question */
     if (s->urls.count > 0)
         ask_over_http(s, q, list, &failure);
-    else if (!s->is_limited || strcmp(q->endpoint, "CONNZ") == 0 ||
-             strcmp(q->endpoint, "ACCSTATZ") == 0 || strcmp(q->endpoint, "TRAFFICZ") == 0)
+    else if (!s->is_limited || is_for_any_user)
         ask_over_nats(s, q, list, &failure);
+    /* The monitoring port keeps the names of clients from other machines, but a user may see its own account. */
+    if (failure.is_forbidden && s->is_connected && is_for_any_user) {
+        s->is_limited = true;
+        failure.text[0] = '\0';
+        ask_over_nats(s, q, list, &failure);
+    }
     if (json_array_size(list) == 0)
         return report_silence(s, failure.text);
     if (s->is_limited && q->id == NULL)

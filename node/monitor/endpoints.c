@@ -1,41 +1,49 @@
 #include "node/monitor/endpoints.h"
 
 #include "lib/base/text.h"
+#include "lib/nats/server_info.h"
 #include "lib/nats/version.h"
+#include "lib/net/http/origin.h"
 #include "node/broker/shard/broker.h"
+#include "node/config/auth.h"
 #include "node/monitor/handlers.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define CALLBACK_SIZE 128
-#define CALLBACK_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_$."
-
 static endpoint_fn healthz_write, livez_write, readyz_write, startupz_write, index_write;
+
+/* What an endpoint reveals. */
+enum endpoint_content : uint8_t {
+    SHOWS_HEALTH, /* probes and metrics */
+    SHOWS_NODE,
+    SHOWS_NAMES_ON_REQUEST, /* with the parameter "subs" or "test" */
+    SHOWS_NAMES             /* of clients or subjects */
+};
 
 static const struct endpoint {
     const char *path;
     const char *title; /* on the index page; NULL: not listed there */
     endpoint_fn *write;
-    bool is_plain; /* ignores "callback", because it is not one of nats-server's JSON endpoints */
+    enum endpoint_content content;
 } endpoints[] = {
-    {"/", NULL, index_write, true},
-    {"/varz", "The node", varz_write, false},
-    {"/connz", "Connections", connz_write, false},
-    {"/routez", "Routes to other nodes", routez_write, false},
-    {"/subsz", "Subscriptions", subsz_write, false},
-    {"/subscriptionsz", NULL, subsz_write, false},
-    {"/accountz", "Accounts", accountz_write, false},
-    {"/accstatz", "Traffic of accounts", accstatz_write, false},
-    {"/trafficz", "Busiest subjects and clients", trafficz_write, false},
-    {"/leafz", NULL, leafz_write, false},
-    {"/gatewayz", NULL, gatewayz_write, false},
-    {"/jsz", NULL, jsz_write, false},
-    {"/healthz", "Health", healthz_write, true},
-    {"/livez", NULL, livez_write, true},
-    {"/readyz", NULL, readyz_write, true},
-    {"/startupz", NULL, startupz_write, true},
-    {"/metrics", "Metrics for Prometheus", metrics_write, true},
+    {"/", NULL, index_write, SHOWS_NODE},
+    {"/varz", "The node", varz_write, SHOWS_NODE},
+    {"/connz", "Connections", connz_write, SHOWS_NAMES},
+    {"/routez", "Routes to other nodes", routez_write, SHOWS_NAMES_ON_REQUEST},
+    {"/subsz", "Subscriptions", subsz_write, SHOWS_NAMES_ON_REQUEST},
+    {"/subscriptionsz", NULL, subsz_write, SHOWS_NAMES_ON_REQUEST},
+    {"/accountz", "Accounts", accountz_write, SHOWS_NAMES},
+    {"/accstatz", "Traffic of accounts", accstatz_write, SHOWS_NODE},
+    {"/trafficz", "Busiest subjects and clients", trafficz_write, SHOWS_NAMES},
+    {"/leafz", NULL, leafz_write, SHOWS_NAMES},
+    {"/gatewayz", NULL, gatewayz_write, SHOWS_NODE},
+    {"/jsz", NULL, jsz_write, SHOWS_NODE},
+    {"/healthz", "Health", healthz_write, SHOWS_HEALTH},
+    {"/livez", NULL, livez_write, SHOWS_HEALTH},
+    {"/readyz", NULL, readyz_write, SHOWS_HEALTH},
+    {"/startupz", NULL, startupz_write, SHOWS_HEALTH},
+    {"/metrics", "Metrics for Prometheus", metrics_write, SHOWS_HEALTH},
 };
 
 #define OWN_COUNT (sizeof endpoints / sizeof endpoints[0])
@@ -49,7 +57,7 @@ static struct endpoint endpoint_at(size_t i)
     MODULES_WITH (entry, put_endpoint) {
         if (i == OWN_COUNT + (size_t)(entry - modules))
             return (struct endpoint){entry->module->endpoint_path, entry->module->endpoint_title,
-                                     module_endpoint_write, false};
+                                     module_endpoint_write, SHOWS_NAMES};
     }
     return i < OWN_COUNT ? endpoints[i] : (struct endpoint){.path = ""};
 }
@@ -143,23 +151,40 @@ void module_endpoint_write(struct request *request)
 
 /* --- requests ---------------------------------------------------------------------------------- */
 
-/* The parameter "callback" (JSONP) names a function that the response must call. */
-static void write_json(struct request *request, endpoint_fn *write)
+static bool has_parameter(const struct http_request *http, const char *name)
 {
-    char callback[CALLBACK_SIZE];
+    char text[1];
 
-    if (!request_text(request, "callback", callback, sizeof callback))
-        return;
-    if (callback[strspn(callback, CALLBACK_CHARACTERS)] != '\0') {
-        request_refuse(request, "invalid callback: %s", callback);
-        return;
-    }
-    if (callback[0] != '\0') {
-        request->reply.content_type = "application/javascript";
-        buffer_printf(&request->reply.body, "%s(", callback);
-        request->is_script = true;
-    }
-    write(request);
+    return http_request_parameter(http, name, text, sizeof text) != HTTP_PARAMETER_MISSING;
+}
+
+/* Returns why the caller at <ip> may not read <content>, or nullptr if it may. */
+static const char *find_refusal(const struct request *request, enum endpoint_content content,
+                                const char *ip)
+{
+    const struct options *options = request->facts.options;
+    const struct origin_policy policy = {.is_encrypted = request->facts.https_port != 0,
+                                         .is_loopback = server_info_is_loopback(ip)};
+    bool has_logins = (options->auth != nullptr && auth_asks(options->auth)) || options->tls.verify;
+    bool shows_names =
+        content == SHOWS_NAMES ||
+        (content == SHOWS_NAMES_ON_REQUEST &&
+         (has_parameter(request->http, "subs") || has_parameter(request->http, "test")));
+
+    if (content != SHOWS_HEALTH && origin_may_be_rebound(&policy, request->http))
+        return "a foreign web page could use this host name; use localhost or an IP address\n";
+    if (shows_names && !policy.is_loopback && has_logins && !options_has_monitoring_host(options))
+        return "only localhost may read this; use a system user, or give the monitoring port its "
+               "own "
+               "address, as in http: \"0.0.0.0:8222\"\n";
+    return nullptr;
+}
+
+static void answer_with_text(struct request *request, int status, const char *text)
+{
+    request->reply.status = status;
+    request->reply.content_type = "text/plain; charset=utf-8";
+    buffer_put_str(&request->reply.body, text);
 }
 
 /* Some tools add a slash to a URL that already ends with one, and request "//varz". */
@@ -232,26 +257,26 @@ struct request *monitor_begin_compact(const struct monitor_callbacks *callbacks,
 }
 
 struct request *monitor_begin(const struct monitor_callbacks *callbacks,
-                              const struct http_request *http)
+                              const struct http_request *http, const char *ip)
 {
     struct request *request = new_request(callbacks, http);
+    const char *refusal;
     size_t at;
 
     if (request == NULL)
         return NULL;
     at = find_endpoint(base_path_of(&request->facts), http->path);
     if (at == ENDPOINT_COUNT) {
-        request->reply.status = 404;
-        request->reply.content_type = "text/plain; charset=utf-8";
-        buffer_put_str(&request->reply.body, "404 page not found\n");
+        answer_with_text(request, 404, "404 page not found\n");
         return request;
     }
     callbacks->requests[at]++;
     request->module = at < OWN_COUNT ? NULL : modules[at - OWN_COUNT].module;
-    if (endpoint_at(at).is_plain)
-        endpoint_at(at).write(request);
+    refusal = find_refusal(request, endpoint_at(at).content, ip);
+    if (refusal != nullptr)
+        answer_with_text(request, 403, refusal);
     else
-        write_json(request, endpoint_at(at).write);
+        endpoint_at(at).write(request);
     request_complete(request);
     return request;
 }

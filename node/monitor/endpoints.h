@@ -6,6 +6,10 @@
  *
  * As in nats-server, every method works like GET, and unknown paths get 404. No endpoint contains a secret.
  *
+ * The port has no login. Probes and metrics answer everybody. The others send 403 to what may be a foreign web page
+ * (origin_may_be_rebound()). If clients must log in, those that name clients or subjects also send it to other
+ * machines, unless the port's own address is configured.
+ *
  * Threads   main thread
  * Limits    A response has at most MONITOR_ANSWER_MAX bytes. Beyond that it is a 503 that suggests a smaller limit. */
 #ifndef NATTER_NODE_MONITOR_ENDPOINTS_H
@@ -25,10 +29,10 @@ struct monitor_reply {
     struct buffer body;
 };
 
-/* Starts to answer any request, including invalid ones. Small documents are complete at once: request.h says how to
- * continue and free the others. Returns NULL when out of memory. */
+/* Starts to answer any request from the address <ip>, including invalid ones. Small documents are complete at once:
+ * request.h says how to continue and free the others. Returns NULL when out of memory. */
 struct request *monitor_begin(const struct monitor_callbacks *callbacks,
-                              const struct http_request *http);
+                              const struct http_request *http, const char *ip);
 
 /* The same for one of the endpoints in handlers.h, on one line, for the system account. Only the query of <http> is
  * used. */

@@ -6,16 +6,11 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-/* As in nats-server, scripts of any web page may read the JSON endpoints. */
 static void send_reply(const struct monitor_reply *reply, struct http_exchange *exchange)
 {
-    bool is_json = strcmp(reply->content_type, "application/json") == 0;
-
     http_exchange_answer(exchange, &(struct http_answer){.status = reply->status,
                                                          .content_type = reply->content_type,
-                                                         .allow_origin = is_json ? "*" : NULL,
                                                          .body = buffer_bytes(&reply->body)});
 }
 
@@ -102,7 +97,7 @@ static void serve_request(void *arg, const struct http_request *http,
                           struct http_exchange *exchange)
 {
     struct monitor *monitor = arg;
-    struct request *request = monitor_begin(&monitor->callbacks, http);
+    struct request *request = monitor_begin(&monitor->callbacks, http, http_exchange_ip(exchange));
 
     if (request != NULL && request_is_complete(request)) {
         send_reply(&request->reply, exchange);

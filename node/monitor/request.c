@@ -162,8 +162,6 @@ void request_complete(struct request *request)
 {
     if (!request_is_complete(request))
         return;
-    if (request->is_script && request->reply.status == 200)
-        buffer_put_str(&request->reply.body, ")");
     if (request->reply.body.has_failed)
         request_give_up(request);
 }

@@ -40,7 +40,6 @@ struct request {
     const struct module *module;     /* that has the endpoint; or NULL */
     struct monitor_reply reply;
     struct doc doc;     /* writes to the body of <reply> */
-    bool is_script;     /* the response calls a function (JSONP) */
     bool is_check;      /* a health check */
     bool is_for_others; /* in the system account: send no answer, since another server does */
 

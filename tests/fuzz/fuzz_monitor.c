@@ -90,7 +90,7 @@ static void get_endpoint(struct bytes url)
 {
     struct bytes path = bytes_take_until(&url, '?');
     const struct http_request http = {.path = path, .query = url};
-    struct request *request = monitor_begin(&callbacks, &http);
+    struct request *request = monitor_begin(&callbacks, &http, "127.0.0.1");
 
     while (!request_is_complete(request)) {
         request_continue(request, ignore_step, NULL);

@@ -3,15 +3,13 @@
 bool http_login_trusts_origin(const struct origin_policy *origins,
                               const struct http_request *request)
 {
-    bool has_policy = origins->is_same || (origins->allowed != NULL && origins->allowed[0] != '\0');
     struct bytes origin;
 
     if (!origin_of(request, &origin))
         return origin_is_own(request);
-    if (has_policy)
-        return origin_is_allowed(origins, request);
-    /* Anybody on the way can forge a page without TLS, also under this host's name. */
-    return origin_is_own(request) && !(origins->is_encrypted && bytes_skip(&origin, "http:"));
+    return origin_is_allowed(origins, request) &&
+           (origins->is_same || origin_is_listed(origins, request) ||
+            origin_is_surely_own(origins, request));
 }
 
 /* {"typ":"JWT","alg":"ed25519 in base64: the libraries of NATS begin each user JWT like this, and nobody else does. */

@@ -2,6 +2,7 @@
  *
  * An Authorization header comes first. Without one, the cookies count. Browsers add cookies and remembered passwords
  * to the requests of any page (CSRF). So these count only for pages of this server, and those that the policy names.
+ * The entry "*" names none.
  *
  * Threads  Any.
  * Memory   Never allocates. */

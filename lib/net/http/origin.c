@@ -1,5 +1,6 @@
 #include "lib/net/http/origin.h"
 
+#include "lib/base/ip_network.h"
 #include "lib/base/text.h"
 #include "lib/net/address.h"
 
@@ -64,13 +65,15 @@ static bool is_from_request_host(const struct origin *origin, const struct http_
            parse_host(host, is_encrypted ? 443 : 80, &here) && covers_address(origin, &here);
 }
 
-static bool is_listed(const struct origin *origin, const char *list)
+static struct bytes list_of(const struct origin_policy *policy)
 {
-    for (struct bytes rest = bytes_of_str(list); rest.len > 0;) {
-        struct origin one;
+    return bytes_of_str(text_or_empty(policy->allowed));
+}
 
-        if (parse_origin(bytes_take_until(&rest, ' '), true, &one) &&
-            strcasecmp(one.scheme, origin->scheme) == 0 && covers_address(&one, &origin->address))
+static bool lists_all(const struct origin_policy *policy)
+{
+    for (struct bytes rest = list_of(policy); rest.len > 0;) {
+        if (bytes_equal_str(bytes_take_until(&rest, ' '), "*"))
             return true;
     }
     return false;
@@ -82,17 +85,41 @@ bool origin_of(const struct http_request *request, struct bytes *out)
            http_request_header(request, "Sec-WebSocket-Origin", out);
 }
 
+/* False if the request has no origin, or one such as "null". */
+static bool read_origin(const struct http_request *request, struct origin *out)
+{
+    struct bytes text;
+
+    return origin_of(request, &text) && parse_origin(text, false, out);
+}
+
+bool origin_is_listed(const struct origin_policy *policy, const struct http_request *request)
+{
+    struct origin origin, one;
+
+    if (!read_origin(request, &origin))
+        return false;
+    for (struct bytes rest = list_of(policy); rest.len > 0;) {
+        if (parse_origin(bytes_take_until(&rest, ' '), true, &one) &&
+            strcasecmp(one.scheme, origin.scheme) == 0 && covers_address(&one, &origin.address))
+            return true;
+    }
+    return false;
+}
+
 bool origin_is_allowed(const struct origin_policy *policy, const struct http_request *request)
 {
-    bool has_list = policy->allowed != NULL && policy->allowed[0] != '\0';
     struct origin origin;
     struct bytes text;
 
-    if ((!policy->is_same && !has_list) || !origin_of(request, &text))
+    if (!origin_of(request, &text))
         return true;
-    return parse_origin(text, false, &origin) &&
-           (!policy->is_same || is_from_request_host(&origin, request, policy->is_encrypted)) &&
-           (!has_list || is_listed(&origin, policy->allowed));
+    if (policy->is_same && !(parse_origin(text, false, &origin) &&
+                             is_from_request_host(&origin, request, policy->is_encrypted)))
+        return false;
+    if (policy->ignores_credentials && origin_is_foreign(policy, request))
+        return false;
+    return list_of(policy).len == 0 || lists_all(policy) || origin_is_listed(policy, request);
 }
 
 bool origin_is_own(const struct http_request *request)
@@ -107,6 +134,14 @@ bool origin_is_own(const struct http_request *request)
     /* A proxy may have removed the encryption, so take the default port from the page's URL. */
     return parse_origin(text, false, &origin) &&
            is_from_request_host(&origin, request, default_port(origin.scheme) == 443);
+}
+
+bool origin_is_surely_own(const struct origin_policy *policy, const struct http_request *request)
+{
+    struct bytes origin;
+
+    return origin_is_own(request) &&
+           !(policy->is_encrypted && origin_of(request, &origin) && bytes_skip(&origin, "http:"));
 }
 
 static bool is_host_listed(struct bytes host, const char *list)
@@ -149,11 +184,54 @@ bool origin_host_is_known(const struct http_request *request, const char *allowe
            (allowed != NULL && is_host_listed(host, allowed));
 }
 
+bool origin_may_be_rebound(const struct origin_policy *policy, const struct http_request *request)
+{
+    struct bytes header = bytes_of("", 0);
+    struct address host;
+    struct origin one;
+
+    if (!policy->is_loopback || policy->is_encrypted || origin_host_is_known(request, nullptr))
+        return false;
+    http_request_header(request, "Host", &header);
+    if (!parse_host(header, 80, &host))
+        return true;
+    for (struct bytes rest = list_of(policy); rest.len > 0;) {
+        if (!parse_origin(bytes_take_until(&rest, ' '), true, &one))
+            continue;
+        host.port = one.address.port; /* the name decides; a proxy may have changed the port */
+        if (covers_address(&one, &host))
+            return false;
+    }
+    return true;
+}
+
+static bool is_from_loopback(const struct http_request *request)
+{
+    struct origin origin;
+
+    return read_origin(request, &origin) &&
+           (ip_networks_contain("127.0.0.0/8 ::1", origin.address.host) ||
+            is_host_listed(bytes_of_str(origin.address.host), "localhost *.localhost"));
+}
+
+bool origin_is_foreign(const struct origin_policy *policy, const struct http_request *request)
+{
+    struct bytes text;
+
+    if (lists_all(policy) || origin_is_listed(policy, request) || is_from_loopback(request))
+        return false;
+    /* Browsers name the origin of each request, except for a GET that is no upgrade. */
+    if (!origin_of(request, &text) &&
+        (request->method != HTTP_GET || http_request_header(request, "Sec-WebSocket-Key", &text)))
+        return false;
+    return !origin_is_surely_own(policy, request) || origin_may_be_rebound(policy, request);
+}
+
 const char *origin_check(const char *url)
 {
     struct origin origin;
 
-    return parse_origin(bytes_of_str(url), true, &origin)
+    return strcmp(url, "*") == 0 || parse_origin(bytes_of_str(url), true, &origin)
                ? NULL
-               : "expected a URL such as https://app.example or https://*.app.example";
+               : "expected a URL such as https://app.example or https://*.app.example, or \"*\"";
 }

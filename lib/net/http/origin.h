@@ -2,7 +2,8 @@
  *
  * Browsers name the page's origin in the "Origin" header. Requests without it come from other programs, and are
  * allowed. The rules are those of nats-server: scheme, host and port are compared, ignoring case. A missing port means
- * the default port of the scheme. In the list, the host "*.example.com" means all names below that domain.
+ * the default port of the scheme. In the list, the host "*.example.com" means all names below that domain, and
+ * the entry "*" means all origins.
  *
  * Threads  Any.
  * Memory   Allocates nothing. */
@@ -16,6 +17,24 @@
 bool origin_of(const struct http_request *request, struct bytes *out);
 
 bool origin_is_allowed(const struct origin_policy *policy, const struct http_request *request);
+
+/* Whether an entry of the list other than "*" covers the request's origin. */
+bool origin_is_listed(const struct origin_policy *policy, const struct http_request *request);
+
+/* Whether the request may come from a web page that must get nothing without a credential. Any site that a user visits
+ * can send requests to that user's machine and network.
+ *
+ * Not foreign are programs, the server's own pages, pages from a loopback address, and those in the list. The first two
+ * also need a Host that passes origin_may_be_rebound(). */
+bool origin_is_foreign(const struct origin_policy *policy, const struct http_request *request);
+
+/* Whether a request over loopback has a Host that is neither known (origin_host_is_known()) nor that of an entry in the
+ * list. Never true with TLS, because the browser then checks the server's certificate against that name. */
+bool origin_may_be_rebound(const struct origin_policy *policy, const struct http_request *request);
+
+/* Like origin_is_own(), but false for a page without TLS if the server has TLS. Anybody on the way can forge such a
+ * page, also under this host's name. */
+bool origin_is_surely_own(const struct origin_policy *policy, const struct http_request *request);
 
 /* Whether a request comes from a page of this server, or from no web page at all. Check this before you change
  * anything: browsers let every page send a POST to every server, with the password that the user has entered there

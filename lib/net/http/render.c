@@ -21,7 +21,6 @@ void http_render_head(struct buffer *out, const struct http_head *head)
     render_field(out, "Content-Type", head->content_type);
     render_field(out, "Allow", head->allow);
     render_field(out, "WWW-Authenticate", head->authenticate);
-    render_field(out, "Access-Control-Allow-Origin", head->allow_origin);
     if (has_length)
         buffer_printf(out, "Content-Length: %zu\r\n", head->length);
     render_field(out, "Transfer-Encoding", head->framing == HTTP_BY_CHUNKS ? "chunked" : NULL);

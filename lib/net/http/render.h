@@ -22,7 +22,6 @@ struct http_head {
     const char *content_type;
     const char *allow;
     const char *authenticate; /* WWW-Authenticate */
-    const char *allow_origin; /* Access-Control-Allow-Origin */
     const char *fields;       /* more header lines, each with CR LF */
     const char *connection; /* "close" or "keep-alive"; NULL: the default of the client's version */
     enum http_framing framing;

@@ -107,7 +107,6 @@ static void write_answer(struct http_connection *connection, const struct http_a
                              .content_type = answer->content_type,
                              .allow = answer->allow,
                              .authenticate = answer->authenticate,
-                             .allow_origin = answer->allow_origin,
                              .fields = answer->fields,
                              .connection = connection_option,
                              .framing = HTTP_BY_LENGTH,

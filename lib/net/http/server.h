@@ -49,7 +49,6 @@ struct http_answer {
     struct bytes body;        /* for HEAD only its length is sent */
     const char *allow;        /* the Allow header of a 405 */
     const char *authenticate; /* the WWW-Authenticate header of a 401 */
-    const char *allow_origin; /* Access-Control-Allow-Origin, such as "*" */
     const char *fields;       /* more header lines, each with CR LF */
     bool is_last;             /* close the connection afterwards */
 };

@@ -315,33 +315,3 @@ Test(monitoring, endpoints_have_all_tls_fields_of_nats_server)
         cr_expect(node_stop(nodes[i]));
     }
 }
-
-static bool has_header(size_t server, const char *url, const char *header)
-{
-    char *answer = request_page(server, url);
-    char *body = strstr(answer, "\r\n\r\n");
-    bool is_there;
-
-    if (body != NULL)
-        body[2] = '\0';
-    is_there = strstr(answer, header) != NULL;
-    free(answer);
-    return is_there;
-}
-
-/* nats-server before 2.10 does not send this header. */
-Test(monitoring, cors_header_is_that_of_nats_server)
-{
-    static const char allowed[] = "\r\nAccess-Control-Allow-Origin: *\r\n";
-    bool is_new;
-
-    start_cluster();
-    is_new = has_header(REFERENCE, "/varz", allowed);
-    for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
-        cr_expect(has_header(NATTER, pages[i], allowed), "%s", pages[i]);
-        cr_expect_eq(has_header(REFERENCE, pages[i], allowed), is_new, "%s", pages[i]);
-    }
-    cr_expect_not(has_header(NATTER, "/nowhere", allowed));
-    cr_expect_not(has_header(REFERENCE, "/nowhere", allowed));
-    stop_cluster();
-}

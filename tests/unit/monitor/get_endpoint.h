@@ -122,7 +122,7 @@ static inline const char *get_text(const char *url)
         http.path.len = (size_t)(query - url);
         http.query = bytes_of_str(query + 1);
     }
-    request = monitor_begin(test_callbacks(), &http);
+    request = monitor_begin(test_callbacks(), &http, "127.0.0.1");
     cr_assert_not_null(request);
     finish_page(request);
     reply = request->reply;

@@ -284,17 +284,10 @@ Test(endpoints, varz_counts_requests_by_endpoint)
     cr_expect_eq(json_object_size(counts), 2);
 }
 
-Test(endpoints, callback_parameter_returns_javascript)
+Test(endpoints, callback_parameter_returns_no_javascript)
 {
-    size_t len = strlen(get_text("/leafz?callback=a.b_1"));
-
-    cr_expect_eq(strncmp(body, "a.b_1({", 7), 0, "%s", body);
-    cr_expect_str_eq(body + len - 2, "})");
-    cr_expect_str_eq(reply.content_type, "application/javascript");
-    expect_error("/leafz?callback=alert(1)", 400, "invalid callback: alert(1)");
-    expect_error("/connz?callback=f&limit=x", 400,
-                 "Error decoding int for 'limit': strconv.Atoi: parsing \"x\": invalid syntax");
-    cr_expect_str_eq(reply.content_type, "text/plain; charset=utf-8");
+    cr_expect_eq(get_text("/leafz?callback=f")[0], '{');
+    cr_expect_str_eq(reply.content_type, "application/json");
 }
 
 Test(endpoints, http_base_path_applies_to_all_endpoints)

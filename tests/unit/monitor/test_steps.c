@@ -341,9 +341,10 @@ Test(steps, abandoned_document_ends_after_its_step)
     struct monitor_visit *visit;
 
     join_with_many(0);
-    request =
-        monitor_begin(test_callbacks(), &(struct http_request){.path = bytes_of_str("/subsz"),
-                                                               .query = bytes_of_str("subs=1")});
+    request = monitor_begin(
+        test_callbacks(),
+        &(struct http_request){.path = bytes_of_str("/subsz"), .query = bytes_of_str("subs=1")},
+        "127.0.0.1");
     request_continue(request, on_step, request);
     request_free(request);
     visit = next_visit;

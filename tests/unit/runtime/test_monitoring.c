@@ -79,11 +79,9 @@ static void start_node_with_http(void)
 
 TestSuite(monitoring, .init = start_node_with_http, .fini = stop_node, .timeout = 300);
 
-Test(monitoring, json_pages_allow_any_origin)
+Test(monitoring, pages_allow_no_other_origin)
 {
-    expect_page_contains("/varz", "\r\nAccess-Control-Allow-Origin: *\r\n");
-    expect_page_contains("/healthz", "\r\nAccess-Control-Allow-Origin: *\r\n");
-    cr_expect_null(strstr(get_endpoint("/metrics"), "Access-Control-Allow-Origin"));
+    cr_expect_null(strstr(get_endpoint("/varz"), "Access-Control-Allow-Origin"));
 }
 
 Test(monitoring, pages_are_correct_while_all_workers_are_busy)
