@@ -61,8 +61,8 @@ static bool has_name(const void *item, const void *name)
 static bool has_full_buckets(const struct end_user *end_user, uint64_t now_ns)
 {
     const struct token_bucket *buckets[] = {
-        &end_user->usage.cpu, &end_user->usage.deliveries, &end_user->usage.messages,
-        &end_user->rate_limit.messages, &end_user->rate_limit.bytes};
+        &end_user->usage.cpu,   &end_user->usage.deliveries,    &end_user->usage.messages,
+        &end_user->usage.bytes, &end_user->rate_limit.messages, &end_user->rate_limit.bytes};
 
     for (size_t i = 0; i < sizeof buckets / sizeof buckets[0]; i++) {
         if (atomic_load(&buckets[i]->full_at_ns) > now_ns)
@@ -106,6 +106,7 @@ static struct end_user *add_end_user(struct token_issuer *issuer, struct bytes n
     token_bucket_init(&end_user->usage.cpu, CLOCK_NS_PER_SEC, 0);
     token_bucket_init(&end_user->usage.deliveries, CLOCK_NS_PER_SEC, 0);
     token_bucket_init(&end_user->usage.messages, CLOCK_NS_PER_SEC, 0);
+    token_bucket_init(&end_user->usage.bytes, CLOCK_NS_PER_SEC, 0);
     if (issuer->user.rate_limit != NULL)
         end_user->rate_limit = *issuer->user.rate_limit; /* a copy with full buckets */
     return end_user;
@@ -285,6 +286,7 @@ static void set_limits(struct user *user, const struct token_limits *limits)
     user->max_deliveries_per_second =
         limit_for(user, limits->deliveries_per_second, END_USER_DELIVERIES_PER_SECOND);
     user->has_default_rate &= user->is_end_user;
+    user->has_default_byte_rate &= user->is_end_user;
 }
 
 /* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,

@@ -38,6 +38,7 @@ static void read_end_user_limits(struct auth_reading *r, const struct conf_value
                               "max_deliveries_per_second " RATE_LIMIT_KEYS);
         }
         issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
+        issuer->user.has_default_byte_rate &= !auth_is_key(value, "max_bytes_per_second");
     }
     issuer->user.rate_limit = rate_limit_read(r, block);
 }
@@ -203,6 +204,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
                                              .is_issued = true,
                                              .is_end_user = true,
                                              .has_default_rate = true,
+                                             .has_default_byte_rate = true,
                                              .name = "",
                                              .password = "",
                                              .nkey = "",

@@ -57,9 +57,10 @@ struct end_user_usage {
     _Atomic uint32_t subscriptions;
     _Atomic uint32_t duplicates;    /* see tokens_admit_duplicates() */
     _Atomic uint64_t backlog_bytes; /* see tokens_count_backlog() */
-    struct token_bucket cpu;        /* these three: see node/broker/login/end_user_limits.h */
+    struct token_bucket cpu;        /* these four: see node/broker/login/end_user_limits.h */
     struct token_bucket deliveries;
     struct token_bucket messages;
+    struct token_bucket bytes;
 };
 
 struct user {
@@ -69,10 +70,11 @@ struct user {
     bool is_mapped;           /* verify_and_map applies to it */
     /* <max_subscriptions> and <max_payload> apply, beside those of node and account. */
     bool has_limits;
-    bool is_end_user;      /* from a token, and neither a backend nor a leaf node */
-    bool has_default_rate; /* an end user without max_messages_per_second */
-    bool names_sender;     /* sender_header: the node adds <name> to each message */
-    uint8_t confirms;      /* enum confirms */
+    bool is_end_user;           /* from a token, and neither a backend nor a leaf node */
+    bool has_default_rate;      /* an end user without max_messages_per_second */
+    bool has_default_byte_rate; /* an end user without max_bytes_per_second */
+    bool names_sender;          /* sender_header: the node adds <name> to each message */
+    uint8_t confirms;           /* enum confirms */
     /* The source of <name>: an entry of tokens, or a callout; otherwise NULL. */
     const char *origin;
     const char *name;     /* empty for nkey users, and if no user name is required */

@@ -124,3 +124,14 @@ void end_user_refund_message(struct peer *p)
     if (usage != NULL)
         token_bucket_give_back(&usage->messages, message_tokens(usage));
 }
+
+uint64_t end_user_reserve_bytes(struct peer *p, size_t bytes)
+{
+    struct end_user_usage *usage = usage_of(p);
+    uint64_t per_second = 2 * max_of(p->limits.payload_max, END_USER_PAYLOAD_BYTES);
+
+    return usage == nullptr
+               ? 0
+               : token_bucket_reserve(&usage->bytes, p->shard->now_ns,
+                                      tokens_for(usage, bytes * CLOCK_NS_PER_SEC / per_second));
+}

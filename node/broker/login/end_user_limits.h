@@ -1,10 +1,11 @@
 /* end_user_limits: keeps one end user (node/config/tokens.h) from slowing down the node.
  *
- * All connections of an end user to a node share three token buckets, each with a burst of one second:
+ * All connections of an end user to a node share four token buckets, each with a burst of one second:
  *
  *     CPU time     a tenth of a CPU, for its input, its logins and the stored messages that it fetches
  *     deliveries   max_deliveries_per_second, for the subscribers of its messages at this node
  *     messages     the default of max_messages_per_second; a configured limit is in login_rate_limit.h
+ *     bytes        likewise for max_bytes_per_second
  *
  * The first two are charged after the work, so they can run into a deficit. Until that is refilled, the node neither
  * processes the user's input nor sends it stored messages. If more than END_USER_CONNECTIONS share a name, all rates
@@ -48,5 +49,10 @@ bool end_user_is_busy(struct peer *p);
  * second takes that back. */
 uint64_t end_user_reserve_message(struct peer *p);
 void end_user_refund_message(struct peer *p);
+
+/* The same as the first function, for a user with <has_default_byte_rate>. The rate is twice the size of its largest
+ * message, or of END_USER_PAYLOAD_BYTES if that is more: a low max_payload must not throttle a flow of small messages.
+ * */
+uint64_t end_user_reserve_bytes(struct peer *p, size_t bytes);
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/broker/login/login_rate_limit.h"
 
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/account.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/login/login.h"
@@ -31,6 +32,11 @@ static void find_limits(struct peer *p, struct rate_limit *out[LIMIT_COUNT])
 static bool has_default_rate(struct peer *p)
 {
     return login_of(p)->user != NULL && login_of(p)->user->has_default_rate;
+}
+
+static bool has_default_byte_rate(struct peer *p)
+{
+    return login_of(p)->user != nullptr && login_of(p)->user->has_default_byte_rate;
 }
 
 /* --- limits that drop messages --------------------------------------------------------------- */
@@ -80,9 +86,13 @@ static uint64_t reserve_tokens(struct peer *p, size_t bytes,
 {
     uint64_t now_ns = p->shard->now_ns;
     uint64_t longest_ns = has_default_rate(p) ? end_user_reserve_message(p) : 0;
+    uint64_t for_bytes_ns = has_default_byte_rate(p) ? end_user_reserve_bytes(p, bytes) : 0;
 
     if (longest_ns > LOGIN_RATE_LIMIT_WAIT_MIN_NS)
         peer_note_limit(p, END_USER_MESSAGES);
+    if (for_bytes_ns > LOGIN_RATE_LIMIT_WAIT_MIN_NS)
+        peer_note_limit(p, END_USER_BYTES);
+    longest_ns = max_of(longest_ns, for_bytes_ns);
     find_limits(p, reserved);
     for (int i = 0; i < LIMIT_COUNT; i++) {
         uint64_t wait_ns;
@@ -163,7 +173,7 @@ void login_rate_limit_reset(struct peer *p)
 
     login_rate_limit_end(p);
     find_limits(p, limits);
-    p->has_delaying_limit = has_default_rate(p);
+    p->has_delaying_limit = has_default_rate(p) || has_default_byte_rate(p);
     login->has_dropping_limit = false;
     for (int i = 0; i < LIMIT_COUNT; i++) {
         if (limits[i] != NULL && limits[i]->drops)

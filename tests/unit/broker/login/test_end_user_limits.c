@@ -429,6 +429,54 @@ Test(end_user_limits, limit_on_bytes_keeps_the_default_rate_and_is_reported_by_i
     expect_about(count_prompt_messages(end_user("ann", "")), 100);
 }
 
+/* Returns how many messages of <size> bytes pass before the client has to wait; at most 80. */
+static unsigned count_large_messages(struct client *c, size_t size)
+{
+    unsigned count = 0;
+
+    for (; count < 80; count++) {
+        say_large(c, "chat", 'x', size);
+        if (peer_is_waiting(&c->peer))
+            break;
+    }
+    return count;
+}
+
+Test(end_user_limits, user_publishes_twice_its_max_payload_per_second_by_default)
+{
+    struct client *ann;
+
+    trust(OWN);
+    fixture_keep_log();
+    cr_expect_eq(count_large_messages(ann = end_user("ann", ""), 65536), 2);
+    expect_reported(END_USER_BYTES, "max_bytes_per_second");
+    cr_expect_eq(count_large_messages(end_user("ann", ""), 65536), 0);
+    pass(0.51);
+    cr_expect_not(peer_is_waiting(&ann->peer) || ann->peer.is_closing);
+    trust(OWN ", limits { max_payload: 512kb }");
+    cr_expect_eq(count_large_messages(end_user("bob", ""), 65536), 16);
+}
+
+Test(end_user_limits, low_max_payload_does_not_lower_the_default_byte_rate)
+{
+    trust(OWN ", limits { max_payload: 1kb }");
+    cr_expect_eq(count_large_messages(end_user("ann", ""), 1024), 80);
+}
+
+Test(end_user_limits, default_byte_rate_applies_per_50_connections)
+{
+    trust(OWN ", limits { max_connections: -1 }");
+    cr_expect_eq(count_large_messages(connect_often("guest", 100), 65536), 4);
+}
+
+Test(end_user_limits, backends_and_minus_one_have_no_default_byte_rate)
+{
+    trust(OWN ", limits { max_bytes_per_second: -1 }");
+    cr_expect_eq(count_large_messages(end_user("ann", ""), 65536), 80);
+    trust(OWN ", backends: true");
+    cr_expect_eq(count_large_messages(end_user("worker", ""), 65536), 80);
+}
+
 Test(end_user_limits, default_rate_applies_per_50_connections)
 {
     trust(OWN ", limits { max_connections: -1 }");
