@@ -10,11 +10,14 @@
 #include "node/broker/cluster/membership.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/keepalive.h"
+#include "node/config/auth.h"
+#include "node/config/tokens.h"
 #include "node/runtime/monitoring.h"
 #include "node/runtime/reload.h"
 #include "node/runtime/system/cpus.h"
 
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 /* --- TLS ------------------------------------------------------------------------------------- */
@@ -232,6 +235,20 @@ static bool start_workers(struct node *node)
            balance_start(&node->balance, node, is_chosen ? PLACEMENT_SPREAD : PLACEMENT_FILL);
 }
 
+/* A start without the store of another node revokes all revocable tokens. Since "iat" counts seconds, that includes
+ * those from the rest of this second. So the node opens its ports afterwards, and then accepts each new token. */
+static void await_valid_tokens(const struct options *options)
+{
+    const struct token_issuer *issuer = options->auth == nullptr ? nullptr : options->auth->issuers;
+
+    while (issuer != nullptr && !issuer->is_revocable)
+        issuer = issuer->next;
+    if (issuer != nullptr && options->seeds.count + options->lookupds.count == 0)
+        nanosleep(&(struct timespec){.tv_nsec = (long)(CLOCK_NS_PER_SEC - 1 -
+                                                       clock_wall_ns() % CLOCK_NS_PER_SEC)},
+                  nullptr);
+}
+
 bool node_start(struct node *node)
 {
     pressure_choose(&node->pressure, node->options->max_memory_bytes, node->workers[0].loop);
@@ -254,8 +271,10 @@ bool node_start(struct node *node)
                                                    .reload = reload_on_request,
                                                    .move_clients = client_moves_continue,
                                                    .keep_clients = client_moves_end});
-    if (!broker_open_modules(&node->workers[SHARD_HOME].shard) || !start_workers(node) ||
-        !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
+    if (!broker_open_modules(&node->workers[SHARD_HOME].shard))
+        return false;
+    await_valid_tokens(node->options);
+    if (!start_workers(node) || !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
         !leaf_io_start(&node->leaf_io))
         return false;
     log_event(LOG_INFO, "node.ready", "id=%s name=%s shards=%u", node->broker.server_id,

@@ -123,7 +123,8 @@ struct store_callbacks {
     bool (*overlaps)(const struct account *account, struct bytes pattern);
     /* Whether a rule with presence matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
-    /* Returns when the user of this subject was last revoked, since 1970; or 0. <account> may be NULL. Any shard. */
+    /* Returns when the user of this subject was last revoked, since 1970; or 0. A start without the store of another
+     * node revokes all users. <account> may be NULL. Any shard. */
     uint64_t (*revoked_ns)(const struct account *account, struct bytes subject);
     /* Adds its figures to a document about <account>; NULL: about the node. The home shard. */
     void (*put_figures)(const void *state, const struct account *account, struct doc *doc);

@@ -123,6 +123,7 @@ static void write_want(struct exchange *x, struct buffer *out)
     }
     buffer_put_str(out, store->retains ? " retained" : "");
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
+    buffer_put_str(out, revocations_are_stored(store) ? " " REVOCATIONS_WORD : "");
     x->wants_skipped = false;
     x->lost_node_id = 0;
 }
@@ -407,7 +408,8 @@ static enum status on_have(struct exchange *x, struct bytes words)
          * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough if its version
          * vector may overstate what it has. */
         fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_everything;
-        x->must_ask = fetches && words.len > 0;
+        /* Even an empty store says for how long nobody has been revoked. */
+        x->must_ask = fetches && (words.len > 0 || revocations_are_stored(store));
     }
 
     /* Note how far the partner has each sequence. Up to <complete_ns>, a node lacks nothing. Up to <settled_ns>, each
@@ -445,6 +447,7 @@ static void begin_full_sync(struct store *store)
 static enum status on_done(struct exchange *x, struct bytes words)
 {
     struct store *store = x->store;
+    struct bytes all_words = words;
     uint64_t horizon_ns;
     struct progress progress;
 
@@ -479,6 +482,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
         other->announced = 0;
     if (horizon_ns > store->sequences.horizon_ns && horizon_ns <= store->sequences.clock_ns)
         sequences_adopt_horizon(store, horizon_ns);
+    revocations_adopt_time(store, all_words, !x->was_unready);
     store_write_end(store, x->partner->home);
     if (x->taken > 0) {
         log_ratelimited(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",

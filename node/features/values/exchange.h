@@ -46,7 +46,9 @@ struct transfer {
     uint64_t until_ns;         /* later ones arrive live */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
-    char *done; /* the arguments of DONE; NULL: no transfer is running */
+    bool wants_revocations;  /* WANT has REVOCATIONS_WORD */
+    uint64_t all_revoked_ns; /* of the store, when the transfer began */
+    char *done;              /* the arguments of DONE; NULL: no transfer is running */
 };
 
 /* The number of the check that follows the transfer to a joining node. That node gets no other check until it has

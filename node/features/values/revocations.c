@@ -8,18 +8,23 @@
  * - It is never evicted, and does not count towards the limits of the account.
  * - Only the node where a revocation enters can refuse it for lack of room. The others have confirmed it, and so must
  *   store it.
- * - A message without a stamp, as from a nats-server, is ignored instead of dropping the value. */
+ * - A message without a stamp, as from a nats-server, is ignored instead of dropping the value.
+ *
+ * A new store cannot know who was revoked before the node started, so it treats that start as a revocation of all
+ * users. With the store of another node, it also takes over that node's earlier time. The time therefore only moves
+ * if all nodes restart together. */
 #include "node/config/tokens.h"
 #include "node/features/values/store.h"
 
 #define REVOCATIONS_BYTES_MAX (UINT64_C(64) << 20) /* of one account: about 280,000 */
 #define REVOCATIONS_PART 4                         /* of the memory for all stores */
+/* The margin covers clocks that differ between the nodes. */
+static constexpr uint64_t RETENTION_NS = (REVOCABLE_LIFETIME_S + 60) * CLOCK_NS_PER_SEC;
 
 void revocations_set_limits(struct rule *rule)
 {
     rule->max = rule->share_max = (struct amount){UINT64_MAX, UINT64_MAX};
-    /* The margin covers clocks that differ between the nodes. */
-    rule->max_age_ns = (REVOCABLE_LIFETIME_S + 60) * CLOCK_NS_PER_SEC;
+    rule->max_age_ns = RETENTION_NS;
 }
 
 /* Other stored messages do not count, because they are evicted to make room. */
@@ -61,6 +66,32 @@ void revocations_announce(struct store *store, struct shard *shard, struct bytes
                      (struct note){.kind = NOTE_REVOKED});
 }
 
+bool revocations_are_stored(const struct store *store)
+{
+    return rules_find(store, bytes_of_str(REVOCATION_PREFIX "name")) != nullptr;
+}
+
+void revocations_maintain(struct store *store)
+{
+    /* A clock that was ahead at the start must not lock everybody out once it is corrected. */
+    store->all_revoked_ns = min_of(store->all_revoked_ns, store->wall_ns);
+    if (store->wall_ns - store->all_revoked_ns < RETENTION_NS && revocations_are_stored(store))
+        store_maintain_in(store, CLOCK_NS_PER_SEC);
+}
+
+void revocations_adopt_time(struct store *store, struct bytes done, bool is_ready)
+{
+    const char *space = memrchr(done.data, ' ', done.len);
+    struct bytes word = space == nullptr ? done : bytes_after(done, (size_t)(space - done.data));
+    uint64_t time_ns;
+
+    /* Version 1.0 sends no time. It accepts all tokens that its store does not revoke, and so may this node. */
+    if (!bytes_skip(&word, " " REVOCATIONS_WORD "=") || !bytes_to_u64(word, NEVER, &time_ns))
+        time_ns = is_ready ? 0 : NEVER;
+    if (revocations_are_stored(store))
+        store->all_revoked_ns = min_of(store->all_revoked_ns, time_ns);
+}
+
 uint64_t revocations_find_ns(const struct account *account, struct bytes subject)
 {
     struct store *store = store_of(account);
@@ -71,7 +102,8 @@ uint64_t revocations_find_ns(const struct account *account, struct bytes subject
         return 0;
     account_lock_read(&store->lock);
     s = subject_find(store, subject);
-    time_ns = s == NULL || s->value == NULL ? 0 : s->value->version_ns;
+    time_ns =
+        max_of(store->all_revoked_ns, s == NULL || s->value == NULL ? 0 : s->value->version_ns);
     account_lock_read_end(&store->lock);
     return time_ns;
 }

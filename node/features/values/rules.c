@@ -164,6 +164,8 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
      * values must not return: they have missed the updates in between. */
     while (rules_review_next(store))
         continue;
+    if (!option->has_revocations && revocations_are_stored(store))
+        store->all_revoked_ns = max_of(store->all_revoked_ns, store->sequences.clock_ns);
     is_complete = replace_rules(store, option, patterns, count);
     *has_changed = store->rules_digest != digest || store->retains != has_retained;
     free(*has_changed ? store->reviewed : reviewed);

@@ -218,6 +218,8 @@ struct store {
     _Atomic uint64_t
         protected_bytes; /* of these: retained messages, presence values and revocations */
     _Atomic uint64_t search_bytes; /* see scan.h */
+    /* It may lack revocations up to this time since 1970, so all users count as revoked then. */
+    uint64_t all_revoked_ns;
 
     struct table by_name;
     struct tree_node *subjects;
@@ -270,6 +272,7 @@ struct values {
     struct store_settings *settings;
     struct store *stores;
     struct timers timers; /* of all stores */
+    uint64_t started_wall_ns;
     struct partner *partners;
     bool has_closed_partners;
     uint64_t stalled_ns; /* when the first transfers count as stalled, unless they make progress */
@@ -517,6 +520,18 @@ bool revocations_admit(struct store *store, struct arrival *arrival);
 
 /* Has all shards close the clients that <subject> revokes. It needs no lock, and must be called without it. */
 void revocations_announce(struct store *store, struct shard *shard, struct bytes subject);
+
+/* Whether the store has the rule for REVOCATIONS_PATTERN. */
+bool revocations_are_stored(const struct store *store);
+
+/* Corrects <all_revoked_ns> if the wall clock was set back. Call it in each maintenance. */
+void revocations_maintain(struct store *store);
+
+/* The flag in WANT that asks for a last word "revocations=TIME" in DONE, with the sender's <all_revoked_ns>. */
+#define REVOCATIONS_WORD "revocations"
+
+/* Call it when a transfer has ended. <done> are the words of DONE, and <is_ready> describes their sender. */
+void revocations_adopt_time(struct store *store, struct bytes done, bool is_ready);
 
 /* See revoked_ns() in api/store.h. Takes the lock itself. */
 uint64_t revocations_find_ns(const struct account *account, struct bytes subject);

@@ -62,6 +62,8 @@ static enum status begin_transfer(struct exchange *x, struct bytes words)
         return STATUS_BAD_ARGUMENTS;
     if (headers_mention(words, "joining"))
         x->sent_check = CHECK_OF_JOINING;
+    x->transfer.wants_revocations = headers_mention(words, REVOCATIONS_WORD);
+    x->transfer.all_revoked_ns = x->store->all_revoked_ns;
     if (!version_vector_align(has, sequences))
         return STATUS_OUT_OF_MEMORY;
     while (progress_parse(&words, &progress)) {
@@ -219,6 +221,14 @@ static bool write_tombstones(struct exchange *x, struct chunk *chunk)
     return true;
 }
 
+/* Whether a transfer has the revocations of this node. */
+static bool sends_revocations(const struct exchange *x)
+{
+    return revocations_are_stored(x->store) &&
+           route_permissions_export(x->partner->home, x->store->account,
+                                    bytes_of_str(REVOCATION_PREFIX "name"));
+}
+
 /* Writes DONE. Tombstones that were not sent are reported as forgotten, so the partner's readers still get their
  * gaps. */
 static void write_done(const struct exchange *x, struct chunk *chunk)
@@ -235,6 +245,10 @@ static void write_done(const struct exchange *x, struct chunk *chunk)
         progress.forgotten_ns =
             min_of(progress.settled_ns, has_all ? sequence->forgotten_ns : NEVER);
         progress_write(progress, &chunk->out);
+    }
+    if (x->transfer.wants_revocations) {
+        buffer_put_str(&chunk->out, " " REVOCATIONS_WORD "=");
+        buffer_put_u64(&chunk->out, sends_revocations(x) ? x->transfer.all_revoked_ns : NEVER);
     }
     buffer_put_str(&chunk->out, "\r\n");
     if (x->sent_check == CHECK_OF_JOINING)

@@ -34,6 +34,7 @@ static struct store *new_store(struct values *node, struct account *account)
     store->node = node;
     store->account = account;
     store->name = view.name;
+    store->all_revoked_ns = node->started_wall_ns;
     store->lock.callbacks = view.lock->callbacks;
     LIST_ADD(&node->stores, store);
     node->settings->has_stores = true;
@@ -96,6 +97,16 @@ static void free_store(void *state)
     free(store);
 }
 
+static bool open_node(struct shard *home)
+{
+    struct values *node = module_state(home, values_slot);
+
+    node->started_wall_ns = shard_view(home).wall_ns;
+    for (struct store *store = node->stores; store != nullptr; store = store->next)
+        store->all_revoked_ns = node->started_wall_ns;
+    return true;
+}
+
 static void free_node(void *state)
 {
     struct values *node = state;
@@ -122,6 +133,7 @@ static void maintain_store(struct store *store, struct shard *home)
         }
     }
     event_id_fold_sequences(store);
+    revocations_maintain(store);
     store_write_end(store, home);
 
     shard_begin_step(home);
@@ -421,6 +433,7 @@ static const struct store_callbacks callbacks = {
 
 const struct module values_module = {
     .state_bytes = sizeof(struct values),
+    .open = open_node,
     .fini = free_node,
     .turn_end = maintain_stores,
     .due_ns = find_due_ns,

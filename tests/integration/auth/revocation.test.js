@@ -357,6 +357,89 @@ it("closes the clients of a node that has missed it, once that node is back", as
     await until(() => reader().isClosed);
 });
 
+it("outlasts a restart of all nodes, after which users need new tokens", async (t) => {
+    const nodes = await startCluster(t, REVOCABLE, REVOCABLE);
+    const token = tokenOf("ann");
+    assert.equal(await revoke(nodes[0], "ann"), 204);
+    for (const node of nodes) await node.kill();
+    for (const node of await startCluster(t, REVOCABLE, REVOCABLE)) {
+        assert.deepEqual([await isValid(node, token), await isValid(node, tokenOf("ann"))], [false, true]);
+        assert.match((await post(node, "/publish/chat.red", { authorization: `Bearer ${token}` })).text, /Expired/);
+    }
+});
+
+it("outlasts a reload that turns the option off", async (t) => {
+    const node = await startMember(t, REVOCABLE);
+    const token = tokenOf("ann");
+    assert.equal(await revoke(node, "ann"), 204);
+    await node.reloadAndWait(guideConfig());
+    await node.reloadAndWait(REVOCABLE);
+    assert.deepEqual([await isValid(node, token), await isValid(node, laterToken("ann"))], [false, true]);
+});
+
+// Starts a node of <program> beside <old>, and stops <old> when the new node is ready.
+async function replace(t, old, program, config = REVOCABLE) {
+    const node = await startNode(
+        (own) => `${config} ${clusterBlock(own, [old.routePort])}`,
+        "no_tls: true, http: true",
+        { killAfter: t, program },
+    );
+    await until(async () => (await node.fetch("readyz")).ok);
+    await old.stop();
+    return node;
+}
+
+it("invalidates no token in a rolling restart, even if the store is empty or the rules change", async (t) => {
+    let node = await startMember(t, REVOCABLE);
+    const [ann, bob, older] = [tokenOf("ann"), tokenOf("bob"), tokenOf("bob", { iat: now() - 60, exp: now() + 60 })];
+    const validity = () => Promise.all([ann, bob, older].map((token) => isValid(node, token)));
+    node = await replace(t, node);
+    assert.deepEqual(await validity(), [true, true, false]);
+    assert.equal(await revoke(node, "ann"), 204);
+    node = await replace(t, node, programs.node, REVOCABLE.replace("WEB {", 'WEB { last_value: [ "a" ], '));
+    assert.deepEqual(await validity(), [false, true, false]);
+});
+
+it("accepts older tokens again when a node that has started alone meets the others", async (t) => {
+    const first = await startMember(t, REVOCABLE);
+    const [ann, bob] = [tokenOf("ann"), tokenOf("bob")];
+    assert.equal(await revoke(first, "ann"), 204);
+    const second = await startNode((node, routes) => `${REVOCABLE} ${clusterBlock(node, routes)}`, undefined, {
+        killAfter: t,
+    });
+    assert.deepEqual([await isValid(second, ann), await isValid(second, bob)], [false, false]);
+    await second.reloadAndWait([first.routePort]);
+    await until(() => isValid(second, bob));
+    assert.ok(!(await isValid(second, ann)));
+});
+
+it("does not trust the store of a node that has no revocations", async (t) => {
+    const stored = (config) => config.replace("WEB {", 'WEB { last_value: [ "a" ], ');
+    const old = await startMember(t, stored(guideConfig()));
+    const token = tokenOf("ann");
+    assert.equal((await post(old, "/publish/a", { body: "1" })).status, 204);
+    assert.ok(!(await isValid(await replace(t, old, programs.node, stored(REVOCABLE)), token)));
+});
+
+// NATTER_OLDER names a built checkout of an earlier release, as for tests/chaos.
+it("survives a rolling upgrade and a rollback", { skip: !process.env.NATTER_OLDER }, async (t) => {
+    const older = `${process.env.NATTER_OLDER}/build/release/bin/natter-node`;
+    let node = await startNode((own) => `${REVOCABLE} ${clusterBlock(own)}`, "no_tls: true, http: true", {
+        killAfter: t,
+        program: older,
+    });
+    const names = ["a", "b", "c", "d", "e", "spared"];
+    const tokens = names.map((name) => tokenOf(name));
+    for (const [i, program] of [programs.node, programs.node, older, older, programs.node].entries()) {
+        if (i > 0) assert.equal(await revoke(node, names[i]), 204); // the first upgrade has an empty store
+        node = await replace(t, node, program);
+        assert.deepEqual(
+            await Promise.all(tokens.map((token) => isValid(node, token))),
+            names.map((_, index) => index === 0 || index > i),
+        );
+    }
+});
+
 it("works while a rolling restart adds the option", async (t) => {
     const [old, first] = await startCluster(t, guideConfig(), REVOCABLE);
     const token = tokenOf("ann");
