@@ -64,6 +64,7 @@
     X(OSSL_PROVIDER_unquery_operation)                                                             \
     X(OpenSSL_version)                                                                             \
     X(d2i_AutoPrivateKey)                                                                          \
+    X(i2d_PUBKEY)                                                                                  \
     X(d2i_PUBKEY)                                                                                  \
     LIBCRYPTO_X509_FUNCTIONS(X)
 

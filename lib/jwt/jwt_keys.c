@@ -54,6 +54,7 @@ struct key {
     EVP_PKEY *public;                  /* NULL for a secret */
     uint8_t *secret;                   /* NULL for a public key */
     size_t secret_len;
+    uint64_t fingerprint;
     uint8_t ed25519[crypto_sign_PUBLICKEYBYTES];
 };
 
@@ -85,6 +86,19 @@ static enum key_type type_of_curve(const char *name)
     return UNSUPPORTED;
 }
 
+static bool is_usable(const struct key *key)
+{
+    return key->type != UNSUPPORTED && !key->is_weak;
+}
+
+static uint64_t fingerprint_of(const uint8_t *data, size_t len)
+{
+    uint64_t digest[crypto_generichash_BYTES_MIN / sizeof(uint64_t)];
+
+    crypto_generichash((unsigned char *)digest, sizeof digest, data, len, nullptr, 0);
+    return digest[0];
+}
+
 /* --- reading. The functions return NULL, or the reason why the text cannot be used. ------------ */
 
 static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
@@ -107,19 +121,26 @@ static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
         if (key->secret == NULL)
             return "out of memory";
         memcpy(key->secret, line.data, line.len);
+        key->fingerprint = fingerprint_of(key->secret, line.len);
     }
     return NULL;
 }
 
-/* Takes <public>, which may be NULL, and finds its type. */
+/* Takes <public>, which may be NULL, and finds its type and fingerprint. */
 static void set_public(struct key *key, EVP_PKEY *public)
 {
+    uint8_t der[2 * NUMBER_BYTES_MAX];
+    int der_len = public == nullptr ? 0 : libcrypto.i2d_PUBKEY(public, nullptr);
     int type = public == NULL ? EVP_PKEY_NONE : libcrypto.EVP_PKEY_get_base_id(public);
     size_t len = sizeof key->ed25519;
     size_t exponent = 0;
     char curve[32];
 
     key->public = public;
+    if (der_len <= 0 || (size_t)der_len > sizeof der ||
+        libcrypto.i2d_PUBKEY(public, &(uint8_t *){der}) != der_len)
+        return;
+    key->fingerprint = fingerprint_of(der, (size_t)der_len);
     if (type == EVP_PKEY_RSA && libcrypto.EVP_PKEY_get_bits(public) <= NUMBER_BYTES_MAX * 8 &&
         libcrypto.EVP_PKEY_get_size_t_param(public, "e", &exponent) == 1) {
         key->type = KEY_RSA;
@@ -352,8 +373,26 @@ size_t jwt_keys_count(const struct jwt_keys *keys)
     size_t count = 0;
 
     for (size_t i = 0; keys != NULL && i < keys->count; i++)
-        count += keys->keys[i].type != UNSUPPORTED && !keys->keys[i].is_weak;
+        count += is_usable(&keys->keys[i]);
     return count;
+}
+
+bool jwt_keys_have(const struct jwt_keys *keys, uint64_t fingerprint)
+{
+    for (size_t i = 0; i < keys->count; i++) {
+        if (is_usable(&keys->keys[i]) && keys->keys[i].fingerprint == fingerprint)
+            return true;
+    }
+    return false;
+}
+
+bool jwt_keys_have_all(const struct jwt_keys *keys, const struct jwt_keys *others)
+{
+    for (size_t i = 0; i < others->count; i++) {
+        if (is_usable(&others->keys[i]) && !jwt_keys_have(keys, others->keys[i].fingerprint))
+            return false;
+    }
+    return true;
 }
 
 /* --- verifying --------------------------------------------------------------------------------- */
@@ -431,7 +470,8 @@ static bool fits_key(const struct key *key, const struct algorithm *algorithm, s
            sodium_memcmp(signature, expected, len) == 0;
 }
 
-enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *jwt)
+enum jwt_result jwt_keys_find_signer(const struct jwt_keys *keys, const struct jwt *jwt,
+                                     uint64_t *signer)
 {
     const char *name = json_read_text(jwt->header, "alg");
     const char *id = json_read_text_or_null(jwt->header, "kid");
@@ -458,8 +498,10 @@ enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *j
         if (id != NULL && key->id != NULL && strcmp(id, key->id) != 0)
             continue;
         if (reason == JWT_BAD_SIGNATURE &&
-            fits_key(key, algorithm, jwt->signed_part, signature, len))
+            fits_key(key, algorithm, jwt->signed_part, signature, len)) {
+            *signer = key->fingerprint;
             return JWT_OK;
+        }
         tries += reason == JWT_BAD_SIGNATURE;
         result = reason > result ? reason : result; /* that of the key that came closest */
     }

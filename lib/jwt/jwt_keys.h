@@ -50,7 +50,18 @@ size_t jwt_keys_count(const struct jwt_keys *keys);
 
 /* Checks the header and the signature of a parsed token. Tries the keys with the token's "kid". A key or a token
  * without one fits all. NULL is a set without keys. Returns JWT_OK, JWT_MALFORMED, or JWT_UNSIGNED to
- * JWT_BAD_SIGNATURE. */
-enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *jwt);
+ * JWT_BAD_SIGNATURE. With JWT_OK, *signer is the *fingerprint* of the key, which does not depend on its format or id.
+ * */
+enum jwt_result jwt_keys_find_signer(const struct jwt_keys *keys, const struct jwt *jwt,
+                                     uint64_t *signer);
+
+static inline enum jwt_result jwt_keys_verify(const struct jwt_keys *keys, const struct jwt *jwt)
+{
+    return jwt_keys_find_signer(keys, jwt, &(uint64_t){});
+}
+
+/* Whether <keys> has a usable key with this fingerprint, and whether it has all usable keys of <others>. */
+bool jwt_keys_have(const struct jwt_keys *keys, uint64_t fingerprint);
+bool jwt_keys_have_all(const struct jwt_keys *keys, const struct jwt_keys *others);
 
 #endif

@@ -6,22 +6,41 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum jwt_result token_keys_verify(struct token_keys *keys, const struct jwt *jwt)
+enum jwt_result token_keys_verify(struct token_keys *keys, const struct jwt *jwt, uint64_t *signer)
 {
     struct jwt_keys *current = jwt_keys_take(&keys->current);
-    enum jwt_result result = jwt_keys_verify(current, jwt);
+    enum jwt_result result = jwt_keys_find_signer(current, jwt, signer);
 
     jwt_keys_unref(current);
     return result;
 }
 
-const char *token_keys_load(struct token_keys *keys)
+bool token_keys_have_withdrawn(const struct token_keys *keys, uint64_t signer,
+                               uint64_t expires_wall_ns)
+{
+    struct jwt_keys *current = jwt_keys_take(&keys->current);
+    bool is_missing = current != nullptr && !jwt_keys_have(current, signer);
+
+    jwt_keys_unref(current);
+    return is_missing && keys->replaced_wall_ns < expires_wall_ns;
+}
+
+void token_keys_replace(struct token_keys *keys, struct jwt_keys *fresh, uint64_t wall_ns)
+{
+    if (fresh == nullptr)
+        return;
+    /* After a reload, users of the former configuration may be waiting for the first keys. */
+    keys->may_have_lost_keys |=
+        keys->current == nullptr ? keys->url != nullptr : !jwt_keys_have_all(fresh, keys->current);
+    keys->replaced_wall_ns = wall_ns;
+    jwt_keys_replace(&keys->current, fresh);
+}
+
+const char *token_keys_load(struct token_keys *keys, uint64_t wall_ns)
 {
     const char *reason;
-    struct jwt_keys *fresh = jwt_keys_read_file(keys->format, keys->file, &reason);
 
-    if (fresh != NULL)
-        jwt_keys_replace(&keys->current, fresh);
+    token_keys_replace(keys, jwt_keys_read_file(keys->format, keys->file, &reason), wall_ns);
     return reason;
 }
 
@@ -135,7 +154,7 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
     if (r->errors == errors && auth_is_key(source, "kubernetes"))
         reason = use_api_server(r, keys);
     else if (r->errors == errors)
-        reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys);
+        reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys, 0);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
     /* If the previous entry has the same ServiceAccount and CA, use its keys, so that the node fetches them only

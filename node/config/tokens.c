@@ -32,6 +32,7 @@ struct token_user {
     uint64_t backlog_bytes;    /* likewise */
     enum connection_type type;
     uint64_t expires_wall_ns;          /* of the token */
+    uint64_t signer;                   /* the fingerprint of the token's key */
     int64_t issued_s;                  /* the claim "iat"; -1: none */
     char *revocation_subject;          /* NULL: it is not revocable */
     json_t *pod;                       /* see tokens_pod_of() */
@@ -484,6 +485,14 @@ uint64_t tokens_issued_wall_ns(const struct user *user)
     return (uint64_t)token_user_of(user)->issued_s * CLOCK_NS_PER_SEC;
 }
 
+bool tokens_has_lost_key(const struct user *user)
+{
+    const struct token_user *t = token_user_of(user);
+
+    return t != nullptr &&
+           token_keys_have_withdrawn(t->issuer->keys, t->signer, t->expires_wall_ns);
+}
+
 const struct user *tokens_renew(const struct auth *auth, const struct user *user)
 {
     const struct token_user *before = token_user_of(user);
@@ -494,10 +503,12 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
 
     while (login.issuer != NULL && is_ruled_out(login.issuer, user))
         login.issuer = login.issuer->next;
+    if (login.issuer == NULL ||
+        token_keys_have_withdrawn(login.issuer->keys, before->signer, before->expires_wall_ns))
+        return NULL;
     if (login.issuer == before->issuer)
         return user_ref(user);
-    if (login.issuer == NULL ||
-        !(tokens_is_same_issuer(login.issuer, before->issuer) ||
+    if (!(tokens_is_same_issuer(login.issuer, before->issuer) ||
           may_move(before->issuer, login.issuer)) ||
         !text_equal(login.issuer->name_claim, before->issuer->name_claim))
         return NULL;
@@ -510,6 +521,7 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
         t = set_lifetime(t, before->issued_s, before->expires_wall_ns, &reason);
     if (t == NULL)
         return NULL;
+    t->signer = before->signer;
     t->pod = json_copy(before->pod);
     return &t->user;
 }
@@ -593,6 +605,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     struct jwt jwt;
     enum jwt_result result = jwt_parse(&jwt, bytes_of_str(login->token));
     struct token_user *t = NULL;
+    uint64_t signer = 0;
     char room[INTEGER_TEXT_SIZE];
     const char *name =
         text_of_claim(templates_find_claim(jwt.claims, bytes_of_str(issuer->name_claim)), room);
@@ -606,7 +619,7 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     if (result == JWT_OK)
         result = jwt_check_claims(&jwt, issuer->issuer, issuer->audience, now_s);
     if (result == JWT_OK || result == JWT_EXPIRED) {
-        enum jwt_result signature = token_keys_verify(issuer->keys, &jwt);
+        enum jwt_result signature = token_keys_verify(issuer->keys, &jwt, &signer);
 
         result = signature != JWT_OK ? signature : result;
     }
@@ -620,6 +633,8 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
         t = issue_user(login, jwt.claims, name, reason);
     if (t != NULL)
         t = set_lifetime(t, issued_s, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC, reason);
+    if (t != nullptr)
+        t->signer = signer;
     if (t != NULL && pod[0] != '\0')
         t->pod = json_sprintf("%.63s/%.253s", json_read_text(kubernetes, "namespace"), pod);
     jwt_fini(&jwt);

@@ -95,10 +95,13 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
  * reference for the caller.
  *
  * The token is not kept, so this returns NULL whenever only the token could decide. The client must then log in
- * again. That happens if the issuer is gone, if a new template needs a claim that was not kept, or if a new entry
- * before the issuer might fit the token. With <checks_only_at_login>, a user can move between entries that differ
- * only in the name that they require. */
+ * again. That happens if the issuer or the token's key is gone, if a new template needs a claim that was not kept, or
+ * if a new entry before the issuer might fit the token. With <checks_only_at_login>, a user can move between entries
+ * that differ only in the name that they require. */
 const struct user *tokens_renew(const struct auth *auth, const struct user *user);
+
+/* Whether <user>, which may be NULL, has a token whose key was removed before the token expired. */
+bool tokens_has_lost_key(const struct user *user);
 
 /* Lets a user of AUTH_JWT share the limits of its end user, until it is freed. Call it before the connection takes the
  * user. <replaced> is the connection's user so far, or NULL: the same end user may always go on. A connection that

@@ -3,9 +3,11 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/net/http/get.h"
+#include "node/broker/login/login.h"
 #include "node/config/auth.h"
 #include "node/config/token_keys.h"
 #include "node/config/tokens.h"
+#include "node/runtime/loop/worker.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,6 +37,27 @@ struct key_source {
     char token[JWT_BYTES_MAX];
 };
 
+/* The client gets no error, because libraries stop reconnecting after authorization errors. */
+static void close_users_without_key(void *, struct shard *shard)
+{
+    for (struct peer *p = shard->peers; p != nullptr; p = p->next) {
+        const struct login *login = login_of(p);
+
+        if (login == nullptr || p->is_closing || !tokens_has_lost_key(login->user))
+            continue;
+        log_ratelimited(LOG_INFO, "client.key_removed", "cid=%llu ip=%s account=\"%s\" user=\"%s\"",
+                        (unsigned long long)p->cid, p->ip, login->user->account, login->user->name);
+        peer_close(p, STATUS_ACCOUNT_CHANGED);
+    }
+}
+
+static void apply_lost_keys(const struct key_source *source)
+{
+    if (source->keys->may_have_lost_keys)
+        worker_call_all(&source->sources->home->shard, close_users_without_key, nullptr);
+    source->keys->may_have_lost_keys = false;
+}
+
 static void note_result(struct key_source *source, const char *error)
 {
     const struct token_keys *keys = source->keys;
@@ -58,10 +81,11 @@ static void note_result(struct key_source *source, const char *error)
 static void on_fetched(void *arg, struct bytes body, const char *error)
 {
     struct key_source *source = arg;
-    struct jwt_keys *fresh = error == NULL ? jwt_keys_parse(JWT_KEYS_JWKS, body, &error) : NULL;
 
-    if (fresh != NULL)
-        jwt_keys_replace(&source->keys->current, fresh);
+    if (error == nullptr)
+        token_keys_replace(source->keys, jwt_keys_parse(JWT_KEYS_JWKS, body, &error),
+                           clock_wall_ns());
+    apply_lost_keys(source);
     note_result(source, error);
     source->get = NULL;
     source->keys->has_fetch_failed = error != NULL;
@@ -146,7 +170,7 @@ static void keep_keys_of_issuers(const struct auth *auth, const struct auth *bef
                 (tokens_is_same_issuer(now, old) ||
                  (text_equal(old->keys->url, now->keys->url) &&
                   text_equal(old->keys->ca_file, now->keys->ca_file))))
-                jwt_keys_replace(&now->keys->current, jwt_keys_take(&old->keys->current));
+                token_keys_replace(now->keys, jwt_keys_take(&old->keys->current), clock_wall_ns());
         }
     }
 }
@@ -155,11 +179,12 @@ static void on_files_changed(void *arg)
 {
     struct key_sources *sources = arg;
 
-    key_sources_load(sources, sources->loop, sources->auth);
+    key_sources_load(sources, sources->home, sources->auth);
 }
 
-void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const struct auth *auth)
+void key_sources_load(struct key_sources *sources, struct worker *home, const struct auth *auth)
 {
+    struct ev_loop *loop = home->loop;
     struct token_keys *first = auth == NULL ? NULL : auth->token_keys;
     struct key_source *before = sources->first;
 
@@ -169,6 +194,7 @@ void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const s
         end_waiting(old->keys);
     if (auth != NULL && sources->auth != NULL)
         keep_keys_of_issuers(auth, sources->auth);
+    sources->home = home;
     sources->loop = loop;
     sources->auth = auth;
     sources->first = NULL;
@@ -190,7 +216,9 @@ void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const s
         if (keys->url != NULL)
             start_fetching(source);
         else
-            note_result(source, token_keys_load(keys));
+            note_result(source, token_keys_load(keys, clock_wall_ns()));
+        if (before != nullptr) /* at the start, the workers do not run yet */
+            apply_lost_keys(source);
     }
     free_sources(before);
 }

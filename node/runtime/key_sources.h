@@ -1,7 +1,8 @@
 /* key_sources: keeps the keys of authorization.tokens current (node/config/token_keys.h).
  *
  * It reads a file again when the file changes. It fetches a URL at the start, after a reload, at intervals, and when no
- * key verifies a token. After a failure the last good keys stay. docs/guides/tokens.md has the times.
+ * key verifies a token. After a failure the last good keys stay. docs/guides/tokens.md has the times. If a key has been
+ * removed, it closes the connections whose tokens depend on that key.
  *
  * The keys verify the signatures of JWTs with which clients log in. An *issuer* is one entry of
  * authorization.tokens. A *source* is the file or the jwks_url that its keys come from.
@@ -14,10 +15,12 @@
 #include "lib/process/file_watch.h"
 
 struct auth;
+struct worker;
 
 /* Begin with a zeroed one. */
 struct key_sources {
-    struct ev_loop *loop;
+    struct worker *home;
+    struct ev_loop *loop; /* of <home> */
     const struct auth *auth;
     struct key_source *first;
     struct resolver *resolver; /* NULL until there is a URL */
@@ -28,7 +31,7 @@ struct key_sources {
 
 /* Call it at the start, and at a reload before the shards use <auth>. The previous configuration must still exist: its
  * fetched keys are taken over. <auth> may be NULL. */
-void key_sources_load(struct key_sources *sources, struct ev_loop *loop, const struct auth *auth);
+void key_sources_load(struct key_sources *sources, struct worker *home, const struct auth *auth);
 
 void key_sources_stop(struct key_sources *sources);
 

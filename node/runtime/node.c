@@ -263,7 +263,7 @@ bool node_start(struct node *node)
     if (!process_files_check(&node->options->process.files) || !monitoring_open(node) ||
         !node_load_tls(node))
         return false;
-    key_sources_load(&node->key_sources, node->workers[0].loop, node->options->auth);
+    key_sources_load(&node->key_sources, &node->workers[0], node->options->auth);
     system_account_open(&node->workers[SHARD_HOME].shard,
                         &(struct system_callbacks){.node = node,
                                                    .monitor = &node->monitor.callbacks,

@@ -159,7 +159,7 @@ bool reload_node(struct node *node)
     ports_file_write(node);
     client_ports_name_urls(node);
     node_load_tls(node);
-    key_sources_load(&node->key_sources, node->workers[0].loop, options->auth);
+    key_sources_load(&node->key_sources, &node->workers[0], options->auth);
     node->cluster_io.cluster.is_reloading = before != NULL;
     stop_the_world(node, NULL, NULL); /* closes the lanes, if is_reloading is set */
     node_make_accounts(node);

@@ -22,6 +22,7 @@ const {
     startServer,
     until,
 } = require("../../support/harness");
+const { logIn: stayConnected } = require("../../support/js/callout.js");
 
 const ACCEPTED = "PONG";
 const REFUSED = "-ERR 'Authorization Violation'";
@@ -66,10 +67,10 @@ function makeKey(alg, kid = crypto.randomUUID()) {
 }
 
 const jwksOf = (...keys) => JSON.stringify({ keys: keys.map((key) => key.jwk) });
-const sign = (key, iss = "shop") =>
+const sign = (key, iss = "shop", expiry = "1h") =>
     new jose.SignJWT({ iss, aud: "natter", sub: "ali" })
         .setProtectedHeader({ alg: key.alg, kid: key.kid })
-        .setExpirationTime("1h")
+        .setExpirationTime(expiry)
         .sign(key.signer);
 
 function configure(name, ...entries) {
@@ -441,6 +442,86 @@ describe("sources of keys", { concurrency: true }, () => {
         assert.ok(web.times.length <= 1 + (Date.now() - began) / 2000, `${web.times.length} requests`);
         await node.logs(/unknown key id/);
         await node.stop();
+    });
+});
+
+describe("the removal of a key", { concurrency: true }, () => {
+    async function connect(node, token) {
+        const socket = await stayConnected(node.port, { auth_token: await token });
+        assert.ok(socket.isIn);
+        return socket;
+    }
+
+    async function isOpen(socket) {
+        const pongs = () => socket.text.split("PONG").length;
+        const before = pongs();
+        socket.write("PING\r\n");
+        await until(() => socket.isClosed || pongs() > before);
+        return !socket.isClosed;
+    }
+
+    async function reload(node) {
+        const offset = node.log.length;
+        node.signal("SIGHUP");
+        await node.logs("reload.done", offset);
+    }
+
+    for (const [option, alg, textOf] of [
+        ["secret_file", "HS256", (...keys) => keys.map((key) => key.shared).join("")],
+        ["key_file", "RS256", (...keys) => keys.map((key) => key.shared).join("")],
+        ["jwks_file", "EdDSA", jwksOf],
+    ]) {
+        it(`from a ${option} closes its users without an error, and no others`, async () => {
+            const [leaked, good] = [makeKey(alg, "same"), makeKey(alg, "same")];
+            const node = await nodeWithKeys(option, { [option]: write(option, textOf(leaked, good)) });
+            const thieves = await Promise.all([1, 2, 3, 4].map(() => connect(node, sign(leaked))));
+            const ann = await connect(node, sign(good));
+            write(option, textOf(good));
+            await until(() => thieves.every((thief) => thief.isClosed));
+            assert.doesNotMatch(thieves[0].text, /-ERR/);
+            assert.ok(await isOpen(ann));
+            await node.logs(/client\.key_removed .*user="ali"/);
+        });
+    }
+
+    it("by a reload, or from a URL, closes its users, but a move to another source does not", async () => {
+        const [first, second, good] = [makeKey("ES256"), makeKey("ES256"), makeKey("ES256")];
+        let published = jwksOf(second, good);
+        const web = await serve((request, response) => response.end(published));
+        const node = await nodeWithKeys("moves", {
+            key_file: write("all", first.shared + second.shared + good.shared),
+        });
+        const users = await Promise.all([first, second, good].map((key) => connect(node, sign(key))));
+        configure("moves", { key_file: write("fewer", second.shared + good.shared) });
+        await reload(node);
+        await until(() => users[0].isClosed);
+        configure("moves", { jwks_url: web.url });
+        await reload(node);
+        await node.logs(/token_keys\.loaded from="http/);
+        assert.deepEqual([await isOpen(users[1]), await isOpen(users[2])], [true, true]);
+        published = jwksOf(good);
+        await reload(node);
+        await until(() => users[1].isClosed);
+        assert.ok(await isOpen(users[2]));
+    });
+
+    it("after its tokens have expired spares the connections that outlast them", async () => {
+        const [old, fresh] = [makeKey("HS256"), makeKey("HS256")];
+        const entry = { secret_file: write("outlast", old.shared + fresh.shared), backends: true };
+        const node = await nodeWithKeys("outlast", { ...entry, check_only_at_login: true });
+        let expiry;
+        const pod = await until(async () => {
+            expiry = Math.floor(Date.now() / 1000) + 2;
+            const socket = await stayConnected(node.port, { auth_token: await sign(old, "shop", expiry) });
+            return socket.isIn && socket;
+        });
+        const unexpired = await connect(node, sign(old));
+        await until(() => Date.now() > expiry * 1000);
+        write("outlast", fresh.shared);
+        await until(() => unexpired.isClosed);
+        configure("outlast", { ...entry, check_only_at_login: true, permissions: { subscribe: ["b"] } });
+        await reload(node);
+        assert.ok(await isOpen(pod));
     });
 });
 
