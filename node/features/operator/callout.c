@@ -379,7 +379,7 @@ static void admit_answer(struct callout *c, struct peer *p, const struct account
     if (user != NULL) {
         user->kind = AUTH_USERS;
         login_answer(login_view(p).shard, login_view(p).cid, STATUS_OK, user, NULL);
-    } else if (operator_login_issued(p, c->answer.token) != STATUS_OK) {
+    } else if (operator_login_issued(p, c->answer.token, c->shown) != STATUS_OK) {
         login_answer(login_view(p).shard, login_view(p).cid, STATUS_AUTH_UNAVAILABLE, NULL, NULL);
     }
     user_unref(user);

@@ -266,6 +266,19 @@ static void set_deadline(struct loaded_account *entry)
     timers_set(shard_view(home).timers, &entry->deadline.timer, shard_view(home).now_ns + wait_ns);
 }
 
+/* Has the connections checked that the auth callout in the old <claims> may have admitted to other accounts. */
+static void change_callout_targets(struct loaded_accounts *all, const struct account_claims *claims)
+{
+    const struct callout_rules *rules =
+        callout_rules_of(shard_view(all->home).options->auth, claims);
+    struct loaded_account *entry;
+
+    for (uint32_t at = 0; rules != nullptr && (entry = table_next(&all->by_key, &at)) != nullptr;) {
+        if (entry->claims != nullptr && callout_allows_account(rules, entry->key))
+            loaded_accounts_change(entry);
+    }
+}
+
 /* Gives the account other <claims>, or none. Returns NULL, or why it cannot have them. <is_withdrawn> means that a
  * reload has removed it from resolver_preload. Its clients are then closed as not authorized, instead of as expired. */
 static const char *set_claims(struct loaded_account *entry, struct account_claims *claims,
@@ -299,6 +312,8 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
     entry->is_removed &= claims == NULL;
     set_deadline(entry);
     account_links_note_claims(entry, before);
+    if (before != nullptr)
+        change_callout_targets(entry->all, before);
     account_claims_unref(before);
     loaded_accounts_unref(entry);
     return reason;

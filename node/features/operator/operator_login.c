@@ -18,7 +18,8 @@ struct operator_login {
     unsigned shard;
     enum token_source source;
     char *token;
-    char *signature; /* of the nonce; or NULL */
+    const struct user *sentinel; /* with TOKEN_OF_CALLOUT: see struct user_admission */
+    char *signature;             /* of the nonce; or NULL */
     char nonce[LOGIN_NONCE_SIZE];
     struct user_claims claims;
     char key[NKEY_TEXT_LEN + 1]; /* of its account */
@@ -34,6 +35,7 @@ static void free_login(struct task *task)
     user_claims_fini(&l->claims);
     secret_free(l->token);
     secret_free(l->signature);
+    user_unref(l->sentinel);
     free(l);
 }
 
@@ -83,6 +85,7 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
     const char *reason = NULL;
     struct user *user;
 
+    at.sentinel = l->sentinel;
     l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
     user = user_claims_admit(&l->claims, &at, &reason);
     if (user != NULL && !at.is_from_callout && callout != NULL &&
@@ -190,7 +193,8 @@ static void read_token(struct task *task)
     l->signature = NULL;
 }
 
-static enum status begin_login(struct peer *p, const char *token, enum token_source source);
+static enum status begin_login(struct peer *p, const char *token, enum token_source source,
+                               const struct user *sentinel);
 
 /* Continues on the peer's shard. An empty <key> means that the token is unreadable or badly signed. The login then
  * starts over with the sentinel, if there is one. */
@@ -206,7 +210,7 @@ static void on_token_read(struct task *task, struct shard *shard)
     if (p == NULL)
         return;
     if (l->key[0] == '\0' && sentinel != NULL &&
-        begin_login(p, sentinel, TOKEN_OF_SENTINEL) == STATUS_OK) {
+        begin_login(p, sentinel, TOKEN_OF_SENTINEL, nullptr) == STATUS_OK) {
         free_login(task);
         return;
     }
@@ -227,7 +231,8 @@ static void on_token_read(struct task *task, struct shard *shard)
         wait_for_account(l, shard);
 }
 
-static enum status begin_login(struct peer *p, const char *token, enum token_source source)
+static enum status begin_login(struct peer *p, const char *token, enum token_source source,
+                               const struct user *sentinel)
 {
     const char *signature = source == TOKEN_OF_CALLOUT ? NULL : login_view(p).connect->sig;
     struct operator_login *l = malloc(sizeof *l);
@@ -239,6 +244,7 @@ static enum status begin_login(struct peer *p, const char *token, enum token_sou
         .cid = login_view(p).cid,
         .shard = shard_view(login_view(p).shard).index,
         .source = source,
+        .sentinel = user_ref(sentinel),
         .failure = STATUS_NOT_AUTHORIZED,
         .token = bytes_dup(bytes_of_str(token)),
         .signature = signature == NULL ? NULL : bytes_dup(bytes_of_str(signature))};
@@ -263,16 +269,37 @@ enum status operator_login_begin(struct peer *p, const struct user *by_default, 
     if (!auth_is_external(auth))
         return callout_begin(p, callout_of(auth)->account, by_default);
     if (login.connect->jwt != NULL)
-        return begin_login(p, login.connect->jwt, TOKEN_OF_CONNECT);
+        return begin_login(p, login.connect->jwt, TOKEN_OF_CONNECT, nullptr);
     if (trust_of(auth)->default_sentinel != NULL)
-        return begin_login(p, trust_of(auth)->default_sentinel, TOKEN_OF_SENTINEL);
+        return begin_login(p, trust_of(auth)->default_sentinel, TOKEN_OF_SENTINEL, nullptr);
     *reason = "CONNECT has no jwt";
     return STATUS_NOT_AUTHORIZED;
 }
 
-enum status operator_login_issued(struct peer *p, const char *token)
+enum status operator_login_issued(struct peer *p, const char *token, const struct user *sentinel)
 {
-    return begin_login(p, token, TOKEN_OF_CALLOUT);
+    return begin_login(p, token, TOKEN_OF_CALLOUT, sentinel);
+}
+
+/* A user from a callout depends on the service's account, too: its sentinel must still be valid, and the service must
+ * still be allowed to place users in the user's account. True for all other users. */
+static bool is_callout_valid(struct shard *shard, const struct user *user)
+{
+    const struct auth *auth = shard_view(shard).options->auth;
+    const struct user *sentinel = user_claims_sentinel_of(user);
+    const struct account_claims *service;
+    const struct user *current;
+    enum status st;
+
+    if (sentinel == nullptr)
+        return true;
+    service = current_claims_of(shard_find_account(shard, bytes_of_str(sentinel->account)));
+    if (service == nullptr ||
+        !callout_allows_account(callout_rules_of(auth, service), user->account))
+        return false;
+    st = user_claims_judge(sentinel, auth, service, shard_view(shard).wall_ns, &current);
+    user_unref(current);
+    return st == STATUS_OK;
 }
 
 enum status operator_login_renew(struct shard *shard, const struct user *user,
@@ -284,6 +311,8 @@ enum status operator_login_renew(struct shard *shard, const struct user *user,
     const struct account_claims *claims = entry == NULL ? NULL : entry->current;
 
     *current = NULL;
+    if (claims != nullptr && !is_callout_valid(shard, user))
+        return STATUS_ACCOUNT_CHANGED; /* without an error, since default_sentinel may have a successor */
     if (claims != NULL)
         return user_claims_judge(user, auth, claims, shard_view(shard).wall_ns, current);
     if (auth_is_external(auth))

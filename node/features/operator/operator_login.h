@@ -26,8 +26,9 @@ struct user_admission operator_login_admission(struct peer *p, const struct acco
                                                bool is_from_callout);
 
 /* Begins a login with a <token> from a callout service: it needs no signature of the nonce, and causes no
- * further callout. The caller has checked "sub" and the account that the token names. Copies the token. The peer may
- * be waiting already; if this fails, it still waits for the caller's task. STATUS_AUTH_UNAVAILABLE: out of memory. */
-enum status operator_login_issued(struct peer *p, const char *token);
+ * further callout. The caller has checked "sub" and the account that the token names. Copies the token, and takes a
+ * reference to the peer's <sentinel>. The peer may be waiting already; if this fails, it still waits for the caller's
+ * task. STATUS_AUTH_UNAVAILABLE: out of memory. */
+enum status operator_login_issued(struct peer *p, const char *token, const struct user *sentinel);
 
 #endif

@@ -19,6 +19,7 @@ const {
 } = require("../../support/harness");
 const { admit, logIn, startService } = require("../../support/js/callout.js");
 const { Key, Operator, scope } = require("../../support/js/operator.js");
+const { operatorServer } = require("../../support/js/resolvers.js");
 
 const issuer = new Key("A");
 const configuration = (more = "") => `accounts { AUTH { users: [ { user: auth, password: s3cr3t } ] }, APP {} }
@@ -244,6 +245,52 @@ describe("in operator mode", () => {
         await direct.closes();
     });
 });
+
+it(
+    "in operator mode, closes the users of a revoked sentinel and of an account that is no longer allowed",
+    { skip: isReference },
+    async (t) => {
+        const [operator, serviceKey] = [await Operator.create(), new Key("U")];
+        const accounts = { app: await operator.account("app"), shop: await operator.account("shop") };
+        const allowing = (...allowed) => ({
+            authorization: { auth_users: [serviceKey.public], allowed_accounts: allowed },
+        });
+        const auth = await operator.account("auth", allowing("*"));
+        const leakedKey = new Key("U");
+        const leaked = await auth.user("leaked", { bearer_token: true }, { key: leakedKey });
+        const good = await auth.user("good", { bearer_token: true });
+        const { creds } = await auth.user("service", {}, { key: serviceKey });
+        const node = await operatorServer(t, operator, { preload: operator.accounts });
+        const service = await startService(
+            { servers: node.address, authenticator: credsAuthenticator(Buffer.from(creds)) },
+            auth.key,
+            (request) => admit(request, accounts[request.connect_opts.user].key),
+        );
+        t.after(() => service.close());
+        const users = [
+            await logIn(node.port, { jwt: leaked.jwt, user: "app" }),
+            await logIn(node.port, { jwt: good.jwt, user: "shop" }),
+            await logIn(node.port, { jwt: good.jwt, user: "app" }),
+        ];
+        const direct = await logIn(node.port, (await accounts.shop.user("direct")).login);
+        const answers = (socket, id) => {
+            socket.write(`SUB ${id} ${id}\r\nPUB ${id} 0\r\n\r\n`);
+            return socket.hears(new RegExp(`MSG ${id}`));
+        };
+
+        for (const [i, change] of [
+            { revocations: { [leakedKey.public]: Math.floor(Date.now() / 1000) + 3600 } },
+            allowing(accounts.app.public),
+            { authorization: {} },
+        ].entries()) {
+            for (const user of users.slice(i)) await answers(user, `round${i}`);
+            assert.equal((await node.admin.push(await auth.update(change))).data.code, 200);
+            await users[i].closes();
+            assert.doesNotMatch(users[i].text, /-ERR/);
+        }
+        await answers(direct, "last");
+    },
+);
 
 it("in operator mode, encrypts requests to the xkey of the account, and reads encrypted answers", async (t) => {
     const [operator, serviceKey, xkey] = [await Operator.create(), new Key("U"), createCurve()];

@@ -66,8 +66,7 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
         return "the user token has an issuer_account, which needs an operator";
     if (claims == NULL && !auth_has_account(auth, user->audience))
         return "the user token names no known account in aud";
-    if (claims != NULL && strcmp(account, rules->account) != 0 &&
-        !callout_lists(rules->accounts, account) && !callout_lists(rules->accounts, "*"))
+    if (claims != NULL && !callout_allows_account(rules, account))
         return "the account of the user token is not in allowed_accounts";
     return nats_jwt_check_time(&a->response, (int64_t)(wall_ns / CLOCK_NS_PER_SEC));
 }

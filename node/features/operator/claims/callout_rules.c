@@ -18,6 +18,13 @@ bool callout_lists(const json_t *list, const char *text)
     return false;
 }
 
+bool callout_allows_account(const struct callout_rules *rules, const char *account)
+{
+    return rules != nullptr &&
+           (strcmp(account, rules->account) == 0 || callout_lists(rules->accounts, account) ||
+            callout_lists(rules->accounts, "*"));
+}
+
 bool callout_decides(const struct auth *auth, const struct user *user, const char *name,
                      enum connection_type type)
 {

@@ -22,6 +22,9 @@ struct callout_rules {
 /* Whether one of these two lists has <text>. NULL is in no list. */
 bool callout_lists(const json_t *list, const char *text);
 
+/* In operator mode: whether the service may place users in <account>. <rules> may be NULL. */
+bool callout_allows_account(const struct callout_rules *rules, const char *account);
+
 /* Whether <user> is among the auth_users. */
 static inline bool callout_is_service(const struct callout_rules *rules, const struct user *user)
 {

@@ -25,6 +25,7 @@ struct claimed_user {
     const struct user *origin;
     const struct user *settings; /* keeps the configuration that <user.slow_rules> point into */
     const struct user *defaults; /* that of its account, if it <uses_defaults> */
+    const struct user *sentinel; /* see struct user_admission */
     json_t *digest; /* of its signing key's scope; in <defaults>, of the default_permissions */
     int64_t issued_s;
     bool uses_defaults;
@@ -108,6 +109,7 @@ static void free_user(struct user_owner *owner)
     json_decref(u->digest);
     user_unref(u->defaults);
     user_unref(u->settings);
+    user_unref(u->sentinel);
     user_unref(u->origin);
     free(u);
 }
@@ -297,6 +299,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         return NULL;
     }
     u->digest = json_array_get(scope, 1);
+    u->sentinel = user_ref(at->sentinel);
     u->is_bearer = rights.is_bearer;
     u->uses_defaults = at->account != NULL && !rights.has_permissions;
     u->user.connection_types = rights.connection_types;
@@ -339,6 +342,7 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         .user = before->user,
         .labels = before->labels,
         .origin = user_ref(before->origin != NULL ? before->origin : &before->user),
+        .sentinel = user_ref(before->sentinel),
         .digest = before->digest,
         .issued_s = before->issued_s,
         .uses_defaults = before->uses_defaults,
@@ -348,6 +352,11 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         return &u->user;
     user_unref(&u->user);
     return NULL;
+}
+
+const struct user *user_claims_sentinel_of(const struct user *user)
+{
+    return ((const struct claimed_user *)user->owner)->sentinel;
 }
 
 enum status user_claims_judge(const struct user *user, const struct auth *auth,

@@ -44,6 +44,8 @@ struct user_admission {
      * <login_name>, which may be NULL. */
     bool is_from_callout;
     const char *login_name;
+    /* In operator mode, the user with which the peer has reached that callout. The new user takes a reference. */
+    const struct user *sentinel;
 };
 
 /* Makes all other checks of a login, except for the account's limit of connections: the times of both tokens, pinned
@@ -64,6 +66,9 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
 enum status user_claims_judge(const struct user *user, const struct auth *auth,
                               const struct account_claims *account, uint64_t wall_ns,
                               const struct user **current);
+
+/* Returns the <sentinel> of the admission of <user>, or NULL. It lives as long as the user. */
+const struct user *user_claims_sentinel_of(const struct user *user);
 
 /* Whether <key> is the key of <account>, or one of its signing keys. For activations and answers of a callout. */
 bool user_claims_is_signer(const struct account_claims *account, const char *key);
