@@ -51,14 +51,29 @@ static bool is_hub(struct peer *p)
     return p->type == PEER_LEAF && leaf_of(p)->dial != NULL;
 }
 
-static void close_unpinned_peers(struct worker *worker, const struct options *before,
-                                 const struct options *now)
+/* True if the reload demands TLS or a certificate that this leaf node has not been asked for. */
+static bool predates_leaf_tls(struct peer *p, const struct options *before,
+                              const struct options *now)
+{
+    const struct tls_settings *tls = &now->leafnode_tls;
+    bool is_verify_new = tls->verify && !before->leafnode_tls.verify;
+
+    if (p->type != PEER_LEAF)
+        return false;
+    if (leaf_of(p)->by_websocket)
+        return is_verify_new && !client_protocol_websocket_verifies_like(before, tls);
+    return is_verify_new || (tls_is_configured(tls) && !tls_is_configured(&before->leafnode_tls));
+}
+
+static void close_untrusted_peers(struct worker *worker, const struct options *before,
+                                  const struct options *now)
 {
     for (struct connection *conn = worker->connections; conn != NULL; conn = conn->next) {
         struct peer *p = conn->peer; /* NULL: the session has ended */
 
         if (p != NULL && !is_hub(p) &&
-            !is_still_pinned(conn, tls_settings_of(p, before), tls_settings_of(p, now)))
+            (!is_still_pinned(conn, tls_settings_of(p, before), tls_settings_of(p, now)) ||
+             predates_leaf_tls(p, before, now)))
             peer_close(p, STATUS_TLS_HANDSHAKE);
     }
 }
@@ -84,7 +99,7 @@ static void apply_options_to_shard(void *context, struct shard *shard)
     uint32_t excess = applied->excess;
 
     turn_set_options(shard, applied->options);
-    close_unpinned_peers(worker_of(shard), before, applied->options);
+    close_untrusted_peers(worker_of(shard), before, applied->options);
     excess = close_excess(worker_of(shard), false, excess);
     applied->excess = close_excess(worker_of(shard), true, excess);
     worker_free_closing(worker_of(shard));
