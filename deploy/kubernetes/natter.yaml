@@ -138,12 +138,12 @@ spec:
       app.kubernetes.io/instance: natter
       app.kubernetes.io/component: lookupd
 ---
-# Users and accounts. It exists even without any, so that the first ones need no new pods.
+# Users and accounts.
 apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-8a66d45b45
+  name: natter-access-f61c6265b2
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -159,7 +159,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-8a66d45b45
+  name: natter-node-f61c6265b2
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -192,7 +192,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-033960bec3
+  name: natter-lookupd-30d954a8ce
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -213,6 +213,7 @@ data:
     drain_timeout: "5s"
     http: {
       allowed_hosts: ["natter-api.natter", "natter-lookupd.natter", "natter-api.natter.svc.cluster.local"]
+      host: "0.0.0.0"
       no_tls: true
       port: 4161
       public_reads: true
@@ -350,7 +351,7 @@ spec:
         app.kubernetes.io/component: lookupd
       annotations:
         natter/chart: natter
-        natter/restart-options: "39448b4d1fd71f87"
+        natter/restart-options: "d2c59d00f239e1dc"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -384,7 +385,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-033960bec3}
+          configMap: {name: natter-lookupd-30d954a8ce}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -486,7 +487,7 @@ spec:
         natter/service-accounts: disabled
       annotations:
         natter/chart: natter
-        natter/restart-options: "97788ee9a2fa02dd"
+        natter/restart-options: "a04de1bec4265a71"
     spec:
       # After drain_timeout, the node may need nine seconds to send what is pending.
       terminationGracePeriodSeconds: 45
@@ -521,13 +522,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-8a66d45b45}
+          configMap: {name: natter-node-f61c6265b2}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-8a66d45b45}
+          secret: {secretName: natter-access-f61c6265b2}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]

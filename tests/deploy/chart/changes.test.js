@@ -251,6 +251,48 @@ describe("old pods", () => {
 });
 
 describe("an upgrade", () => {
+    it("replaces the pods that would refuse to reload, because a port loses its login or TLS", async () => {
+        const users = { config: { authorization: { users: [{ user: "ann", password: "a" }] } } };
+        const clients = { enabled: true, secretName: "clients" };
+        const replaced = async (before, after) => {
+            const old = servers(await install(plain, before));
+            return servers(await accepted(plain, before, after))
+                .filter((pod, i) => !isDeepStrictEqual(pod, old[i]))
+                .map(({ name }) => name);
+        };
+        const all = ["shop-natter-lookupd", "shop-natter"];
+        assert.deepEqual(await replaced(users, { config: { authorization: null } }), all);
+        assert.deepEqual(await replaced(users, { config: { no_auth_user: "ann" } }), ["shop-natter"]);
+        assert.deepEqual(
+            await replaced(
+                { ...users, tls: { clients: { ...clients, verify: true } } },
+                { tls: { clients: { verify: false } } },
+            ),
+            all,
+        );
+        assert.deepEqual(
+            await replaced(users, { config: { authorization: { users: [{ user: "bob", password: "b" }] } } }),
+            [],
+        );
+    });
+
+    it("keeps ports reachable that the servers would now close or encrypt", async () => {
+        const text = async (values) =>
+            files(await install(plain, values))
+                .flat()
+                .flatMap((data) => Object.values(data ?? {}))
+                .join("\n");
+        const ports = { redis: { enabled: true }, mqtt: { enabled: true } };
+        const open = await text({ ...ports, config: { authorization: { users: [] }, accounts: { A: { users: [] } } } });
+        for (const block of ["redis", "mqtt", "http"])
+            assert.match(open, new RegExp(`^${block}: \\{\n(  .*\n)*  host: "0.0.0.0"`, "m"));
+        assert.doesNotMatch(open, /users: \[\]/);
+        const tls = { clients: { enabled: true, secretName: "clients" } };
+        const mixed = await text({ ...ports, tls, config: { redis: { tls: null } } });
+        assert.match(mixed, /^redis: \{\n(  .*\n)*  no_tls: true/m);
+        assert.match(mixed, /^mqtt: \{\n(  .*\n)*  tls: \{/m);
+    });
+
     it("switches TLS between servers on in two steps, and only after the first is complete", async () => {
         const old = await install(plain);
         await refused(

@@ -95,6 +95,9 @@ client_advertise: {{ . }}
 {{- end }}
 {{ include "natter.cluster" . }}
   port: 6222
+  {{- if or .Values.config.host .Values.config.net }}
+  host: 0.0.0.0
+  {{- end }}
   advertise: << $POD_IP >>
   # Nodes find each other even without lookup daemons.
   routes: ["nats-route://{{ include "natter.name" . }}-nodes:6222"]
@@ -117,7 +120,7 @@ leafnodes:
     {{- end }}
   {{- end }}
   {{- end }}
-  authorization: {{ toJson .authorization }}
+  authorization: {{ empty .authorization.users | ternary (omit .authorization "users") .authorization | toJson }}
   remotes: {{ include "natter.remotes" $ }}
 {{- end }}
 {{- end }}
@@ -136,11 +139,13 @@ websocket:
 {{- end }}
 {{- if .Values.redis.enabled }}
 redis:
+  host: 0.0.0.0
   port: 6379
   {{- include "natter.clientTls" . | replace "\n" "\n  " }}
 {{- end }}
 {{- if .Values.mqtt.enabled }}
 mqtt:
+  host: 0.0.0.0
   port: 1883
   {{- include "natter.clientTls" . | replace "\n" "\n  " }}
 {{- end }}
@@ -169,6 +174,7 @@ port: 4160
 client_advertise: {{ include "natter.advertisedHost" . }}:4222
 {{- end }}
 http:
+  host: 0.0.0.0
   port: 4161
   no_tls: true
   users: [{user: operator, password: << $OPERATOR_PASSWORD >>, role: operator}]
@@ -215,6 +221,14 @@ websocket:
 {{- $wanted := $options.cluster.routes -}}
 {{- $_ := set $options.cluster "routes" (concat (kindIs "slice" $wanted | ternary $wanted (list $wanted)) . | uniq) -}}
 {{- end -}}
+{{- /* tls.clients gives these ports their own block. Other certificates apply to them only with no_tls: false. */ -}}
+{{- range $block := pick $options "redis" "mqtt" -}}
+{{- if $block.no_tls -}}
+{{- $_ := unset $block "tls" -}}
+{{- else if and $block.port (not $block.tls) (not (hasKey $block "no_tls")) (or $options.tls $options.include) -}}
+{{- $_ := set $block "no_tls" true -}}
+{{- end -}}
+{{- end -}}
 {{- toYaml $options -}}
 {{- end }}
 
@@ -224,6 +238,25 @@ websocket:
 {{- $text := lookup "v1" "Secret" (include "natter.namespace" .) .Values.operatorSecret | dig "data" "operator.conf" "" | b64dec -}}
 {{- $text = regexReplaceAll `(?m)(^|\s)(#|//).*` $text "" -}}
 {{- regexReplaceAll `(?i)"?(resolver_preload|resolver_pinned_accounts|default_sentinel)"?[\s:=]*(\{[^}]*\}|\[[^\]]*\]|\S+)` $text "" | nospace -}}
+{{- end }}
+
+{{/* What protects the ports of a component, as JSON. A server refuses a reload that takes any of it away. Takes
+     (dict "root" $ "component" "node"), or "lookupd". */}}
+{{- define "natter.protection" -}}
+{{- $key := printf "natter.protection.%s" .component -}}
+{{- if not (hasKey .root $key) -}}
+{{- $options := include "natter.options" . | fromYaml -}}
+{{- $all := dict -}}
+{{- range $name, $block := merge (dict "nats" $options) (pick $options "cluster" "http" "leafnodes" "mqtt" "redis" "websocket") -}}
+{{- $tls := $block.tls | default dict -}}
+{{- $_ := set $all $name (list (empty $tls) (empty $tls.verify) (empty $tls.verify_and_map) (empty $block.no_tls) (empty $block.allow_non_tls) (empty $block.no_auth_user) (empty $block.public_reads) (empty $block.users) (empty $block.authorization)) -}}
+{{- end -}}
+{{- if eq .component "node" -}}
+{{- $_ := set $all "clients" (include "natter.openToClients" .root | empty) -}}
+{{- end -}}
+{{- $_ := set .root $key (toJson $all) -}}
+{{- end -}}
+{{- get .root $key -}}
 {{- end }}
 
 {{/* A hash of the options that running pods cannot reload: if one of them changes, Kubernetes replaces the pods.
@@ -243,5 +276,5 @@ websocket:
 {{- end -}}
 {{- $access := eq .component "node" | ternary (pick .root.Values.config "authorization" "accounts") dict -}}
 {{- $variables := regexFindAll "<< *[$][A-Za-z0-9_]+" (toRawJson (list $options $access)) -1 | uniq | sortAlpha -}}
-{{- toJson (list $needed $variables) | sha256sum | trunc 16 -}}
+{{- toJson (list $needed $variables (include "natter.protection" .)) | sha256sum | trunc 16 -}}
 {{- end }}

@@ -52,7 +52,7 @@
   port: 6379
   protocol: TCP
   servicePort: 6379
-  tls: [redis.tls]
+  tls: [redis.tls, tls]
   tlsValue: tls.clients
   logins: [clients]
 - name: mqtt
@@ -60,7 +60,7 @@
   port: 1883
   protocol: TCP
   servicePort: 1883
-  tls: [mqtt.tls]
+  tls: [mqtt.tls, tls]
   tlsValue: tls.clients
   logins: [mqtt]
 {{- end }}

@@ -1,6 +1,6 @@
 {{- define "natter.access" }}
 {{- if not .Values.accessSecret }}
-# Users and accounts. It exists even without any, so that the first ones need no new pods.
+# Users and accounts.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -13,7 +13,12 @@ type: Opaque
 stringData:
   access.conf: |
     # authorization and accounts of the nodes
-    {{- pick .Values.config "authorization" "accounts" | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
+    {{- $blocks := pick .Values.config "authorization" "accounts" | deepCopy }}
+    {{- /* To the nodes, an empty list admits nobody. In the values, it has always meant that there are no users. */}}
+    {{- range $block := append (kindIs "map" $blocks.accounts | ternary $blocks.accounts dict | values) $blocks.authorization }}
+    {{- if and (kindIs "map" $block) (empty $block.users) }}{{ $_ := unset $block "users" }}{{ end }}
+    {{- end }}
+    {{- $blocks | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- include "natter.objects" (list . "natter.access") }}
