@@ -534,7 +534,9 @@ it("refuses configurations in which it could not work", () => {
         /not work for backends or leaf nodes/,
     );
     const importing = (subjects) =>
-        checkText(`${REVOCABLE} cluster { name: east, port: 6222, permissions { import: [ ${subjects} ] } }`);
+        checkText(
+            `${REVOCABLE} cluster { name: east, listen: "127.0.0.1:6222", permissions { import: [ ${subjects} ] } }`,
+        );
     assert.match(importing('"news.>"'), /revocable needs \$SYS.REVOKE.\* in cluster.permissions.import/);
     assert.match(importing('"news.>", "$SYS.REVOKE.*"'), /is valid/);
     assert.match(check(admins, entry("account: A")), /must all be revocable/);
