@@ -120,7 +120,6 @@ static void place_user_port(struct reading *r, struct options *o, struct user_po
 {
     bool is_open = port_admits_anybody(port.protection);
     bool bypasses_certificate = is_open && needs_certificate(o, PORT_NATS) &&
-                                !auth_maps_certificates(o->auth, CONNECTION_STANDARD) &&
                                 port.default_user == default_user_of_port(o, PORT_NATS);
     bool has_open_clients = port_admits_anybody(client_protection(o, PORT_NATS));
     char name[64];

@@ -179,6 +179,7 @@ it("offers no public port without a login beside clients that need a certificate
 
     const step = /set leafnodes.tls.verify, or add users/;
     await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422 }`, 1, step);
+    await assertCheck(programs.node, `${verifying("verify_and_map")} leafnodes { port: 7422 }`, 1, step);
     await assertCheck(programs.node, `${verifying()} leafnodes { listen: "0.0.0.0:7422" }`, 1, step);
     await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, ${verifying()} }`, 0, null);
     await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, ${ROUTE_LOGIN} }`, 0, null);
