@@ -88,26 +88,28 @@ static bool update_budget(struct pressure *pressure)
     return true;
 }
 
-/* Even an idle shard needs a turn now and then, since its clients may hold the memory that others lack. It sleeps on
- * while the node has plenty, because no rule applies then. */
-static void wake_workers(struct pressure *pressure, bool has_new_budget)
+/* Gives each shard a turn. An idle one needs that too, since its clients may hold the memory that others lack. */
+static void wake_workers(struct pressure *pressure, const struct pressure_end *except)
 {
+    for (unsigned i = 0; i < pressure->shard_count; i++) {
+        struct worker *worker = worker_of_end(pressure->ends[i]);
+
+        if (pressure->ends[i] != except)
+            ev_async_send(worker->loop, &worker->woken);
+    }
+}
+
+/* Idle shards sleep on while the node has plenty of memory, because no rule applies then. */
+static void follow_limit(struct ev_loop *, ev_timer *timer, int)
+{
+    struct pressure *pressure = timer->data;
+    bool has_new_budget = update_budget(pressure);
     bool has_plenty =
         pressure_used_bytes(pressure) < atomic_load(&pressure->budget_bytes) / BACKLOG_PART;
 
-    if (has_new_budget || !has_plenty || !pressure->had_plenty) {
-        for (unsigned i = 1; i < pressure->shard_count; i++) {
-            struct worker *worker = worker_of_end(pressure->ends[i]);
-
-            ev_async_send(worker->loop, &worker->woken);
-        }
-    }
+    if (has_new_budget || !has_plenty || !pressure->had_plenty)
+        wake_workers(pressure, pressure->ends[SHARD_HOME]);
     pressure->had_plenty = has_plenty;
-}
-
-static void follow_limit(struct ev_loop *, ev_timer *timer, int)
-{
-    wake_workers(timer->data, update_budget(timer->data));
 }
 
 void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct ev_loop *loop)
@@ -116,7 +118,7 @@ void pressure_choose(struct pressure *pressure, int64_t max_memory_bytes, struct
     ev_timer_init(&pressure->follower, follow_limit, FOLLOW_SECONDS, FOLLOW_SECONDS);
     pressure->follower.data = pressure;
     pressure->max_memory_bytes = (uint64_t)max_memory_bytes;
-    wake_workers(pressure, update_budget(pressure));
+    follow_limit(loop, &pressure->follower, 0);
     ev_timer_start(loop, &pressure->follower);
 }
 
@@ -733,6 +735,7 @@ static void evict_excess(struct pressure_end *end, struct worker *worker)
         return;
     if (shard->now_ns < end->search_due_ns && victim_rank_min(end) >= end->searched_rank_min)
         return;
+    wake_workers(end->pressure, end);
     write_early(end, worker);
     if (excess_bytes(end) == 0)
         return;

@@ -89,7 +89,7 @@ struct pressure {
 
     /* Only for the first worker */
     uint64_t max_memory_bytes; /* 0: the default */
-    bool had_plenty;           /* at the last check: see wake_workers() */
+    bool had_plenty;           /* at the last check: see follow_limit() */
     ev_timer follower;
 };
 

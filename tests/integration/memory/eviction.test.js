@@ -87,6 +87,26 @@ it("keeps a feed from a route fast beside slow subscribers", (t) => feedOutrunsS
 
 it("keeps a feed fast beside slow browsers", (t) => feedOutrunsSlowSubscribers(t, { hasBrowsers: true }));
 
+it("closes the stalled backends that fill a node, and not the readers of a burst of large messages", async (t) => {
+    const limitMb = 16 + 48 * (process.env.NATTER_SHARDS ?? 1); // each shard renders its own copy
+    const node = await startMember(t, `max_memory: ${limitMb}mb, write_deadline: "10m"\n${USERS}`);
+    const stalled = await Promise.all(
+        times(50, async (i) => (await join(node, BACKEND, `SUB own.${i} 1\r\n`)).pause()),
+    );
+    t.after(() => stalled.forEach((socket) => socket.destroy()));
+    const publisher = await join(node);
+    while (!node.log.includes("memory.closed"))
+        await say(publisher, times(stalled.length, (i) => pub(`own.${i}`, 20_000)).join(""));
+    await pause(2000); // much longer than a reader pauses on a busy machine
+
+    const readers = await Promise.all(times(10, () => subscribe(node, 1, false)));
+    t.after(() => readers.forEach((reader) => reader.close()));
+    for (const reader of readers) reader.readAt(10 * MB);
+    assert.ok(await say(publisher, times(20, (i) => natsPublish("feed", payloadOf(i, MB))).join("")), node.log);
+    await until(() => readers.every((reader) => reader.received === 20 || reader.isClosed), "the burst ends", 120_000);
+    assert.equal(readers.filter((reader) => reader.isClosed).length, 0, node.log);
+});
+
 // --- an end user with many connections
 
 it("closes the 50 stalled connections of an end user, but no route and no backend with a larger backlog", async (t) => {
