@@ -22,8 +22,9 @@ uint32_t tcp_socket_automatic_unread_bytes(void);
  * most twice net.core.rmem_max, which is often 208 KiB, and the peer can only send about that much per round trip. */
 void tcp_socket_limit_unread(int fd, uint32_t bytes);
 
-/* Limits the data that the kernel cannot send yet. The rest waits in the program, which can still choose what goes first.
- * This costs no speed on long lines, since data that is on its way does not count. 0: the kernel decides again. */
+/* Limits the data that the kernel cannot send yet. The rest waits in the program, which can still choose what goes
+ * first. This costs no speed on long lines, since data that is on its way does not count. 0: the kernel decides
+ * again. */
 void tcp_socket_limit_unsent(int fd, uint32_t bytes);
 
 /* Breaks the connection if the peer acknowledges nothing for so long, while data waits for it. */

@@ -294,7 +294,7 @@ void metrics_write(struct request *request)
     if (facts->memory_limit_bytes != 0) {
         metrics_put_single(out, "natter_memory_limit_bytes", "gauge",
                            "Memory limit. Backpressure starts at 85%, and at 100% the node closes "
-                           "the largest connections.",
+                           "connections, stalled ones first.",
                            facts->memory_limit_bytes);
     }
     put_remotes(facts, out);

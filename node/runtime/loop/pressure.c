@@ -395,8 +395,8 @@ void pressure_end_trim(struct pressure_end *end)
 #define SOCKETS_SHARE 8 /* all peers of a type may have this part of the default budget */
 #define SOCKET_BYTES_MIN (16u << 10) /* for each peer */
 
-/* Returns how much the kernel may hold in each direction for a peer of this type, or 0 if these buffers do not count. It
- * is a power of two, so that it changes rarely. */
+/* Returns how much the kernel may hold in each direction for a peer of this type, or 0 if these buffers do not count.
+ * It is a power of two, so that it changes rarely. */
 static uint32_t socket_share(struct pressure *pressure, enum peer_type type)
 {
     uint64_t bytes;
@@ -543,8 +543,8 @@ static double byte_seconds(uint64_t bytes, uint64_t moved_ns, uint64_t now_ns)
     return (double)bytes * (double)(AGE_NS_MIN + age_ns) / CLOCK_NS_PER_SEC;
 }
 
-/* Returns the rank of a connection whose eviction releases <bytes>: its bytes times how long they have not moved. Shared
- * output counts in full here, because the receiver that takes it last keeps all of it in memory. */
+/* Returns the rank of a connection whose eviction releases <bytes>: its bytes times how long they have not moved.
+ * Shared output counts in full here, because the receiver that takes it last keeps all of it in memory. */
 static double rank_of(const struct connection *conn, uint64_t bytes)
 {
     const struct peer *p = conn->peer;

@@ -15,10 +15,10 @@
  * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
  * one batch makes (plan.h).
  *
- * Sockets: the kernel can keep 4 MiB for each peer that does not read, and 6 MiB or more for each that the node does not
- * read. Control groups of version 2 count this too, so 30 such peers would fill a container of 256 MiB. There, all peers
- * of one type together get an eighth of the default budget for each direction. Clients, routes and leaf connections have
- * their own eighths, so that thousands of clients do not slow down a link.
+ * Sockets: the kernel can keep 4 MiB for each peer that does not read, and 6 MiB or more for each that the node does
+ * not read. Control groups of version 2 count this too, so 30 such peers would fill a container of 256 MiB. There, all
+ * peers of one type together get an eighth of the default budget for each direction. Clients, routes and leaf
+ * connections have their own eighths, so that thousands of clients do not slow down a link.
  *
  * The default budget follows the control group's limit, or the machine's memory, when that changes.
  *

@@ -197,8 +197,8 @@ Test(tcp_socket, limits_what_the_kernel_keeps_for_a_slow_receiver, .init = conne
     cr_expect_gt(tcp_socket_unsent_bytes(sender), 2 * limited);
 }
 
-/* Passes 64 MiB through the sockets, so that the kernel would enlarge its buffers. Returns how much the receiver's kernel
- * takes when the program stops reading then. */
+/* Passes 64 MiB through the sockets, so that the kernel would enlarge its buffers. Returns how much the receiver's
+ * kernel takes when the program stops reading then. */
 static int unread_bytes_after_a_transfer(void)
 {
     static char block[1 << 20];
