@@ -112,7 +112,8 @@ static void log_refused_origin(const struct http_request *request)
 
     origin_of(request, &origin);
     log_ratelimited(LOG_INFO, "websocket.origin_refused",
-                    "origin=\"%.*s\" reason=\"see websocket.same_origin and allowed_origins\"",
+                    "origin=\"%.*s\" reason=\"if the page is yours, add its origin to "
+                    "websocket.allowed_origins; see also same_origin\"",
                     origin.len < ORIGIN_LOGGED_MAX ? (int)origin.len : ORIGIN_LOGGED_MAX,
                     origin.data);
 }
@@ -255,6 +256,8 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
                                                          : http_reason(status)};
         break;
     case HTTP_PARSE_WHOLE:
+        /* A leaf node is no web page, and its login knows nothing about origins. */
+        upgrade->policy.ignores_credentials |= is_leafnode_path(request.path);
         refusal = check_request(&request, &upgrade->policy);
         if (refusal.status == 0 && !upgrade->allows_mqtt && websocket_upgrade_is_mqtt(&request))
             refusal = (struct refusal){404, "it is an MQTT client, and mqtt.port is not set"};

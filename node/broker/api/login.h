@@ -14,6 +14,10 @@
 
 #define LOGIN_NONCE_SIZE 16
 
+/* The reason for refusing an anonymous login with <is_foreign>. */
+#define LOGIN_FOREIGN_PAGE                                                                         \
+    "a foreign web page needs a password or token, or its origin in websocket.allowed_origins"
+
 /* mbedTLS says "TLSv1.3" and "TLS1-3-AES-..." or "TLS-RSA-WITH-...". NATS tools expect "1.3" and "TLS_AES_...". */
 struct tls_names {
     const char *version;
@@ -31,6 +35,7 @@ struct login_view {
     const char *pem;        /* its verified certificate; or NULL */
     struct tls_names tls;   /* zeros without TLS */
     struct slow_task *task; /* of login_wait(); or NULL */
+    bool is_foreign;        /* a web page that gets nothing without a secret */
 };
 
 /* Returns zeros if <p> is NULL, or a kind of connection without users. */

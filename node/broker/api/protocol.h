@@ -141,6 +141,7 @@ struct session_view {
     bool is_logged_in;     /* client_login() has succeeded */
     bool is_turned_away;   /* client_login() will fail for a limit of connections */
     bool is_encrypted;
+    bool is_on_loopback;  /* with <is_http>: its socket is, whatever X-Forwarded-For says */
     bool has_certificate; /* that may name its user */
 };
 
@@ -224,8 +225,9 @@ void client_forget_certificate(struct client *client);
 struct login_request {
     struct bytes user;
     struct bytes password;
-    struct bytes token; /* this and the next only with <is_http> */
+    struct bytes token; /* this and the next two only with <is_http> */
     struct bytes jwt;
+    bool is_foreign;   /* origin_is_foreign(): the client cannot log in without a secret */
     bool may_be_token; /* the password may also be a token */
     /* It fails at a node that has no users; otherwise such a node ignores credentials. */
     bool needs_user;

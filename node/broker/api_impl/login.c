@@ -36,7 +36,8 @@ struct login_view login_view(struct peer *p)
         .pem = login->has_refusal || login->certificate == NULL ? NULL : login->certificate->pem,
         .tls = p->tls_version == NULL ? (struct tls_names){0}
                                       : peer_tls_names(p->tls_version, p->tls_suite),
-        .task = login->has_task ? login->task : NULL};
+        .task = login->has_task ? login->task : NULL,
+        .is_foreign = login->is_foreign};
 }
 
 /* --- accounts --------------------------------------------------------------------------------- */

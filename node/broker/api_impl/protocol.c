@@ -70,6 +70,7 @@ struct session_view session_view(const struct client *c)
                                  .is_logged_in = c->is_logged_in,
                                  .is_turned_away = c->login.is_turned_away,
                                  .is_encrypted = c->peer.tls_version != NULL,
+                                 .is_on_loopback = c->login.is_on_loopback,
                                  .has_certificate = c->login.certificate != NULL};
 }
 
@@ -289,10 +290,10 @@ static void begin_check(struct client *c, const struct login_request *request)
         st = STATUS_TOO_MANY_CONNECTIONS;
     else if (protocol_of(c)->is_http && login->is_overdue)
         st = STATUS_AUTH_TIMEOUT;
-    else if (!login_is_required(&c->peer))
-        st = request->needs_user ? login_refuse(&c->peer) : STATUS_OK;
     else if (protocol_of(c)->is_http)
         st = client_auth_take_request(c, request);
+    else if (!login_is_required(&c->peer))
+        st = request->needs_user ? login_refuse(&c->peer) : STATUS_OK;
     else if (request->user.data != NULL || request->password.data != NULL)
         st =
             client_auth_set_credentials(c, request->user, request->password, request->may_be_token);

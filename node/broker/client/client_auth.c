@@ -258,6 +258,13 @@ enum status client_auth_take_request(struct client *c, const struct login_reques
     const struct bytes texts[] = {login->token, login->jwt, login->user, login->password};
     char **fields[] = {&c->connect.auth_token, &c->connect.jwt, &c->connect.user, &c->connect.pass};
 
+    if (login->is_foreign) {
+        if (c->login.is_admitted)
+            login_leave_account(&c->peer, c->account);
+        if (c->login.is_admitted && !c->login.is_turned_away)
+            account_leave(c->account);
+        login_demand_secret(&c->peer);
+    }
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (texts[i].len > 0 && !set_text(fields[i], texts[i]))
             return STATUS_OUT_OF_MEMORY;

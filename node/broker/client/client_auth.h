@@ -40,8 +40,8 @@ void client_auth_options_changed(struct client *c);
 
 struct login_request;
 
-/* Stores the credentials of an HTTP request on the WebSocket port in the same way. The only error is
- * STATUS_OUT_OF_MEMORY. */
+/* Stores the credentials of an HTTP request on the WebSocket port in the same way. A foreign page
+ * loses the default user, and must log in. The only error is STATUS_OUT_OF_MEMORY. */
 enum status client_auth_take_request(struct client *c, const struct login_request *login);
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/broker/login/login.h"
 #include "lib/base/ip_network.h"
 #include "lib/base/minmax.h"
+#include "lib/base/text.h"
 #include "lib/jwt/jwt.h"
 #include "node/broker/account/stream_import.h"
 
@@ -118,6 +119,10 @@ bool login_find_default_user(struct peer *p, const struct user **user)
 {
     const struct auth *auth = auth_of(p);
 
+    if (login_of(p)->is_foreign) {
+        *user = nullptr;
+        return false;
+    }
     if (!login_is_required(p)) {
         *user = auth == NULL ? NULL : &auth->sole;
         return true;
@@ -126,6 +131,21 @@ bool login_find_default_user(struct peer *p, const struct user **user)
     if (authority_decides(auth, *user, NULL, login_of(p)->type))
         *user = NULL;
     return *user != NULL;
+}
+
+void login_demand_secret(struct peer *p)
+{
+    struct login *login = login_of(p);
+
+    login->is_foreign = true;
+    if (!login->is_admitted)
+        return;
+    login_rate_limit_end(p);
+    user_unref(login->user);
+    login->user = nullptr;
+    login->permissions = nullptr;
+    login->is_admitted = false;
+    login_expect_connect(p);
 }
 
 /* --- CONNECT ---------------------------------------------------------------------------------- */
@@ -352,6 +372,15 @@ static bool is_token(const char *given, const char *token)
     return given != NULL && token != NULL && strcmp(given, token) == 0;
 }
 
+/* Whether right <credentials> had a secret. An anonymous user, a name alone and a certificate have none. */
+static bool has_proved_secret(const struct auth *auth, const struct credentials *credentials,
+                              const struct user *user)
+{
+    return auth->kind == AUTH_TOKEN ||
+           (text_is_set(credentials->nkey) && text_is_set(user->nkey)) ||
+           (text_is_set(credentials->password) && text_is_set(user->password));
+}
+
 /* In operator mode, the authority alone decides. Otherwise the order is: users in the configuration, issuers of JWTs,
  * auth callout, and last the slow check of a password hash. */
 enum status login_check(struct peer *p)
@@ -382,6 +411,9 @@ enum status login_check(struct peer *p)
     login->has_credentials |=
         !credentials_are_empty(&credentials) ||
         (login->certificate != NULL && auth_maps_certificates(auth_of(p), login->type));
+    /* This counts as no failed login, or any web page could lock its visitor out. */
+    if (login->is_foreign && !(login_is_required(p) && login->has_other_secret))
+        return log_refusal(p, LOGIN_FOREIGN_PAGE);
     if (!login_is_required(p) && login_find_default_user(p, &result.user))
         return rules->accept(p, result.user);
     if (is_blocked(p))
@@ -392,8 +424,11 @@ enum status login_check(struct peer *p)
     asks_service =
         authority_decides(auth_of(p), result.user,
                           connect->nkey != NULL ? connect->nkey : connect->user, login->type);
-    if (verdict == CREDENTIALS_RIGHT && !asks_service)
-        return rules->accept(p, result.user);
+    if (verdict == CREDENTIALS_RIGHT && !asks_service) {
+        return login->is_foreign && !has_proved_secret(auth_of(p), &credentials, result.user)
+                   ? log_refusal(p, LOGIN_FOREIGN_PAGE)
+                   : rules->accept(p, result.user);
+    }
     if (verdict == CREDENTIALS_WRONG || is_token(result.given, credentials.token))
         issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
     if (issuer != NULL)

@@ -62,6 +62,8 @@ struct login {
     bool is_turned_away : 1;    /* see client_session_turn_away() */
     bool is_known_wrong : 1;    /* see login_count_wrong_password() */
     bool is_overdue : 1;        /* the busy node has read it too late; HTTP gets 503 */
+    bool is_on_loopback : 1;    /* at the WebSocket port; whatever X-Forwarded-For says */
+    bool is_foreign : 1;        /* see login_demand_secret() */
 };
 
 /* The part of a login that differs between the kinds of connection. */
@@ -135,6 +137,11 @@ bool login_is_required(struct peer *p);
 /* Finds the user that the peer has without credentials. False if there is none. *user is NULL only without a
  * configuration. */
 bool login_find_default_user(struct peer *p, const struct user **user);
+
+/* For a foreign web page (lib/net/http/origin.h) that has not logged in yet. Takes its default user away, and lets it
+ * log in only with a secret. A client certificate is none, because a browser shows it for any page. The caller first
+ * takes the peer out of that user's account. */
+void login_demand_secret(struct peer *p);
 
 /* --- CONNECT --- */
 

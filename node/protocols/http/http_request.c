@@ -140,6 +140,7 @@ static struct http_login_rules rules_of(const struct client *c)
     struct http_login_rules rules = session_view(c).options->websocket_login;
 
     rules.origins.is_encrypted = session_view(c).is_encrypted;
+    rules.origins.is_loopback = session_view(c).is_on_loopback;
     return rules;
 }
 
@@ -189,18 +190,22 @@ static void add_to_digest(crypto_generichash_state *state, struct bytes text)
 }
 
 /* The first request logs in. A proxy may send the requests of different end users over one connection. So if the
- * credentials or the forwarded address change, the token has expired, or the request is a WebSocket upgrade, a new
- * client takes over the connection, and reads this request again. */
+ * credentials, the kind of page or the forwarded address change, the token has expired, or the request is a WebSocket
+ * upgrade, a new client takes over the connection, and reads this request again. */
 static bool log_in(struct http_client *h, const struct http_request *request,
-                   const struct http_login *login)
+                   const struct http_login *login, bool is_foreign)
 {
     struct http_exchange *x = h->exchange;
-    struct login_request shown = {
-        .user = login->user, .password = login->password, .token = login->token, .jwt = login->jwt};
+    struct login_request shown = {.user = login->user,
+                                  .password = login->password,
+                                  .token = login->token,
+                                  .jwt = login->jwt,
+                                  .is_foreign = is_foreign};
     unsigned char digest[sizeof x->login];
     crypto_generichash_state state;
 
     crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    add_to_digest(&state, bytes_of_str(is_foreign ? "foreign" : ""));
     add_to_digest(&state, login->token);
     add_to_digest(&state, login->jwt);
     add_to_digest(&state, login->user);
@@ -229,10 +234,17 @@ static bool check_login(struct http_client *h, const struct http_request *reques
     struct http_login_rules rules = rules_of(h->client);
     struct http_login login;
     enum http_login_result result = http_login_read(&rules, request, &login);
-    bool is_done = result == HTTP_LOGIN_READ && log_in(h, request, &login);
+    bool is_foreign = origin_is_foreign(&rules.origins, request);
+    /* The login would refuse it too, but 401 would not say that the origin is to blame. A client that has
+     * logged in hands the request over first. */
+    bool lacks_secret = is_foreign && session_view(h->client).is_admitted &&
+                        !session_view(h->client).is_logged_in &&
+                        login.token.len + login.jwt.len + login.password.len == 0;
+    bool is_done =
+        result == HTTP_LOGIN_READ && !lacks_secret && log_in(h, request, &login, is_foreign);
 
     explicit_bzero(&login, sizeof login);
-    if (result == HTTP_LOGIN_FOREIGN)
+    if (result == HTTP_LOGIN_FOREIGN || lacks_secret)
         http_note_admission(h, HTTP_FOREIGN_ORIGIN);
     else if (is_done || session_view(h->client).is_turned_away)
         http_note_admission(h, is_done ? HTTP_ADMITTED : HTTP_AT_LIMIT);
@@ -240,6 +252,10 @@ static bool check_login(struct http_client *h, const struct http_request *reques
         http_refuse(h, 401, "invalid Authorization header");
     else if (result == HTTP_LOGIN_FOREIGN)
         http_refuse(h, 403, "this origin may only use Bearer; see websocket.allowed_origins");
+    else if (lacks_secret)
+        http_refuse(
+            h, 403,
+            "this origin or host name needs a token, or an entry in websocket.allowed_origins");
     else if (is_done)
         h->exchange->phase = HTTP_IN_BEGIN;
     return is_done;

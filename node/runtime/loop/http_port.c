@@ -1,5 +1,6 @@
 #include "node/runtime/loop/http_port.h"
 
+#include "lib/nats/server_info.h"
 #include "lib/net/http/login.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/account/address_limits.h"
@@ -48,19 +49,25 @@ static bool begin_websocket(struct connection *conn, struct bytes received,
     const struct options *options = conn->worker->shard.options;
     struct http_login_rules rules = options->websocket_login;
     struct http_login login = {0};
+    bool is_foreign = false;
     enum status st;
 
     rules.origins.is_encrypted = conn->peer->tls_version != NULL;
+    rules.origins.is_loopback = login_of(conn->peer)->is_on_loopback;
+    rules.origins.ignores_credentials = !login_is_required(conn->peer);
     rules.ignores_header = !client_protocol_serves_http(options) &&
                            (options->auth == NULL ||
                             (options->auth->issuers == NULL && !auth_is_external(options->auth)));
-    if (request != NULL)
+    if (request != NULL) {
         http_login_read(&rules, request, &login);
+        is_foreign = origin_is_foreign(&rules.origins, request);
+    }
     st = client_auth_take_request(client_of(conn->peer),
                                   &(struct login_request){.user = login.user,
                                                           .password = login.password,
                                                           .token = login.token,
-                                                          .jwt = login.jwt});
+                                                          .jwt = login.jwt,
+                                                          .is_foreign = is_foreign});
     explicit_bzero(&login, sizeof login);
     if (st != STATUS_OK || !websocket_stream_begin(&conn->stream, &rules.origins))
         return false;
@@ -126,6 +133,7 @@ ssize_t http_opening_read(struct http_opening *opening, struct connection *conn)
     if (opening->claimed_by != PORT_NATS)
         return STREAM_CLOSED;
     has_begun = !received->has_failed;
+    login_of(conn->peer)->is_on_loopback = server_info_is_loopback(conn->peer->ip);
     if (has_begun && result == HTTP_PARSE_WHOLE && login_of(conn->peer)->is_from_proxy)
         has_begun = take_forwarded_address(conn, &request);
     if (has_begun && client_protocols[client_of(conn->peer)->port_kind].is_http) {

@@ -7,7 +7,7 @@ const { startNode } = require("../../support/harness");
 const { openBrowser } = require("./browser");
 
 test("Chromium sends and receives compressed messages", async (t) => {
-    const server = await startNode("", "no_tls: true, compression: true");
+    const server = await startNode("", 'no_tls: true, compression: true, allowed_origins: "*"');
     t.after(() => server.stop());
     const browser = await openBrowser();
     t.after(() => browser.close());

@@ -142,8 +142,8 @@ describe("HTTP without a login", () => {
         await open(server, post("/publish/a", "x".repeat(1_200_000))).has("HTTP/1.1 413 ");
     });
 
-    it("lets any page send requests, but without cookies", async () => {
-        const response = await server.post("/publish/a", "", { Origin: "http://other.example" });
+    it("lets a local page send requests, but without cookies", async () => {
+        const response = await server.post("/publish/a", "", { Origin: "http://localhost:5173" });
         assert.deepEqual(
             [
                 response.status,
@@ -219,7 +219,8 @@ describe("HTTP with users", () => {
         assert.equal((await server.post("/publish/a", "", { Cookie, Origin: server.webUrl })).status, 204);
         assert.equal((await server.post("/publish/a", "", { Cookie, Origin: "http://evil.example" })).status, 403);
         assert.doesNotMatch(await answerTo(server.webUrl), /Permissions Violation/);
-        assert.match(await answerTo("http://evil.example"), /Permissions Violation/);
+        assert.match(await answerTo("http://localhost:5173"), /Permissions Violation/);
+        assert.match(await answerTo("http://evil.example"), /Authorization Violation/);
     });
 });
 

@@ -1,0 +1,116 @@
+"use strict";
+// What a site can do in Chromium at a node on its visitor's machine. All host names lead to 127.0.0.1, as after DNS
+// rebinding.
+
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const http = require("node:http");
+const { after, before, test } = require("node:test");
+const puppeteer = require("puppeteer-core");
+const { freePort, startNode } = require("../../support/harness");
+
+const USERS = `authorization { timeout: 45, users: [ { user: guest }, { user: ann, password: secret } ] }
+    no_auth_user: guest`;
+
+let browser, site;
+
+before(async () => {
+    site = http.createServer((_, response) => response.end("<!doctype html>")).listen(0, "127.0.0.1");
+    await once(site, "listening");
+    browser = await puppeteer.launch({
+        executablePath: process.env.NATTER_CHROMIUM,
+        args: [
+            "--no-sandbox",
+            "--no-proxy-server",
+            "--host-resolver-rules=MAP *.example 127.0.0.1,MAP localhost 127.0.0.1,MAP * ~NOTFOUND,EXCLUDE 127.0.0.1",
+        ],
+    });
+});
+
+after(async () => {
+    await browser.close();
+    site.close().closeAllConnections();
+});
+
+async function start(t, options, websocket = "") {
+    return startNode(
+        `${options}\nmqtt { listen: "127.0.0.1:${await freePort()}" }`,
+        `no_tls: true, http: true, mqtt: true\n${websocket}`,
+        { stopAfter: t },
+    );
+}
+
+// Runs in the page. Returns the names of the attempts that have succeeded.
+async function attempt(address, monitoring, login) {
+    const converse = (path, data, success) =>
+        new Promise((resolve) => {
+            const socket = Object.assign(new WebSocket(`ws://${address}${path}`), { binaryType: "arraybuffer" });
+            socket.onopen = () => socket.send(new TextEncoder().encode(data));
+            socket.onmessage = ({ data }) => new TextDecoder().decode(data).includes(success) && resolve(true);
+            socket.onclose = () => resolve(false);
+        });
+    const isOk = (url, options) =>
+        fetch(url, options).then(
+            ({ ok }) => ok,
+            () => false,
+        );
+    const results = {
+        websocket: await converse("/", `CONNECT ${JSON.stringify(login)}\r\nPING\r\n`, "PONG"),
+        mqtt: await converse("/mqtt", "\x10\x0c\0\x04MQTT\x04\x02\0\0\0\0", "\x20\x02\0\0"),
+        post: await isOk(`http://${address}/publish/a`, { method: "POST" }),
+        sse: await new Promise((resolve) => {
+            const source = new EventSource(`http://${address}/subscribe?subject=a`);
+            source.onopen = source.onerror = ({ type }) => resolve(type === "open");
+        }),
+        connz: await isOk(`http://${monitoring}/connz?subs=1`),
+        jsonp: await new Promise((resolve) => {
+            window.take = () => resolve(true);
+            const script = document.createElement("script");
+            script.onload = script.onerror = () => resolve(false);
+            script.src = `http://${monitoring}/connz?callback=take`;
+            document.head.append(script);
+        }),
+    };
+    await isOk(`http://${address}/publish/a`, { method: "POST", mode: "no-cors" }); // the page cannot see the result
+    return Object.keys(results).filter((name) => results[name]);
+}
+
+// Opens <url>, and tries to reach the node at <host>.
+async function reached(node, url, { host = "127.0.0.1", login = {} } = {}) {
+    const page = await browser.newPage();
+    await page.goto(url);
+    const names = await page.evaluate(attempt, `${host}:${node.websocketPort}`, `${host}:${node.httpPort}`, login);
+    await page.close();
+    return names;
+}
+
+const pageAt = (host) => `http://${host}:${site.address().port}/`;
+const MESSAGING = ["websocket", "mqtt", "post", "sse"];
+
+for (const [title, options] of [
+    ["without users", ""],
+    ["with no_auth_user", USERS],
+]) {
+    test(`a foreign site gets nothing from a node ${title}, unlike a local page`, async (t) => {
+        const node = await start(t, options);
+        const host = "other.example";
+        assert.deepEqual(await reached(node, pageAt(host)), []);
+        // After rebinding, the page has the origin of the node's port. These responses stand for it.
+        assert.deepEqual(await reached(node, `http://${host}:${node.websocketPort}/none`, { host }), []);
+        assert.deepEqual(await reached(node, `http://${host}:${node.httpPort}/none`, { host }), []);
+        assert.equal((await node.page("varz")).in_msgs, 0);
+        assert.deepEqual(await reached(node, pageAt("localhost")), MESSAGING);
+    });
+}
+
+test("a site gets in with a password", async (t) => {
+    const login = { user: "ann", pass: "secret" };
+    assert.deepEqual(await reached(await start(t, USERS), pageAt("other.example"), { login }), ["websocket"]);
+});
+
+test("a site gets in through allowed_origins", async (t) => {
+    for (const origin of [pageAt("app.example"), "*"]) {
+        const node = await start(t, "", `allowed_origins: ["${origin}"]`);
+        assert.deepEqual(await reached(node, pageAt("app.example")), MESSAGING);
+    }
+});
