@@ -297,7 +297,7 @@ test("the Turbo page applies stored and live actions", async (t) => {
     await tab.sees("Tea: 6 left");
 });
 
-test("the page of the tutorial, opened as a file, shows kept and live messages", async (t) => {
+test("the page of the tutorial, served from this machine, shows kept and live messages", async (t) => {
     const folder = newFolder(),
         port = await freePort();
     const tutorial = fs.readFileSync(`${__dirname}/../../../docs/guides/getting-started.md`, "utf8");
@@ -316,7 +316,12 @@ test("the page of the tutorial, opened as a file, shows kept and live messages",
 
     await publish("first");
     await publish("second");
-    const tab = await browser.open(`file://${folder}/news.html`);
+    const site = http.createServer((_, response) =>
+        response.setHeader("Content-Type", "text/html").end(fs.readFileSync(`${folder}/news.html`)),
+    );
+    await once(site.listen(0, "127.0.0.1"), "listening");
+    t.after(() => site.close().closeAllConnections());
+    const tab = await browser.open(`http://127.0.0.1:${site.address().port}/news.html`);
     tab.expectErrors(/net::ERR_|WebSocket connection to/); // the node stops before the tab closes
     await tab.sees("first\nsecond");
     await publish("<b>third</b>");
