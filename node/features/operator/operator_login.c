@@ -85,6 +85,11 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
     const char *reason = NULL;
     struct user *user;
 
+    /* Without a callout service that checks other credentials, the sentinel is an anonymous login. */
+    if (l->source == TOKEN_OF_SENTINEL && callout == nullptr && login_view(p).is_foreign) {
+        end_login(l, login_view(p).shard, STATUS_NOT_AUTHORIZED, nullptr, LOGIN_FOREIGN_PAGE);
+        return;
+    }
     at.sentinel = l->sentinel;
     l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
     user = user_claims_admit(&l->claims, &at, &reason);

@@ -438,6 +438,14 @@ describe("a node with a memory resolver", () => {
             const peer = await join(server.port, sending(members));
             await peer.ask();
             assert.ok(peer.text.includes(`"remote_account":"${account.public}"`), peer.text);
+            const from = (origin) =>
+                open(
+                    0,
+                    sending(members),
+                    {},
+                    new WebSocket(`ws://127.0.0.1:${server.websocketPort}`, { origin }),
+                ).state();
+            assert.deepEqual([await from("http://localhost"), await from("https://other.example")], ["ok", VIOLATION]);
         }
         assert.equal(await open(server.port, await account.user("late", {}, { exp: now() - 5 })).end(), VIOLATION);
     });
