@@ -1,5 +1,6 @@
 #include "node/runtime/settings/port_access.h"
 
+#include "lib/base/text.h"
 #include "lib/net/address.h"
 #include "lib/settings/ports.h"
 #include "node/broker/client/client_protocol.h"
@@ -337,6 +338,45 @@ static void print_users(FILE *out, const char *label, const char *host, const st
     fprintf(out, "%s\n", count > 0 ? describe_reach(host) : "nobody");
 }
 
+/* Valid configurations are affected by these rules, too, so they are no warnings. */
+static void print_upgrade_steps(const struct options *o, FILE *out)
+{
+    bool has_monitoring = o->http_port != 0 || o->https_port != 0;
+    bool admits_anonymous = false;
+
+    /* MQTT over WebSocket and HTTP count as ports of their own. */
+    for (enum port_kind kind = 0; o->websocket_port != 0 && kind < client_protocol_count; kind++) {
+        const struct auth *auth = client_protocol_auth(kind, o);
+
+        if (kind == PORT_WEBSOCKET || shares_websocket_port(o, kind))
+            admits_anonymous |= default_user_of_port(o, kind) != nullptr ||
+                                auth->also_enters != nullptr || needs_certificate(o, kind);
+    }
+    if (admits_anonymous && !text_is_set(o->websocket_login.origins.allowed)) {
+        fputs(
+            "Note: web pages of other origins need a password or token, and so do this node's own "
+            "pages behind a local proxy.\n  To admit yours without one, list their origins in "
+            "websocket.allowed_origins, or write \"*\".\n",
+            out);
+    }
+    if (has_monitoring && !options_has_monitoring_host(o) && !port_host_is_loopback(o->host) &&
+        (auth_asks(o->auth) || o->tls.verify)) {
+        fputs(
+            "Note: monitoring endpoints that name clients or subjects, such as /connz, answer only "
+            "localhost.\n  For nats-top or an exporter on another machine, write the port's "
+            "address, "
+            "as in http: \"0.0.0.0:8222\".\n",
+            out);
+    }
+    if (has_monitoring) {
+        fputs(
+            "Note: web pages cannot read the monitoring port (no CORS, no JSONP).\n  Serve a "
+            "dashboard "
+            "and the port through one proxy. On this machine, it must send \"Host: localhost\".\n",
+            out);
+    }
+}
+
 void port_access_print(const struct options *o, FILE *out)
 {
     unsigned leaf_types =
@@ -360,4 +400,5 @@ void port_access_print(const struct options *o, FILE *out)
         fprintf(out, LABEL "nobody\n", "routes");
     if (o->http_port != 0 || o->https_port != 0)
         fprintf(out, LABEL "anybody\n", "monitoring");
+    print_upgrade_steps(o, out);
 }

@@ -136,10 +136,12 @@ static const struct option options_table[] = {
      .help = "Accept browser clients only if their origin matches the host that they connect to"},
     {"websocket.allowed_origins", "allowed_origin allow_origins allow_origin origins origin", NULL,
      NULL, SECTION_WEBSOCKET, OPTION_WORDS, FIELD(websocket_login.origins.allowed),
-     .default_label = "all", .check_word = origin_check, .is_reloadable = true,
+     .default_label = "all, with a password or token", .check_word = origin_check,
+     .is_reloadable = true,
      .help =
          "Accept browser clients only from these origins, such as \"https://app.example:8443\", "
-         "\"https://*.example.com\" or \"capacitor://localhost\""},
+         "\"https://*.example.com\" or \"capacitor://localhost\", and let them log in anonymously. "
+         "\"*\" means all"},
     {"websocket.trusted_proxies", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_WORDS,
      FIELD(websocket_trusted_proxies), .default_label = "none", .check_word = ip_network_check,
      .is_reloadable = true,
@@ -174,7 +176,9 @@ static const struct option options_table[] = {
      .help = "Host and port for monitoring over HTTP, in the format of listen. Sets http_host and "
              "http_port"},
     {"http_host", NULL, NULL, NULL, SECTION_MONITORING, OPTION_TEXT, FIELD(http_host),
-     .default_label = "the value of host", .help = "Serve monitoring on this address or host name"},
+     .default_label = "the value of host",
+     .help = "Serve monitoring on this address or host name. Without it, a node with client logins "
+             "shows names of clients and subjects only to localhost"},
     {"http_port", "monitor_port", "m http_port", "<port>", SECTION_MONITORING, OPTION_INTEGER,
      FIELD(http_port), .min = -1, .max = 65535, .default_label = "disabled",
      .help = "Serve monitoring over HTTP on this port; -1 picks a free one. There is no "
