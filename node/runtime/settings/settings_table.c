@@ -214,10 +214,10 @@ static const struct option options_table[] = {
              "to 50 microseconds before it sleeps"},
     {"max_memory", NULL, "max_memory", "<size>", SECTION_RESOURCES, OPTION_SIZE,
      FIELD(max_memory_bytes), .min = 0, .max = INT64_MAX,
-     .default_label = "3/4 of the cgroup's limit, if there is one", .is_reloadable = true,
+     .default_label = "3/4 of the container's or machine's memory", .is_reloadable = true,
      .help = "Memory limit of the whole node, such as 2gb. Near the limit, the node rejects new "
              "clients, applies backpressure to publishers, or disconnects the slowest consumers. 0 "
-             "means the default, which follows changes of the cgroup's limit"},
+             "means the default, which follows changes of that memory"},
 
     /* logging */
     LOG_LEVEL_OPTIONS(SECTION_LOG),
