@@ -79,6 +79,7 @@ packages_full=(
     python3-paho-mqtt     # an MQTT client
     systemd               # systemd-analyze
     systemd-container     # systemd-nspawn boots a clean Debian system
+    qemu-system-x86 busybox-static # a virtual machine with cgroup v2
     qemu-user-static      # arm64 binaries
     zsh fish groff-base   # completion and manual pages of the CLI
 )
