@@ -537,6 +537,14 @@ void client_refill(struct peer *p, enum refill how)
     waiting_refill(c, how);
 }
 
+size_t client_backlog(const struct peer *p, [[maybe_unused]] const struct account *account)
+{
+    const struct waiting *w = ((const struct client *)p)->waiting;
+
+    /* Messages that only await the interval of a rule are no backlog. */
+    return p->outbox.pending + (w == nullptr ? 0 : w->oldest != nullptr ? w->bytes : w->held_bytes);
+}
+
 size_t client_module_bytes(const struct client *c)
 {
     const struct protocol *protocol = &client_protocols[c->port_kind];

@@ -218,6 +218,7 @@ const struct slow_rules *client_slow_rules(const struct client *c);
 
 /* Moves messages that wait (waiting.h, stored.h) to its outbox: see peer_refill(). */
 void client_refill(struct peer *p, enum refill how);
+size_t client_backlog(const struct peer *p, const struct account *account);
 
 /* Returns the memory for these messages, and for the parts of messages that its protocol keeps. A payload that
  * several clients share counts proportionally. */

@@ -99,7 +99,9 @@ void subscriber_note_delivered(struct subscription *sub, bool ended_soon);
 /* Call it after messages that did not wait for room in the outbox. */
 static inline void subscriber_close_if_slow(struct peer *p)
 {
-    if (p->outbox.pending > (size_t)p->shard->options->max_pending)
+    size_t max = (size_t)p->shard->options->max_pending;
+
+    if (p->outbox.pending > max && p->outbox.pending - max > p->excused_bytes)
         peer_close(p, STATUS_SLOW_PENDING);
 }
 

@@ -561,7 +561,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
                                                  .subject = what->subject,
                                                  .peer = &c->peer});
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
-    } else if (c->waiting->held_bytes > client_pending_max(c)) {
+    } else if (c->waiting->held_bytes > client_pending_max(c) + c->peer.excused_bytes) {
         peer_close(&c->peer, STATUS_SLOW_PENDING);
     }
 }

@@ -114,6 +114,13 @@ struct outbox *route_queue_outbox(struct route_queue *queue, struct peer *peer,
     return waiting == NULL ? &peer->outbox : &waiting->messages;
 }
 
+size_t route_queue_pending(const struct route_queue *queue, const struct account *account)
+{
+    const struct account_queue *waiting = find_queue(queue, account);
+
+    return waiting == nullptr ? 0 : waiting->messages.pending;
+}
+
 static struct account_queue *queue_of(struct outbox *messages)
 {
     return (struct account_queue *)((char *)messages - offsetof(struct account_queue, messages));

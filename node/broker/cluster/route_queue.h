@@ -59,6 +59,9 @@ struct route_queue {
 struct outbox *route_queue_outbox(struct route_queue *queue, struct peer *peer,
                                   const struct account *account);
 
+/* Returns the bytes of the account's messages that wait. */
+size_t route_queue_pending(const struct route_queue *queue, const struct account *account);
+
 /* Whether the other node has yet to learn changes of the account's interest. */
 bool route_queue_has_interest(const struct route_queue *queue, const struct account *account);
 

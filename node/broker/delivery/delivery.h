@@ -250,17 +250,24 @@ static inline struct event delivery_event_of(struct bytes subject, const struct 
                           .tail = bytes_of(m->tail, m->tail_len)};
 }
 
-/* Notes for backpressure (pace.h) that a receiver had <pending> bytes of unsent output before it got <what>. <to> is
- * NULL if that receiver must not slow down the publisher. */
-static inline void delivery_note_pending(struct delivery *d, size_t pending, const struct peer *to,
+/* Returns about how many bytes their source has sent for <count> messages of the current batch. */
+static inline size_t delivery_source_bytes(const struct delivery *d, uint32_t count,
+                                           uint64_t tail_bytes)
+{
+    return tail_bytes + count * (sizeof "PUB " + d->current.subject.len);
+}
+
+/* Notes for backpressure (pace.h) that a receiver is about to get <what>. Sets backlog.bytes itself. */
+static inline void delivery_note_backlog(struct delivery *d, struct pace_backlog backlog,
                                          const struct selection *what)
 {
-    if (pending < d->shard->pace.least_pending)
-        d->shard->pace.least_pending = pending;
-    if (pending > PACE_BACKLOG_BYTES_MIN && to != NULL) {
-        pace_note_backlog(to, pending, &d->source,
-                          (struct pace_amount){what->tail_bytes, what->count},
-                          plan_receiver_count(d->current.plan) + d->current.plan->importer_count);
+    if (backlog.pending < d->shard->pace.least_pending)
+        d->shard->pace.least_pending = backlog.pending;
+    if (backlog.pending + what->tail_bytes > PACE_BACKLOG_BYTES_MIN) {
+        struct pace_backlog noted = backlog; /* a copy, so that the usual case stores nothing */
+
+        noted.bytes = delivery_source_bytes(d, what->count, what->tail_bytes);
+        pace_note_backlog(&d->source, &noted);
     }
 }
 

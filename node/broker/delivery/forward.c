@@ -133,7 +133,9 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
                       what->count);
         return;
     }
-    delivery_note_pending(shard->delivery, pending, to, what);
+    delivery_note_backlog(
+        shard->delivery,
+        (struct pace_backlog){.receiver = to, .account = account, .pending = pending}, what);
     if ((route != NULL && route->lane != NULL &&
          !lane_follow_interest(route, shard->delivery->source.account, outbox)) ||
         (shard->delivery->source.stamp.version_ns != 0 && link->store.is_known &&

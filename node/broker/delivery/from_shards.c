@@ -2,7 +2,7 @@
  *
  * A *record* (shard/shard_messages.h) is one entry in the ring between two shards. Most records carry a batch: the
  * publisher's shard has seen in its plan that this shard has receivers. This shard finds its own plan, forms the
- * batch again, and delivers it. The other records are notes of modules, reports for pace.h and for "no responders",
+ * batch again, and delivers it. The other records are notes of modules, holds (pace.h), reports of "no responders",
  * and fences, by which a client learns that its earlier records have been handled.
  *
  * Two different things are called a stamp here. record->stamp is the version of the account's interest with which
@@ -222,8 +222,10 @@ bool delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
             tracing_end(shard);
         shard->is_bulk = false;
         break;
-    case SHARD_MESSAGES_PACE:
-        pace_receive(shard, record.subject);
+    case SHARD_MESSAGES_HOLD:
+    case SHARD_MESSAGES_RELEASE:
+        if (p != NULL)
+            peer_set_held(p, from, record.kind == SHARD_MESSAGES_HOLD);
         break;
     case SHARD_MESSAGES_NO_RESPONDERS:
         no_responders_reported(shard, &record.source.client_ref, record.subject);

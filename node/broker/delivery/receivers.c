@@ -83,11 +83,10 @@ static void allow_responses(struct shard *shard, struct client *to, const struct
 }
 
 /* Appends the rendered messages to one subscriber's outbox, and applies the rules that concern their publisher.
- * <sets_pace>: the backlog of this subscriber may slow down the publisher. Inlined, so that a constant <sets_pace>
- * costs nothing. */
+ * <has_slow_rule>: see struct pace_backlog. Inlined, so that a constant there costs nothing. */
 __attribute__((always_inline)) static inline void
 deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struct selection *what,
-                      bool sets_pace)
+                      bool has_slow_rule)
 {
     struct delivery *d = shard->delivery;
     struct peer *to = sub->peer;
@@ -95,7 +94,11 @@ deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struc
 
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
-    delivery_note_pending(d, to->outbox.pending, sets_pace ? to : NULL, what);
+    delivery_note_backlog(d,
+                          (struct pace_backlog){.receiver = to,
+                                                .pending = to->outbox.pending,
+                                                .has_slow_rule = has_slow_rule},
+                          what);
     if (!subscriber_append(sub, &shard->renderer.message.subject, &d->batch, what)) {
         peer_close(to, STATUS_OUT_OF_MEMORY);
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, what->count, to);
@@ -115,7 +118,7 @@ __attribute__((noinline)) static void deliver_traced(struct shard *shard, struct
                                                      const struct selection *what)
 {
     if (!tracing_is_only(shard))
-        deliver_to_subscriber(shard, sub, what, true);
+        deliver_to_subscriber(shard, sub, what, false);
     tracing_note_subscriber(shard, sub, plan_subject_for(shard->delivery->current.plan, name));
 }
 
@@ -233,7 +236,7 @@ static uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
     }
     for (; i < g->member_count; i = next_accepting_member(d, g, i + 1)) {
         if (shard->trace == NULL)
-            deliver_to_subscriber(shard, p->members[g->member_at + i], &all, true);
+            deliver_to_subscriber(shard, p->members[g->member_at + i], &all, false);
         else
             deliver_traced(shard, p->members[g->member_at + i], g->name, &all);
         reached++;
@@ -282,24 +285,31 @@ static bool is_left_out(const struct delivery *d, const struct subscription *sub
             waiting_came_before(client_of(sub->peer), sub, d->current.number));
 }
 
+/* For messages that do not go straight to the outbox. */
+static void note_client_backlog(struct delivery *d, struct client *c, const struct plan_group *g,
+                                const struct selection *what)
+{
+    delivery_note_backlog(d,
+                          (struct pace_backlog){.receiver = &c->peer,
+                                                .pending = client_backlog(&c->peer, NULL),
+                                                .has_slow_rule = g->rule != NULL},
+                          what);
+}
+
 /* Gives one member of <g> the batch, now or later. <passing> are the messages that it gets if they need not wait. */
 static void deliver_or_wait(struct shard *shard, const struct plan_group *g,
                             const struct waiting_messages *what, const struct selection *passing)
 {
     struct delivery *d = shard->delivery;
     struct client *c = client_of(what->sub->peer);
-    /* A subscriber with a rule of slow_subscribers skips messages instead of slowing down the publisher. */
-    bool sets_pace = what->rule == NULL;
 
     if (!waiting_may_pass(c, what)) {
         if (c->peer.allows_responses)
             allow_responses(shard, c, passing);
+        note_client_backlog(d, c, g, passing);
         waiting_add(c, what);
-        if (sets_pace)
-            delivery_note_pending(d, c->waiting == NULL ? 0 : c->waiting->held_bytes, &c->peer,
-                                  passing);
     } else if (d->batch.piece_count > 0 || render_for_group(shard, g, what->form, passing)) {
-        deliver_to_subscriber(shard, what->sub, passing, sets_pace);
+        deliver_to_subscriber(shard, what->sub, passing, g->rule != NULL);
     } else {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, passing->count, NULL);
     }
@@ -334,7 +344,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
         if (!store_callbacks->reader_takes(c, sub, &offer))
             continue;
         if (d->batch.piece_count > 0 || form_and_render(shard, g, &form, &all, g->member_count)) {
-            deliver_to_subscriber(shard, sub, &all, true);
+            deliver_to_subscriber(shard, sub, &all, false);
         } else {
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         }
@@ -391,8 +401,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         if (subscription_is_exhausted(what.sub))
             continue;
         if (is_for_reader(d, what.sub)) {
-            if (g->rule == NULL)
-                delivery_note_pending(d, what.sub->peer->outbox.pending, what.sub->peer, &passing);
+            note_client_backlog(d, client_of(what.sub->peer), g, &passing);
         } else if (!tracing_is_only(shard) && !is_left_out(d, what.sub)) {
             deliver_or_wait(shard, g, &what, &passing);
         }
@@ -549,7 +558,7 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
         return;
     }
     if (shard->trace == NULL)
-        deliver_to_subscriber(shard, member->sub, &chain, true);
+        deliver_to_subscriber(shard, member->sub, &chain, false);
     else
         deliver_traced(shard, member->sub, member->name, &chain);
     if (member->sub->peer->watch == WATCH_IDLE)
@@ -668,9 +677,9 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         e.reply.len -= reply_cut(d, false);
         if (modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
                                                       batch.source.reroutes > 0))
-            pace_note_behind(&shard->pace, (struct pace_amount){e.tail.len, 1});
+            pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, e.tail.len));
     }
-    delivery_note_pending(d, 0, NULL, NULL);
+    shard->pace.least_pending = 0;
     return batch.count;
 }
 
@@ -850,8 +859,8 @@ static inline void apply_backpressure(struct shard *shard)
     const struct delivery *d = shard->delivery;
 
     if (pace_has_notes(&shard->pace))
-        pace_end_batch(shard, &d->source, (struct pace_amount){d->batch.tail_bytes, d->batch.count},
-                       sizeof "PUB " + d->current.subject.len);
+        pace_end_batch(shard, &d->source,
+                       delivery_source_bytes(d, d->batch.count, d->batch.tail_bytes));
 }
 
 /* Counts the work and a loss, and records the results. */
@@ -924,6 +933,7 @@ uint32_t deliver_batch(struct shard *shard)
     assert(p->account == d->source.account);
     d->has_request |= d->batch.messages[0].reply_len > 0;
     shard->pace.least_pending = SIZE_MAX;
+    shard->pace.batch_number++;
     if ((rule->plain & TO_NAMED_LINKS) != 0) {
         tally.reached = forward_to_named(shard);
         apply_backpressure(shard);

@@ -130,12 +130,14 @@ static size_t highest_messages_max(const struct peer *p)
     return has_fixed_limit(p) ? peer_max_pending(p) : shared_bytes_max(p->shard);
 }
 
+constexpr size_t LINK_BACKLOG_BYTES_MIN = 1 << 20;
+
 /* Returns half of what the base memory leaves for messages, but enough for a link that keeps up. */
 static size_t affordable_bytes(const struct shard_memory *memory)
 {
     uint64_t room = memory->limit_bytes - min_of(memory->limit_bytes, memory->base_bytes);
 
-    return memory->limit_bytes == 0 ? SIZE_MAX : max_of(room / 2, PACE_LAG_BYTES);
+    return memory->limit_bytes == 0 ? SIZE_MAX : max_of(room / 2, LINK_BACKLOG_BYTES_MIN);
 }
 
 size_t link_messages_max(const struct link *link, size_t pending)

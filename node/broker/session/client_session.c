@@ -822,6 +822,7 @@ const struct peer_kind client_kind = {
     .has_interest = client_session_has_interest,
     .regroup = client_regroup,
     .refill = client_refill,
+    .backlog = client_backlog,
     .set_silent = silent_member_set,
     .expired = client_expired,
     .shed = client_session_shed,

@@ -311,6 +311,11 @@ static void route_session_refill(struct peer *p, enum refill how)
     route_queue_answer_pings(&route->queue, p); /* this may need the additional room */
 }
 
+static size_t route_session_backlog(const struct peer *p, const struct account *account)
+{
+    return p->outbox.pending + route_queue_pending(&((const struct route *)p)->queue, account);
+}
+
 static bool route_session_has_waiting(const struct peer *p)
 {
     return ((const struct route *)p)->queue.pending > 0;
@@ -387,8 +392,9 @@ static const struct link_kind route_kind = {
              .need = route_session_need, .options_changed = route_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = route_session_refill, .has_waiting = route_session_has_waiting,
-             .resumed = route_session_resumed, .closed = route_session_closed, .shed = link_shed,
-             .free = route_session_free, .check = route_session_check},
+             .backlog = route_session_backlog, .resumed = route_session_resumed,
+             .closed = route_session_closed, .shed = link_shed, .free = route_session_free,
+             .check = route_session_check},
     .parse = route_parser_next,
     .on_message = on_route_message,
     .on_interest = on_route_interest,
@@ -480,7 +486,8 @@ static const struct link_kind lane_kind = {
              .options_changed = lane_session_options_changed,
              .ping_rules = route_session_ping_rules, .name_of = route_session_name,
              .refill = lane_session_refill, .has_waiting = route_session_has_waiting,
-             .closed = lane_closed, .free = lane_session_free, .check = lane_session_check},
+             .backlog = route_session_backlog, .closed = lane_closed, .free = lane_session_free,
+             .check = lane_session_check},
     .parse = route_parser_next,
     .on_message = on_lane_message,
     .on_interest = on_lane_interest,

@@ -46,6 +46,8 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
     delivery_note_receivers(shard, p);
     if (shard->confirms || (pace_is_slowed(p) && p->type == PEER_CLIENT))
         peer_await_deliveries(p);
+    if (pace_is_slowed(p))
+        p->slowed_inputs--;
     if (p->in_msgs != msgs_before)
         p->active_ns = now_ns;
     shard->stats.in_msgs += p->in_msgs - msgs_before;
@@ -225,6 +227,8 @@ uint64_t turn_next_due(const struct shard *shard)
         due_ns = fence_next_due(shard);
     if (shard->gathering.oldest != NULL && shard->gathered_ns < due_ns)
         due_ns = shard->gathered_ns;
+    if (shard->pace.due_ns != 0)
+        due_ns = min_of(due_ns, shard->pace.due_ns);
     if (shard->refills.oldest != NULL)
         due_ns = min_of(due_ns, stored_queue_due_ns(shard));
     return min_of(timers_next_due(&shard->timers), max_of(due_ns, shard->now_ns));
@@ -245,6 +249,8 @@ void turn_end(struct shard *shard)
     shard->has_new_interest = shard->has_system_changes = false;
     if (shard->broker->fences.are_used)
         fence_turn_end(shard);
+    if (shard->pace.holds != NULL)
+        pace_turn_end(shard);
     if (shard->waiting_lanes != NULL)
         lane_resume_waiting(shard);
     usage_publish(&shard->shown, &shard->stats);

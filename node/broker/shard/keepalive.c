@@ -49,6 +49,13 @@ static uint64_t probe_end_ns(const struct peer *p)
     return p->probed_ns + PROBE_NS + (p->type == PEER_LEAF ? 2 * p->rtt_ns : 0);
 }
 
+/* Returns when the peer's timed wait ends; 0: it has none, or it waits for a turn that does not come while it is
+ * held. */
+static uint64_t wait_end_ns(const struct peer *p)
+{
+    return peer_is_held(p) && (p->waits & WAIT_TURN) != 0 ? 0 : p->resume_due_ns;
+}
+
 void keepalive_set_timer(struct peer *p)
 {
     uint64_t due = p->ping_due_ns;
@@ -61,8 +68,8 @@ void keepalive_set_timer(struct peer *p)
         due = p->expires_ns;
     if (p->probed_ns != 0 && probe_end_ns(p) < due)
         due = probe_end_ns(p);
-    if (p->resume_due_ns != 0 && p->resume_due_ns < due)
-        due = p->resume_due_ns;
+    if (wait_end_ns(p) != 0 && wait_end_ns(p) < due)
+        due = wait_end_ns(p);
     if (!timers_set(&p->shard->timers, &p->deadline.timer, due))
         peer_continue(p, WAIT_TIMED);
 }
@@ -284,6 +291,13 @@ static void end_wait(struct peer *p, uint64_t now_ns)
         p->kind->resumed(p);
 }
 
+/* A held link does not read the other side's probe, so it must speak unasked: see may_answer_late(). */
+static void ping_soon_if_held(struct peer *p)
+{
+    if (p->type != PEER_CLIENT && peer_is_held(p))
+        p->ping_due_ns = min_of(p->ping_due_ns, p->shard->now_ns + PROBE_NS / 2);
+}
+
 /* Runs when the peer's timer fires: ends timed waits, sends PINGs, and closes expired, stale and blocked connections. A
  * missed deadline does not close the peer at once, because its answer may be in the socket. The timer fires again after
  * LAST_READ_DELAY_NS, and <final_reads> counts these delays. */
@@ -302,7 +316,7 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
             keepalive_set_timer(p);
         return;
     }
-    if (p->resume_due_ns != 0 && now_ns >= p->resume_due_ns) {
+    if (wait_end_ns(p) != 0 && now_ns >= wait_end_ns(p)) {
         end_wait(p, now_ns);
         return;
     }
@@ -310,7 +324,7 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
         restart_deadlines(p, now_ns);
         return;
     }
-    if (p->is_paused || peer_is_waiting(p))
+    if (p->is_paused || peer_is_held(p) || peer_is_waiting(p))
         p->heard_ns = now_ns; /* we are not reading its socket, so silence means nothing */
     st = check_deadlines(p, now_ns);
     if (st != STATUS_OK && p->final_reads > final_reads_max(p, st)) {
@@ -324,6 +338,14 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
     }
     if (now_ns >= p->ping_due_ns)
         send_ping_if_needed(p, now_ns);
+    ping_soon_if_held(p);
+    keepalive_set_timer(p);
+}
+
+void keepalive_note_hold(struct peer *p)
+{
+    p->heard_ns = p->shard->now_ns; /* its socket is not read during a hold */
+    ping_soon_if_held(p);
     keepalive_set_timer(p);
 }
 
@@ -420,6 +442,7 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
 {
     bool was_blocked = p->blocked_ns != 0;
 
+    p->has_room_again = false;
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_output_paused && p->kind->writable != NULL)
         p->kind->writable(p, n);

@@ -53,6 +53,9 @@ void keepalive_end_handshake(struct peer *p, uint64_t now_ns);
  * can arrive seconds after the connection has started. */
 void keepalive_begin_pings(struct peer *p, uint64_t now_ns);
 
+/* Call this when the peer's first hold (pace.h) has begun, or its last one has ended. */
+void keepalive_note_hold(struct peer *p);
+
 /* Sets the peer's one timer to the earliest of its deadlines, which include that of peer_wait_until(). If memory
  * runs out, the connection goes on without deadlines. */
 void keepalive_set_timer(struct peer *p);

@@ -1,183 +1,285 @@
 #include "node/broker/shard/pace.h"
 
+#include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
-#include <string.h>
+#include <stdlib.h>
 
-/* The cost of messages for consumers that are behind. */
-#define CLIENT_NS_PER_BYTE 154 /* 6.5 MB/s, like nats-server's 10 ms for each read of 64 KiB */
-#define LINK_NS_PER_BYTE 10    /* 100 MB/s */
-#define MESSAGE_NS_MAX (5 * CLOCK_NS_PER_MS)
-#define DELAY_NS_MAX (40 * CLOCK_NS_PER_MS)
+/* The rates that a source is guaranteed, however slow its receivers are. */
+constexpr uint64_t CLIENT_NS_PER_BYTE = 154; /* 6.5 MB/s, like nats-server's 10 ms for 64 KiB */
+constexpr uint64_t LINK_NS_PER_BYTE = 10;    /* 100 MB/s, divided by the copies that are behind */
 
-/* Such messages cost at least the time to write them to all their receivers, but no more per byte than a client's.
- * Otherwise large messages, or those of a link, would arrive faster than that, and all receivers would be closed. */
-#define RECEIVER_NS_PER_BYTE 1 /* 1 GB/s */
-#define RECEIVERS_DELAY_NS_MAX (100 * CLOCK_NS_PER_MS)
+/* A source may be this far ahead of its rate. Timers are too coarse to wait for each small message. */
+constexpr uint64_t TOLERANCE_NS = 10 * CLOCK_NS_PER_MS;
 
-/* Under memory pressure, the cost of a client's messages whose consumers all *lag*, which means that they have over
- * PACE_LAG_BYTES pending. A link does not pay it, because the messages of all other clients would wait too. */
-#define LAG_NS_PER_BYTE 1540 /* 650 kB/s */
-#define LAG_DELAY_NS_MAX (100 * CLOCK_NS_PER_MS)
-
-/* By default one end user cannot have this many subscriptions. */
-#define HIGH_FANOUT 1000
-
-/* The pending output of all receivers together that takes a shard about a second to write. */
-#define LATE_BYTES (HIGH_FANOUT * PACE_LAG_BYTES)
-
-/* One shard's charge to the publisher of a batch. */
-struct report {
-    uint64_t cid;
-    uint64_t behind_ns;     /* the cost of the messages for those that are behind */
-    uint64_t write_ns;      /* their least cost; those of several shards do not add up */
-    uint32_t lagging_count; /* of the messages, if all consumers lag; otherwise 0 */
-    uint16_t batch;
+/* A source that has sent messages to receivers that are behind. */
+struct hold {
+    struct hold *next;
+    struct client_ref source;
+    struct pace_receivers receivers; /* of its latest such batch */
+    uint64_t until_ns;    /* when its messages would have been sent at the guaranteed rate */
+    uint64_t ns_per_byte; /* that rate */
+    uint64_t bytes;       /* of the messages that it still has to wait for */
+    uint64_t batch_bytes; /* these three: see count_new_bytes() */
+    uint64_t copy_bytes;
+    uint8_t copy_kind;
+    bool is_active; /* it is held; otherwise it is within TOLERANCE_NS */
 };
 
-/* --- consumers -------------------------------------------------------------------------------- */
+/* --- receivers -------------------------------------------------------------------------------- */
 
-size_t pace_behind_bytes(const struct peer *consumer)
+size_t pace_behind_bytes(const struct peer *receiver)
 {
-    uint64_t memory_bytes = consumer->shard->memory.limit_bytes;
+    uint64_t memory_bytes = receiver->shard->memory.limit_bytes;
 
-    return min_of(peer_max_pending(consumer) / 4 * 3,
+    return min_of(peer_max_pending(receiver) / 4 * 3,
                   memory_bytes == 0 ? SIZE_MAX : memory_bytes / 8);
 }
 
-void pace_note_backlog(const struct peer *consumer, size_t pending, const struct source *from,
-                       struct pace_amount messages, size_t receivers)
+/* Returns by how many bytes a receiver with <pending> is behind; 0: it is not. */
+static size_t excess_of(const struct peer *receiver, size_t pending)
 {
-    struct shard *shard = consumer->shard;
-    bool may_slow = !consumer->is_end_user && !peer_has_stopped(consumer);
-    bool is_from_client = from->client_ref.type == PEER_CLIENT;
-    bool is_between_links = !is_from_client && consumer->type != PEER_CLIENT;
-    /* Its socket has room, so it is the node that cannot write as fast as the publisher sends. */
-    bool is_written_late = consumer->type == PEER_CLIENT && consumer->blocked_ns == 0 &&
-                           pending > PACE_LAG_BYTES && receivers * pending > LATE_BYTES;
+    size_t behind = receiver->shard->memory.is_under_pressure ? 0 : pace_behind_bytes(receiver);
 
-    /* With fewer receivers, a link may go on: the messages of all other clients would wait too. */
-    if ((is_written_late && (receivers > HIGH_FANOUT || (may_slow && is_from_client))) ||
-        (may_slow && !is_between_links && pending >= pace_behind_bytes(consumer))) {
-        pace_note_behind(&shard->pace, messages);
-        shard->pace.receivers = receivers;
+    return pending - min_of(pending, max_of(behind, PACE_BACKLOG_BYTES_MIN));
+}
+
+bool pace_is_behind(const struct peer *receiver, const struct account *account)
+{
+    return !receiver->is_closing &&
+           excess_of(receiver, receiver->kind->backlog == nullptr
+                                   ? receiver->outbox.pending
+                                   : receiver->kind->backlog(receiver, account)) > 0;
+}
+
+/* Whether only the node's own work delays the output of a client. An end user that costs too much CPU time has left the
+ * flow of its account. Output that awaits other shards or nodes does not count: their answer may be in held input. */
+static bool is_writable_client(const struct peer *p)
+{
+    return p->type == PEER_CLIENT && p->flow->key >= FLOW_ACCOUNTS &&
+           (p->blocked_ns == 0 || p->has_room_again) && p->awaited_shards == 0 &&
+           !p->is_output_paused;
+}
+
+static bool has_late_client(const struct peer_queue *queue)
+{
+    for (const struct peer *p = queue->oldest; p != nullptr; p = p->newer) {
+        if (is_writable_client(p) && pace_is_behind(p, nullptr))
+            return true;
     }
-    shard->pace.has_lagging |=
-        may_slow && is_from_client && shard->memory.is_under_pressure && pending > PACE_LAG_BYTES;
+    return false;
 }
 
-/* --- publishers ------------------------------------------------------------------------------- */
-
-static uint64_t cost_ns(enum peer_type publisher, uint64_t bytes, uint32_t count)
+/* Whether a source waits for this receiver when its socket is full. */
+static bool may_be_slow(const struct peer *receiver)
 {
-    return min_of(bytes * (publisher == PEER_CLIENT ? CLIENT_NS_PER_BYTE : LINK_NS_PER_BYTE),
-                  count * MESSAGE_NS_MAX);
+    return !receiver->is_end_user && !peer_has_stopped(receiver);
 }
 
-static uint64_t write_cost_ns(uint64_t bytes, size_t receivers)
+void pace_note_backlog(const struct source *from, const struct pace_backlog *backlog)
 {
-    return min_of(bytes * min_of(receivers * RECEIVER_NS_PER_BYTE, CLIENT_NS_PER_BYTE),
-                  RECEIVERS_DELAY_NS_MAX);
+    struct peer *receiver = backlog->receiver;
+    struct pace *pace = &receiver->shard->pace;
+    struct pace_notes *notes = &pace->notes;
+    size_t excess = excess_of(receiver, backlog->pending + backlog->bytes);
+    /* Links that wait for each other could form a cycle, and each carries the messages of many clients. */
+    bool is_between_links = from->client_ref.type != PEER_CLIENT && receiver->type != PEER_CLIENT;
+    bool is_slow = may_be_slow(receiver) && !backlog->has_slow_rule && !is_between_links;
+    bool is_late = is_writable_client(receiver);
+
+    /* The excuse shrinks only as the receiver catches up. If it ended with the holds, the first message after a long
+     * wait for a late node would close the receiver. */
+    receiver->excused_bytes =
+        peer_has_stopped(receiver) ? 0 : min_of(receiver->excused_bytes, excess);
+    if (excess == 0 || from->client_ref.cid == 0 || !(is_slow || is_late))
+        return;
+    receiver->excused_bytes =
+        min_of(max_of(receiver->excused_bytes, pace->held_bytes + backlog->bytes), excess);
+
+    notes->copied_bytes += backlog->bytes;
+    notes->is_late |= is_late;
+    if (receiver->type == PEER_CLIENT && excess > notes->client_excess) {
+        notes->client_excess = excess;
+        notes->receivers.flow = receiver->flow;
+    }
+    if (is_slow && excess > notes->slowest_excess) {
+        notes->slowest_excess = excess;
+        notes->receivers.slowest_cid = receiver->cid;
+        notes->receivers.account = backlog->account;
+    }
 }
 
-bool pace_must_wait(const struct peer *p, uint64_t now_ns)
+/* --- beginning a hold ------------------------------------------------------------------------- */
+
+static bool is_hold_on(const void *hold, const void *cid)
 {
-    return p->delayed_until_ns > now_ns + PACE_TOLERANCE_NS;
+    return ((const struct hold *)hold)->source.cid == *(const uint64_t *)cid;
+}
+
+/* Returns the hold on a source, which may be new. nullptr when out of memory. */
+static struct hold *get_hold(struct pace *pace, uint64_t cid)
+{
+    struct hold *hold = table_find(&pace->by_source, peer_cid_hash(cid), is_hold_on, &cid);
+
+    if (hold != nullptr)
+        return hold;
+    hold = calloc(1, sizeof *hold);
+    if (hold == nullptr || !table_add(&pace->by_source, peer_cid_hash(cid), hold)) {
+        free(hold);
+        return nullptr;
+    }
+    hold->next = pace->holds;
+    pace->holds = hold;
+    return hold;
+}
+
+/* Holds or releases a source. False when out of memory. */
+static bool tell_source(struct shard *shard, const struct client_ref *source, bool is_held)
+{
+    struct peer *p;
+
+    if (source->shard != shard->index)
+        return shard_messages_send_hold(shard, source, is_held);
+    p = shard_find(shard, source->cid);
+    if (p != nullptr)
+        peer_set_held(p, shard->index, is_held);
+    return true;
+}
+
+static bool is_ahead_of_rate(const struct hold *hold, uint64_t now_ns)
+{
+    return hold->until_ns > now_ns + TOLERANCE_NS;
+}
+
+/* Whether the source may go on at its rate although the node is late. A route carries all accounts, which must not wait
+ * for one of them. Under memory pressure it waits like any source, because the node would otherwise evict readers. */
+static bool ignores_lateness(const struct shard *shard, const struct hold *hold)
+{
+    return hold->source.type == PEER_ROUTE && !shard->memory.is_under_pressure;
+}
+
+/* Another shard sends separate copies of a batch for plain subscriptions, for each queue group and for links, and may
+ * split each copy. Their source must wait only for the largest. Returns by how much <bytes> enlarge that one. */
+static uint64_t count_new_bytes(struct hold *hold, const struct source *from, uint64_t bytes)
+{
+    bool is_same_batch = from->peer == nullptr && from->client_ref.batch == hold->source.batch;
+    bool is_same_copy = is_same_batch && from->client_ref.copy == hold->source.copy &&
+                        from->kind == hold->copy_kind;
+    uint64_t counted = is_same_batch ? hold->batch_bytes : 0;
+
+    hold->copy_kind = from->kind;
+    hold->copy_bytes = (is_same_copy ? hold->copy_bytes : 0) + bytes;
+    hold->batch_bytes = max_of(counted, hold->copy_bytes);
+    return hold->batch_bytes - counted;
+}
+
+void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes)
+{
+    struct pace *pace = &shard->pace;
+    const struct client_ref *source = &from->client_ref;
+    struct pace_notes notes = pace->notes;
+    struct hold *hold = source->cid == 0 ? nullptr : get_hold(pace, source->cid);
+
+    pace->notes = (struct pace_notes){};
+    if (hold == nullptr)
+        return;
+
+    /* A message counts once, however many receivers are behind. A member of a queue group gets only some. */
+    bytes = min_of(bytes, notes.copied_bytes);
+    hold->ns_per_byte = CLIENT_NS_PER_BYTE;
+    if (source->type != PEER_CLIENT)
+        hold->ns_per_byte =
+            min_of(LINK_NS_PER_BYTE * notes.copied_bytes / bytes, CLIENT_NS_PER_BYTE);
+    bytes = count_new_bytes(hold, from, bytes);
+    hold->until_ns = max_of(hold->until_ns, shard->now_ns) + bytes * hold->ns_per_byte;
+    hold->bytes += bytes;
+    pace->held_bytes += bytes;
+    hold->source = *source;
+    hold->receivers = notes.receivers;
+
+    hold->is_active |=
+        is_ahead_of_rate(hold, shard->now_ns) || (notes.is_late && !ignores_lateness(shard, hold));
+    if (hold->is_active) /* again for each batch, because a source that moves loses its holds */
+        tell_source(shard, source, true);
+}
+
+/* --- ending a hold ---------------------------------------------------------------------------- */
+
+/* The last flow that was searched for late clients in this turn. Many holds usually share it. */
+struct searched_flow {
+    const struct flow *flow;
+    bool is_late;
+};
+
+static bool is_flow_late(const struct flow *flow, struct searched_flow *last)
+{
+    if (flow != last->flow) {
+        last->flow = flow;
+        last->is_late =
+            flow != nullptr && (has_late_client(&flow->bulk) || has_late_client(&flow->peers));
+    }
+    return last->is_late;
+}
+
+static bool has_slow_receiver(const struct shard *shard, const struct pace_receivers *receivers)
+{
+    const struct peer *slowest = shard_find(shard, receivers->slowest_cid);
+
+    return receivers->has_intake || (slowest != nullptr && may_be_slow(slowest) &&
+                                     pace_is_behind(slowest, receivers->account));
+}
+
+void pace_turn_end(struct shard *shard)
+{
+    struct pace *pace = &shard->pace;
+    uint64_t now_ns = shard->now_ns;
+    struct searched_flow searched = {};
+
+    pace->held_bytes = 0;
+    pace->due_ns = 0;
+    for (struct hold **at = &pace->holds, *hold; (hold = *at) != nullptr;) {
+        bool is_ahead = is_ahead_of_rate(hold, now_ns);
+
+        if (hold->is_active) {
+            bool waits = (is_ahead && has_slow_receiver(shard, &hold->receivers)) ||
+                         ((is_ahead || !ignores_lateness(shard, hold)) &&
+                          is_flow_late(hold->receivers.flow, &searched));
+
+            hold->is_active = waits || !tell_source(shard, &hold->source, false);
+        }
+        if (hold->is_active) {
+            /* No event reports that a receiver has stopped, or that the memory pressure is over. So look again soon. */
+            uint64_t due_ns = is_ahead
+                                  ? min_of(hold->until_ns - TOLERANCE_NS, now_ns + TOLERANCE_NS)
+                                  : now_ns + TOLERANCE_NS;
+
+            pace->due_ns = pace->due_ns == 0 ? due_ns : min_of(pace->due_ns, due_ns);
+        } else if (!is_ahead && hold->until_ns > now_ns) {
+            hold->bytes = (hold->until_ns - now_ns) / hold->ns_per_byte;
+        } else { /* its time is over, or its receivers have caught up before that */
+            *at = hold->next;
+            table_remove(&pace->by_source, peer_cid_hash(hold->source.cid), hold);
+            free(hold);
+            continue;
+        }
+        pace->held_bytes += hold->bytes;
+        at = &hold->next;
+    }
 }
 
 bool pace_is_slowed(const struct peer *p)
 {
-    return p->shard->now_ns < p->slowed_until_ns;
+    return p->slowed_inputs > 0;
 }
 
-static void add_delay(struct peer *p, uint64_t ns, uint64_t delay_ns_max)
+void pace_fini(struct pace *pace)
 {
-    uint64_t now_ns = p->shard->now_ns;
-    uint64_t until_ns = max_of(p->delayed_until_ns, now_ns);
-
-    p->delayed_until_ns = max_of(until_ns, min_of(until_ns + ns, now_ns + delay_ns_max));
-    if (pace_must_wait(p, now_ns) && !p->is_closing) {
-        p->slowed_until_ns = p->delayed_until_ns + DELAY_NS_MAX;
-        peer_pause(p);
+    for (struct hold *hold = pace->holds, *next; hold != nullptr; hold = next) {
+        next = hold->next;
+        free(hold);
     }
-}
-
-/* Charges for one shard's report, as far as other reports about that batch have not done so. */
-static void charge_batch(struct peer *p, struct pace_batch *batch, const struct report *report)
-{
-    uint64_t delay_ns_max = max_of(DELAY_NS_MAX, report->write_ns);
-    uint64_t due_ns =
-        min_of(batch->charged_ns + report->behind_ns, cost_ns(p->type, batch->bytes, batch->count));
-
-    batch->unreported -= (uint32_t)min_of(batch->unreported, report->lagging_count);
-    if (report->lagging_count > 0 && batch->unreported == 0) {
-        delay_ns_max = LAG_DELAY_NS_MAX;
-        due_ns = (uint64_t)batch->bytes * LAG_NS_PER_BYTE;
-    }
-    due_ns = min_of(max_of(due_ns, report->write_ns), delay_ns_max);
-    if (due_ns > batch->charged_ns) {
-        add_delay(p, due_ns - batch->charged_ns, delay_ns_max);
-        batch->charged_ns = (uint32_t)due_ns;
-    }
-}
-
-static void handle_report(struct shard *shard, const struct report *report)
-{
-    struct pace_batch *batch = &shard->pace.batches[report->batch % PACE_BATCHES];
-    struct peer *p = shard_find(shard, report->cid);
-
-    if (p != NULL && batch->number == report->batch)
-        charge_batch(p, batch, report);
-    else if (p != NULL) /* the batch is forgotten, because the other shard is that late */
-        add_delay(p, max_of(report->behind_ns, report->write_ns),
-                  max_of(DELAY_NS_MAX, report->write_ns));
-}
-
-void pace_receive(struct shard *shard, struct bytes contents)
-{
-    struct report report;
-
-    memcpy(&report, contents.data, sizeof report);
-    handle_report(shard, &report);
-}
-
-void pace_end_batch(struct shard *shard, const struct source *from, struct pace_amount all,
-                    size_t head_len)
-{
-    struct pace *pace = &shard->pace;
-    const struct client_ref *publisher = &from->client_ref;
-    bool has_consumers = pace->least_pending != SIZE_MAX;
-    /* The sum counts a message once for each consumer. */
-    uint32_t count = (uint32_t)min_of(pace->behind.count, all.count);
-    uint64_t bytes = min_of(pace->behind.bytes, all.bytes) + count * head_len;
-    struct report report = {
-        .cid = publisher->cid,
-        .behind_ns = cost_ns(publisher->type, bytes, count),
-        .write_ns = write_cost_ns(bytes, pace->receivers),
-        .lagging_count = pace->has_lagging && pace->least_pending > PACE_LAG_BYTES ? all.count : 0,
-        .batch = publisher->batch};
-
-    if (from->peer != NULL) {
-        struct pace_batch batch = {
-            .bytes = (uint32_t)min_of(all.bytes + all.count * head_len, UINT32_MAX),
-            .unreported = pace->sent + (has_consumers ? all.count : 0),
-            .count = (uint16_t)all.count,
-            .number = pace->next_number};
-
-        charge_batch(from->peer, &batch, &report);
-        if (pace->sent > 0)
-            pace->batches[pace->next_number++ % PACE_BATCHES] = batch;
-    } else if (publisher->cid != 0 && (report.behind_ns > 0 || report.lagging_count > 0)) {
-        if (publisher->shard == shard->index) /* another shard has rerouted the messages */
-            handle_report(shard, &report);
-        else
-            shard_messages_send_pace(shard, publisher->shard,
-                                     bytes_of((const char *)&report, sizeof report));
-    }
-    pace->behind = (struct pace_amount){0};
-    pace->receivers = 0;
-    pace->has_lagging = false;
-    pace->sent = 0;
+    table_fini(&pace->by_source);
+    *pace = (struct pace){};
 }

@@ -1,113 +1,117 @@
-/* pace: backpressure. docs/internals/overload.md has the rules.
+/* pace: backpressure. A source whose message goes to a receiver that is behind is *held*: the node processes no more of
+ * its input until that receiver has caught up. docs/internals/overload.md has the rules.
  *
- * A *consumer* is a client, a link or an intake that gets a publisher's messages. Each message for a consumer that is
- * behind adds a *delay* to its publisher, and the runtime does not read from a publisher while its remaining delay
- * exceeds PACE_TOLERANCE_NS. The delay runs out with time alone, even if the consumer catches up earlier.
+ * A source is a client or a link. A receiver is a client, a link or an intake. If a client is behind, its socket tells
+ * whose fault that is:
  *
- *     pace_note_backlog()   for each consumer of a batch that has much pending output
- *     pace_note_sent()      for the messages of that batch that go to other shards
- *     pace_end_batch()      charges the publisher, or reports the charge to its shard: pace_receive()
+ *   late   The socket has room. The source waits until no client of that account is late on this shard.
+ *   slow   The socket is full. The source waits at most as long as its bytes take at a guaranteed rate.
  *
- * A batch can reach consumers on several shards. So the publisher's shard remembers its latest batches, and never
- * charges more for one than all its messages cost.
+ * The receiver's shard owns a hold, and tells the source's shard when it begins and ends. The holds of several shards
+ * run side by side, and the source goes on when the last one has ended.
+ *
+ *     pace_note_backlog()   for each receiver of a batch that has much pending output
+ *     pace_end_batch()      begins or extends the hold on the source of that batch
+ *     pace_turn_end()       ends the holds that are over
+ *
+ * A hold refers to its source and its receiver only by their cids, and each turn checks it anew. So nothing needs to be
+ * undone when either of them closes or moves, or when the options change.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
- * Cost      Nothing is sent between shards unless a consumer is behind, or the node is under memory pressure. */
+ * Cost      Nothing unless a receiver is behind. Then one allocation for each source, and a visit to it in each turn. */
 #ifndef NATTER_NODE_BROKER_SHARD_PACE_H
 #define NATTER_NODE_BROKER_SHARD_PACE_H
 
-#include "lib/base/bytes.h"
-#include "lib/base/clock.h"
+#include "lib/base/table.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+struct account;
+struct flow;
+struct hold;
 struct peer;
 struct shard;
 struct source;
 
-/* A consumer with no more pending bytes never slows down a publisher. */
-#define PACE_BACKLOG_BYTES_MIN ((size_t)64 << 10)
+/* A receiver with no more pending bytes is never behind. Under memory pressure, one with more always is. */
+constexpr size_t PACE_BACKLOG_BYTES_MIN = 64 << 10;
 
-/* Under memory pressure, a consumer with more pending bytes *lags*. */
-#define PACE_LAG_BYTES ((size_t)1 << 20)
-
-/* The runtime checks paused publishers this often, so it can tolerate this much delay without lowering their rate. */
-#define PACE_TOLERANCE_NS (10 * CLOCK_NS_PER_MS)
-
-#define PACE_BATCHES 256 /* that a shard remembers */
-
-/* Some messages of a batch. <bytes> are those of their tails. */
-struct pace_amount {
-    uint64_t bytes;
-    uint32_t count;
+/* What a source waits for. */
+struct pace_receivers {
+    struct flow *flow;    /* of the client that is furthest behind; nullptr: no client is */
+    uint64_t slowest_cid; /* the furthest behind of those that may be slow; 0: none */
+    const struct account *account; /* see peer_kind.backlog() */
+    bool has_intake; /* an intake is full, and does not report when it has caught up */
 };
 
-/* A batch of a publisher on this shard. */
-struct pace_batch {
-    uint32_t bytes;
-    uint32_t charged_ns;
-    /* Its copies, one for each message and shard, whose receivers are not known to lag: see <has_lagging>. */
-    uint32_t unreported;
-    uint16_t count;
-    uint16_t number;
+/* The receivers of the current batch that are behind. */
+struct pace_notes {
+    struct pace_receivers receivers;
+    uint64_t copied_bytes; /* their messages; 0: nobody is behind */
+    size_t client_excess;  /* how far the client of receivers.flow is behind */
+    size_t slowest_excess; /* the same for receivers.slowest_cid */
+    bool is_late;
 };
 
 /* A shard's part. Zeroed: nobody is behind. */
 struct pace {
-    /* of the current batch */
-    size_t least_pending;      /* bytes of its fastest consumer here; SIZE_MAX: it has none */
-    struct pace_amount behind; /* the sum for the consumers that are behind */
-    size_t receivers;          /* all of them; 0 unless a consumer is behind */
-    bool has_lagging;          /* one of its consumers lags */
-    uint32_t sent;             /* copies that went to other shards */
-
-    uint16_t next_number;
-    struct pace_batch batches[PACE_BATCHES]; /* the latest that went to other shards, by number */
+    /* The pending bytes of the current batch's fastest receiver on this shard; SIZE_MAX: it has none. */
+    size_t least_pending;
+    uint16_t batch_number; /* of the current batch */
+    struct pace_notes notes;
+    struct table by_source; /* struct hold, by the cid of its source */
+    struct hold *holds;     /* the same */
+    uint64_t held_bytes;    /* of all holds */
+    uint64_t due_ns;        /* when to call pace_turn_end() at the latest; 0: no source is held */
 };
 
-/* Returns the pending bytes from which a client or link is behind. */
-size_t pace_behind_bytes(const struct peer *consumer);
+/* Ends all holds without telling their sources. */
+void pace_fini(struct pace *pace);
 
-/* Notes that <consumer> had <pending> bytes before it got <messages> of the current batch, which has <receivers> at
- * this node, in all accounts. Only needed above PACE_BACKLOG_BYTES_MIN. */
-void pace_note_backlog(const struct peer *consumer, size_t pending, const struct source *from,
-                       struct pace_amount messages, size_t receivers);
+/* Returns the pending bytes from which a client or link is behind, unless the node is under memory pressure. */
+size_t pace_behind_bytes(const struct peer *receiver);
 
-/* Notes that <messages> of the current batch went to a consumer that is behind. */
-static inline void pace_note_behind(struct pace *pace, struct pace_amount messages)
+/* Whether a client or link is behind. See peer_kind.backlog() for <account>. */
+bool pace_is_behind(const struct peer *receiver, const struct account *account);
+
+/* A receiver and its part of the current batch. */
+struct pace_backlog {
+    struct peer *receiver;
+    const struct account *account; /* see peer_kind.backlog() */
+    size_t pending;                /* before the messages */
+    size_t bytes;                  /* of the messages, as their source has sent them */
+    bool has_slow_rule;            /* it skips these messages if it is slow */
+};
+
+/* Call this before a receiver gets messages of the current batch, if it then has over PACE_BACKLOG_BYTES_MIN pending.
+ * Updates the receiver's <excused_bytes>. */
+void pace_note_backlog(const struct source *from, const struct pace_backlog *backlog);
+
+/* Notes that <bytes> of the current batch went to an intake that is full. */
+static inline void pace_note_full_intake(struct pace *pace, size_t bytes)
 {
-    pace->behind.bytes += messages.bytes;
-    pace->behind.count += messages.count;
-}
-
-/* Notes that <count> messages of the current batch go to another shard. Returns the batch's number. */
-static inline uint16_t pace_note_sent(struct pace *pace, uint32_t count)
-{
-    pace->sent += count;
-    return pace->next_number;
+    pace->notes.copied_bytes += bytes;
+    pace->notes.receivers.has_intake = true;
 }
 
 /* Whether the current batch needs pace_end_batch(). */
 static inline bool pace_has_notes(const struct pace *pace)
 {
-    return (pace->behind.count | pace->sent | pace->has_lagging) != 0;
+    return pace->notes.copied_bytes != 0;
 }
 
-/* Call this after delivering a batch, which has <all> messages with <head_len> bytes before each tail. It may pause
- * the publisher (peer_pause()). Messages of the node itself cost nothing. */
-void pace_end_batch(struct shard *shard, const struct source *from, struct pace_amount all,
-                    size_t head_len);
+/* Call this after delivering a batch of <bytes>. It may hold the source: see peer_set_held(). Nobody waits for the
+ * messages of the node itself, or if memory runs out. */
+void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes);
 
-/* Handles the contents of a record of the kind SHARD_MESSAGES_PACE. */
-void pace_receive(struct shard *shard, struct bytes contents);
+/* Releases the sources whose wait is over, and sets <due_ns>. Only needed while the shard has <holds>. */
+void pace_turn_end(struct shard *shard);
 
-/* Whether the pause of <p> has to go on, because its remaining delay exceeds PACE_TOLERANCE_NS. */
-bool pace_must_wait(const struct peer *p, uint64_t now_ns);
-
-/* Whether <p> was recently paused for its delay. The delay has a maximum, so messages are almost free until a charge
- * arrives. So the runtime reads such a publisher in small chunks, and a client also awaits the other shards. */
+/* Whether <p> was held within its last PACE_SLOWED_INPUTS inputs, and so will probably be held again. The runtime reads
+ * such a source in small chunks, and a client also awaits the other shards. Otherwise it could send megabytes before
+ * their holds arrive, and would then have to wait for seconds. */
+constexpr uint8_t PACE_SLOWED_INPUTS = 8;
 bool pace_is_slowed(const struct peer *p);
 
 #endif

@@ -167,6 +167,27 @@ void peer_pause(struct peer *p)
     peer_mark_dirty(p);
 }
 
+static void set_holders(struct peer *p, uint64_t shards)
+{
+    bool was_held = peer_is_held(p);
+
+    p->held_by = shards;
+    if (peer_is_held(p) == was_held)
+        return;
+    p->shard->stats.stalled += !was_held;
+    p->slowed_inputs = PACE_SLOWED_INPUTS;
+    keepalive_note_hold(p);
+    peer_mark_dirty(p); /* so that the runtime stops reading from its socket, or goes on */
+}
+
+void peer_set_held(struct peer *p, unsigned by, bool is_held)
+{
+    uint64_t bit = UINT64_C(1) << by;
+
+    set_holders(p, is_held ? p->held_by | bit : p->held_by & ~bit);
+    p->shard->step.is_over |= is_held && p->shard->step.sender == p;
+}
+
 void peer_send(struct peer *p, struct bytes text)
 {
     if (p->is_closing)
@@ -175,7 +196,7 @@ void peer_send(struct peer *p, struct bytes text)
         protocol_log_text(p, text);
     if (!outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->blocks, text, true))
         peer_close(p, STATUS_OUT_OF_MEMORY);
-    else if (p->outbox.pending > p->kind->pending_max(p))
+    else if (p->outbox.pending > p->kind->pending_max(p) + p->excused_bytes)
         peer_close(p, STATUS_SLOW_PENDING);
     peer_mark_unwritten(p);
 }
@@ -591,6 +612,7 @@ bool peer_move(struct peer *p, struct shard *to)
     p->flow = flows_get(&to->ready, p->flow->key);
     add_to_shard(p);
     timers_set(&to->timers, &p->deadline.timer, due_ns);
+    set_holders(p, 0); /* their end would be reported to the old shard */
     if (was_marked || p->outbox.pending > 0)
         peer_mark_dirty(p);
     if (p->kind->regroup != NULL)

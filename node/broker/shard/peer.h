@@ -4,12 +4,16 @@
  * need: an outbox, timers, counters and the shard. The runtime only knows peers: it passes received bytes to
  * turn_input(), writes outboxes, and calls peer_free() when a closing peer has received the rest of its data.
  *
- * For two reasons, the runtime does not read from a peer for now:
+ * For three reasons, the runtime does not read from a peer for now:
  *
  *   waiting    Its next operation must not be processed yet: see enum wait_reason. Input that was read already is kept,
  *              and processed when no reason is left.
- *   paused     It publishes faster than others receive, or than its limits allow. Input that was read already is
- *              processed. The runtime ends the pause. /varz counts them as "stalled_clients", like nats-server.
+ *   held       Its receivers are behind: see pace.h. Input that was read already waits for its next turn, which does
+ *              not come before the release.
+ *   paused     A ring to another shard is full, or it has used up its limits as an end user. Input that was read
+ *              already is processed. The runtime ends the pause.
+ *
+ * /varz counts held and paused peers as "stalled_clients", like nats-server.
  *
  * Nothing here writes to a socket. A peer that needs the runtime is in one of three queues of its shard:
  *
@@ -135,6 +139,9 @@ struct peer_kind {
     void (*moved)(struct peer *p, struct shard *from);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
+    /* Returns the bytes that await its socket, in the outbox and elsewhere. A route counts the queue of <account> alone.
+     * NULL: those of the outbox. */
+    size_t (*backlog)(const struct peer *p, const struct account *account);
     /* While it <is_output_paused>: notes <written> bytes, and returns how many more may be written. NULL: none may. */
     size_t (*writable)(struct peer *p, size_t written);
     /* Whether messages wait elsewhere, so that a PING would overtake them. NULL: never. */
@@ -173,7 +180,7 @@ struct peer {
     enum peer_type type; /* copy of kind->type, to save a load for each message */
     bool is_closing;
     bool is_dirty;             /* the runtime must write to it, close it, or update what it reads */
-    bool is_paused;            /* backpressure: the runtime does not read from it */
+    bool is_paused;            /* see peer_pause() */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* it may publish to the reply subjects that it receives */
     bool sends_history : 1;    /* its latest message went to a subject with history */
@@ -210,24 +217,25 @@ struct peer {
     bool owes_watch_pong : 1;  /* its next PONG answers the PING of keepalive_watch() */
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_end_user : 1;      /* a copy of user->is_end_user */
+    bool has_room_again : 1;   /* its full socket has become writable, and awaits its turn */
     uint8_t watch : 3;         /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler; /* chooses the messages that /trafficz counts */
     uint64_t receiver_cid;          /* cid of a recent receiver of its messages; 0: none */
     uint64_t unconfirmed_shards;    /* that got its messages since peer_await_deliveries() */
-    uint64_t delayed_until_ns;      /* when its backpressure delay ends: see pace.h */
-    uint64_t slowed_until_ns;       /* until when it counts as slowed by backpressure */
+    uint64_t held_by;               /* the shards that hold it: see peer_set_held() */
 
     /* Identity and lifetime. <pings_out> fills a gap. */
-    uint64_t cid;       /* the connection's ID in this node */
-    enum status status; /* why it closes; STATUS_OK: it stays open */
-    uint16_t pings_out; /* PINGs unanswered since it last showed signs of life */
-    bool is_lookupd;    /* a route to a lookup daemon, which carries no messages of users */
-    struct peer *next;  /* in the shard's list of all peers */
-    struct peer **back; /* the pointer that points to this peer */
-    uint64_t number;    /* order in the shard's list, where the highest comes first */
-    void *owner;        /* the runtime's connection */
+    uint64_t cid;          /* the connection's ID in this node */
+    enum status status;    /* why it closes; STATUS_OK: it stays open */
+    uint16_t pings_out;    /* PINGs unanswered since it last showed signs of life */
+    bool is_lookupd;       /* a route to a lookup daemon, which carries no messages of users */
+    uint8_t slowed_inputs; /* see pace_is_slowed() */
+    struct peer *next;     /* in the shard's list of all peers */
+    struct peer **back;    /* the pointer that points to this peer */
+    uint64_t number;       /* order in the shard's list, where the highest comes first */
+    void *owner;           /* the runtime's connection */
 
     /* Counting the messages that are lost when it closes */
     /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */
@@ -249,6 +257,7 @@ struct peer {
     uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
+    size_t excused_bytes;       /* of held sources, which do not count towards max_pending */
 
     /* PINGs */
     uint64_t ping_due_ns;  /* when to check whether a PING is needed */
@@ -343,7 +352,7 @@ static inline size_t peer_need(const struct peer *p, struct bytes rest)
     return p->kind->need(p, rest);
 }
 
-/* Moves the peer to another shard, with its subscriptions and pending output. No shard may run
+/* Moves the peer to another shard, with its subscriptions and pending output, and ends its holds. No shard may run
  * meanwhile, no records may be in the rings, and no messages may be gathered for delivery. Returns
  * false, without a change, if memory runs out. */
 bool peer_move(struct peer *p, struct shard *to);
@@ -461,9 +470,18 @@ static inline bool peer_is_waiting(const struct peer *p)
     return p->waits != 0;
 }
 
-/* Asks the runtime not to read from the peer for now. It reads again when the rings to other shards, the peer's delay
- * (pace.h) and its limits as an end user allow it. */
+/* Asks the runtime not to read from the peer for now. It reads again when the rings to other shards and the peer's
+ * limits as an end user allow it. */
 void peer_pause(struct peer *p);
+
+/* Begins or ends the hold of shard <by> on a source (pace.h). Repeating a call is harmless. A hold also ends the step,
+ * if that processes the input of <p>. */
+void peer_set_held(struct peer *p, unsigned by, bool is_held);
+
+static inline bool peer_is_held(const struct peer *p)
+{
+    return p->held_by != 0;
+}
 
 /* Returns cluster.max_pending for a route, and leafnodes.max_pending for a leaf connection. 0 if that is not set, or if
  * the peer is a client. */

@@ -25,6 +25,7 @@ void shard_fini(struct shard *shard)
     free(shard->traffic);
     outbox_clear(&shard->discarded, &shard->slices);
     shard_messages_fini(&shard->shard_messages);
+    pace_fini(&shard->pace);
     flows_fini(&shard->ready);
     table_fini(&shard->by_cid);
     table_fini(&shard->delayed_pongs_by_cid);

@@ -294,7 +294,7 @@ static char *put_names(char *at, struct shard *shard, const struct shard_batch *
     char *end;
 
     if (source->peer != NULL)
-        head.client_ref.batch = pace_note_sent(&shard->pace, count);
+        head.client_ref.batch = shard->pace.batch_number;
     memcpy(at, &head, sizeof head);
     at = text_append(at + sizeof head, bytes_of((const char *)batch->links,
                                                 batch->link_count * sizeof *batch->links));
@@ -450,9 +450,12 @@ static bool send_short_record(struct shard *shard, unsigned to, struct record_he
     return true;
 }
 
-void shard_messages_send_pace(struct shard *shard, unsigned to, struct bytes contents)
+bool shard_messages_send_hold(struct shard *shard, const struct client_ref *source, bool is_held)
 {
-    send_short_record(shard, to, (struct record_head){.kind = SHARD_MESSAGES_PACE}, contents);
+    struct record_head head = {.kind = is_held ? SHARD_MESSAGES_HOLD : SHARD_MESSAGES_RELEASE,
+                               .client_ref = *source};
+
+    return send_short_record(shard, source->shard, head, bytes_of("", 0));
 }
 
 void shard_messages_send_no_responders(struct shard *shard, const struct client_ref *client_ref,

@@ -9,7 +9,7 @@
  * If the ring to a shard is full, records wait, and accounts take turns (backlog.h). Meanwhile the runtime does not
  * read from clients of an account that has records waiting. So each account has little more than one read waiting.
  *
- * Shards also report to a publisher's shard that its consumers are behind: see pace.h.
+ * A shard also holds and releases the sources of other shards: see pace.h.
  *
  * Threads    Call each function on the thread of the shard it is given. The runtime's rings pass records between
  *            threads. */
@@ -72,8 +72,8 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch);
 /* Sends a module's note (api/intake.h). If memory runs out, it counts as a lost message. */
 void shard_messages_send_note(struct shard *shard, unsigned to, const struct note *note);
 
-/* Sends <contents> for pace_receive(). */
-void shard_messages_send_pace(struct shard *shard, unsigned to, struct bytes contents);
+/* Lets the shard of <source> call peer_set_held(). Returns false if memory runs out. */
+bool shard_messages_send_hold(struct shard *shard, const struct client_ref *source, bool is_held);
 
 /* Tells the requester's shard that a request with this reply subject had no receiver on this shard. */
 void shard_messages_send_no_responders(struct shard *shard, const struct client_ref *client_ref,
@@ -90,8 +90,9 @@ void shard_messages_send_interest_changed(struct shard *shard, unsigned to);
 
 enum shard_messages_kind {
     SHARD_MESSAGES_MESSAGES,
-    SHARD_MESSAGES_PACE, /* <subject> has the contents */
-    SHARD_MESSAGES_NOTE, /* the same; the tail of its only message is the payload */
+    SHARD_MESSAGES_HOLD,
+    SHARD_MESSAGES_RELEASE,
+    SHARD_MESSAGES_NOTE, /* <subject> has the contents; the tail of its only message is the payload */
     SHARD_MESSAGES_NO_RESPONDERS,
     SHARD_MESSAGES_INTEREST_CHANGED,
     SHARD_MESSAGES_FENCE, /* asks the shard in <subject> for SHARD_MESSAGES_FENCED */

@@ -88,7 +88,7 @@ struct client_ref {
     uint64_t cid; /* 0: none */
     uint8_t shard;
     uint8_t type;   /* enum peer_type */
-    uint16_t batch; /* in a record from another shard: see pace_note_sent() */
+    uint16_t batch; /* in a record from another shard: its struct pace's <batch_number> */
     uint32_t copy;  /* numbers what was sent to other shards: see no_responders.h */
 };
 

@@ -72,7 +72,7 @@ static bool watches_for_close(const struct connection *conn)
 /* During these two long waits, a peer's input is kept. Read a little of it, to notice when the peer leaves. */
 static bool accepts_input(const struct connection *conn)
 {
-    if (conn->peer->is_paused || peer_is_ending(conn->peer))
+    if (conn->peer->is_paused || peer_is_held(conn->peer) || peer_is_ending(conn->peer))
         return false;
     return !conn->was_waiting ||
            ((is_password_checked(conn) || watches_for_close(conn)) && !conn->is_input_over &&
@@ -400,9 +400,11 @@ static void write_outbox(struct connection *conn)
         tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);
     }
     while (!is_full && (writable = peer_writable(p)) > 0) {
-        /* An end user pays for the stored messages that it has asked for, which may have to be compressed. */
+        /* Writes may include compression. An end user pays for the stored messages that it has asked for, and for all
+         * while it is behind. Otherwise it could keep the node late, for which sources wait (pace.h). */
         bool is_measured = p->is_end_user && client_of(p) != NULL &&
-                           stored_is_unwritten(client_of(p)) && end_user_begin_work(p);
+                           (stored_is_unwritten(client_of(p)) || pace_is_behind(p, NULL)) &&
+                           end_user_begin_work(p);
         ssize_t n = connection_write_front(conn, &p->outbox, writable, &is_full);
 
         if (is_measured)
@@ -495,6 +497,7 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
         ending_event(conn, events);
     } else if ((events & ~conn->events) != 0) {
         conn->events |= events & (EV_READ | EV_WRITE);
+        conn->peer->has_room_again |= (events & EV_WRITE) != 0;
         peer_mark_polled(conn->peer);
     } else {
         connection_watch(conn, 0);

@@ -7,7 +7,7 @@
  *
  *     refuse   As the base memory fills, the node refuses new clients (login_has_memory()) and subscriptions. It also
  *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.
- *     wait     From 85 % (memory_budget.h), shard/pace.h slows down messages whose consumers all lag.
+ *     wait     From 85 % (memory_budget.h), a receiver is behind (shard/pace.h) from 64 KiB.
  *     evict    From 100 %, the node writes the output that no socket has refused. Then it closes connections, by their
  *              bytes times how long these have not moved. A route first loses its queued messages.
  *              An end user loses connections earlier, once its own backlog takes 1/8 of the budget.

@@ -419,8 +419,7 @@ void worker_release_paused(struct worker *worker)
         struct connection *next = conn->next_paused;
 
         conn->is_in_paused_list = false;
-        if (pace_must_wait(conn->peer, now_ns) || end_user_wait_ns(conn->peer, now_ns) > 0 ||
-            connection_must_wait_for_room(conn))
+        if (end_user_wait_ns(conn->peer, now_ns) > 0 || connection_must_wait_for_room(conn))
             worker_add_paused(worker, conn);
         else
             connection_end_pause(conn);

@@ -142,10 +142,10 @@ void worker_set_timer(struct worker *worker, ev_timer *timer, double seconds);
 /* Returns free memory to the system after a delay. Call it when a connection has closed. */
 void worker_trim_soon(struct worker *worker);
 
-/* A publisher is paused while it is delayed (shard/pace.h), over its limits as an end user, or a ring is full.
+/* A publisher is paused while it is over its limits as an end user, or a ring is full.
  * worker_add_paused() puts it into the list <paused>. worker_release_paused() resumes the connections of that list
  * whose reasons have all ended. A timer calls it every WORKER_PAUSE_MS. */
-#define WORKER_PAUSE_MS ((int)(PACE_TOLERANCE_NS / CLOCK_NS_PER_MS))
+#define WORKER_PAUSE_MS 10
 void worker_add_paused(struct worker *worker, struct connection *connection);
 void worker_release_paused(struct worker *worker);
 

@@ -435,18 +435,9 @@ void leave(struct client *c)
         fixture_carry();
 }
 
-unsigned take_delay_ms(struct peer *p)
-{
-    uint64_t ns = p->delayed_until_ns > fixture.now_ns ? p->delayed_until_ns - fixture.now_ns : 0;
-
-    p->delayed_until_ns = p->slowed_until_ns = 0;
-    p->is_paused = false;
-    return (unsigned)((ns + CLOCK_NS_PER_MS / 2) / CLOCK_NS_PER_MS);
-}
-
 void release(struct client *c)
 {
-    take_delay_ms(&c->peer);
+    c->peer.is_paused = false;
 }
 
 /* --- input ------------------------------------------------------------------------------------ */
@@ -537,10 +528,25 @@ void fixture_serve(void)
     }
 }
 
+/* Most tests let output pile up without writing it, and without letting time pass. */
+static void drop_holds(void)
+{
+    for (unsigned i = 0; i < fixture.shard_count && !fixture.keeps_holds; i++) {
+        if (fixture.shards[i]->pace.holds == NULL)
+            continue;
+        pace_fini(&fixture.shards[i]->pace);
+        for (struct guest *p = guests; p != NULL; p = p->next) {
+            if (!p->is_gone && peer_is_held(p->peer))
+                peer_set_held(p->peer, i, false);
+        }
+    }
+}
+
 /* A client that has used up its step goes on in the next turn. */
 static void present_rest(struct guest *p)
 {
     while (p->was_waiting && !peer_is_ending(p->peer)) {
+        drop_holds();
         if ((p->peer->waits & WAIT_SHARDS) != 0 && !fixture.is_still)
             fixture_carry();
         turn_tick(p->peer->shard, fixture.now_ns);
@@ -562,6 +568,7 @@ void peer_says(struct peer *p, struct bytes text)
     end_turn(p->shard);
     if (!fixture.is_still)
         fixture_carry();
+    drop_holds();
     fixture_check();
 }
 
@@ -721,6 +728,18 @@ static uint64_t next_due(void)
         next = due < next ? due : next;
     }
     return next;
+}
+
+unsigned held_ms(struct peer *p)
+{
+    unsigned ms = 0;
+
+    for (; peer_is_held(p) && ms < HELD_MS_MAX; ms++) {
+        fixture_serve();
+        pass(0.001);
+        fixture_carry();
+    }
+    return ms;
 }
 
 void pass(double seconds)

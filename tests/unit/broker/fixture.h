@@ -65,6 +65,7 @@ struct fixture {
     uint64_t worked_ns, absent_ns; /* their sums */
     enum fixture_pieces pieces;
     bool is_still;            /* records wait until fixture_carry() */
+    bool keeps_holds;         /* otherwise each input ends all holds of pace.h */
     void (*closed)(void);     /* called at the end of fixture_close(); or NULL */
     bool has_handshake;       /* new clients begin with a TLS or WebSocket handshake */
     enum port_kind port_kind; /* of new clients; leaf nodes use its transport */
@@ -133,8 +134,9 @@ void pass(double seconds);
 /* Ends the pause of a client, as the runtime does after a moment. */
 void release(struct client *c);
 
-/* Returns the rounded milliseconds by which <p> is delayed (pace.h), and cancels its delay and its pause. */
-unsigned take_delay_ms(struct peer *p);
+/* Lets time pass until <p> is no longer held (pace.h), and returns the milliseconds. No socket takes anything. */
+#define HELD_MS_MAX 10000
+unsigned held_ms(struct peer *p);
 
 /* --- for all peers, as fake_route.h needs it for routes --------------------------------------- */
 

@@ -150,14 +150,15 @@ Test(waiting, drop_oldest_keeps_the_newest_in_order_and_counts_the_rest)
 Test(waiting, subscriber_with_a_rule_is_no_slow_consumer_and_pauses_nobody)
 {
     fixture.options.max_pending = 4 << 20;
+    fixture.keeps_holds = true;
     begin("slow_subscribers: [ { drop: oldest, max_pending: 1gb } ]");
     for (int i = 0; i < 100; i++) {
         say_large(feed, "p.a", 'x', 100000);
+        cr_assert_not(peer_is_held(&feed->peer));
         take(reader, 0);
     }
     pass(60);
     cr_expect_not(reader->peer.is_closing);
-    cr_expect_not(feed->peer.is_paused);
     cr_expect_leq(reader->waiting->bytes, 4 << 20);
     cr_expect_leq(reader->peer.outbox.pending, WAITING_PASS_BYTES);
     cr_expect_eq(fixture.shards[1]->stats.slow_consumers, 0);
@@ -170,11 +171,15 @@ Test(waiting, subscriber_without_a_rule_still_slows_down_the_publisher)
               "} ] }");
     feed = join_as(0, "bob");
     say(join_as(0, "ann"), "SUB > 1\r\n");
-    say(join_as(0, "bob"), "SUB > 1\r\n");
+    reader = join_as(0, "bob");
+    say(reader, "SUB > 1\r\n");
     fixture.options.max_pending = 2000000;
-    for (int i = 0; i < 18; i++)
+    for (int i = 0; i < 17; i++)
         say_large(feed, "p.a", 'x', 100000);
-    cr_expect(feed->peer.is_paused);
+    take(reader, 1);
+    fixture.keeps_holds = true;
+    say_large(feed, "p.a", 'x', 130000);
+    cr_expect_geq(held_ms(&feed->peer), 10);
 }
 
 Test(waiting, subscriber_with_a_rule_that_never_answers_is_stale)

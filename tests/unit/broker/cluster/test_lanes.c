@@ -515,12 +515,16 @@ Test(lanes, lane_carries_no_interest_and_no_message_before_its_barrier)
 
 /* --- pauses --- */
 
-Test(lanes, lane_is_charged_for_a_subscriber_that_is_behind)
+Test(lanes, lane_is_held_for_a_subscriber_that_is_behind)
 {
     struct fake_route *lane = open_incoming();
 
     fixture.options.max_pending = 2 << 20;
     for (int i = 0; i < 7; i++)
         fake_route_sayf(lane, "RMSG $G in 290000\r\n%s\r\n", large('x', 290000));
-    cr_expect_eq(take_delay_ms(&lane->route->peer), 3);
+    take(subscriber, 1);
+    fixture.keeps_holds = true;
+    for (int i = 0; i < 4; i++)
+        fake_route_sayf(lane, "RMSG $G in 290000\r\n%s\r\n", large('x', 290000));
+    cr_expect_eq(held_ms(&lane->route->peer), 2);
 }

@@ -50,8 +50,11 @@ Test(slow_consumers, backend_above_max_pending_that_still_reads_gets_its_pending
     take(slow, 1);
     pass(1.5);
     say_large(from, "foo", 'x', 10000);
+    cr_expect(is_open(slow), "the latest message does not count");
+    pass(0.1);
+    say_large(from, "foo", 'x', 10000);
     cr_expect_eq(slow->peer.status, STATUS_SLOW_PENDING);
-    cr_expect_eq(count_of(heard(slow), "SG foo 1 10000\r\n"), 10);
+    cr_expect_eq(count_of(heard(slow), "SG foo 1 10000\r\n"), 11);
     cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
 }
 

@@ -521,8 +521,10 @@ Test(end_user_limits, user_above_max_pending_loses_its_output_although_it_still_
     fixture.options.max_pending = 100000;
     say(ann = end_user("ann", ""), "SUB chat 1\r\n");
     backend = join_as(0, "backend");
-    for (int i = 0; i < 10; i++)
+    for (int i = 0; i < 10; i++) {
+        take(ann, 1);
         say_large(backend, "chat", 'x', 10000);
+    }
     cr_expect_eq(ann->peer.status, STATUS_SLOW_PENDING);
     cr_expect_eq(count_of(heard(ann), "MSG "), 0);
 }

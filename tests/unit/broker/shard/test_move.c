@@ -145,7 +145,7 @@ Test(move, queue_group_keeps_all_members)
     cr_expect_eq(total, 120);
 }
 
-Test(move, publisher_keeps_its_delay_on_the_new_shard)
+Test(move, held_publisher_is_held_again_on_the_new_shard)
 {
     struct client *slow = join(1);
     struct client *from = join(0);
@@ -154,9 +154,14 @@ Test(move, publisher_keeps_its_delay_on_the_new_shard)
     say(slow, "SUB foo 1\r\n");
     for (int i = 0; i < 16; i++)
         say_large(from, "foo", 'x', 100000);
+    take(slow, 1);
+    fixture.keeps_holds = true;
+    say_large(from, "foo", 'x', 130000);
+    cr_assert(peer_is_held(&from->peer));
     move(from, 1);
-    say_large(from, "foo", 'x', 100000);
-    cr_expect_eq(take_delay_ms(&from->peer), 10);
+    cr_assert_not(peer_is_held(&from->peer));
+    say_large(from, "foo", 'x', 130000);
+    cr_expect_eq(held_ms(&from->peer), 31, "it waits for both messages");
 }
 
 /* If any allocation fails, the client must stay completely on its shard. */

@@ -1,5 +1,5 @@
-/* The rules of backpressure (docs/internals/overload.md), wherever the publisher and its consumers are. */
-#include "tests/unit/broker/auth_cases.h"
+/* The rules of backpressure (docs/internals/overload.md), wherever the source and its receivers are. */
+#include "node/broker/shard/keepalive.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
 
@@ -10,7 +10,7 @@
 
 static struct fake_route *b;
 
-/* Consumers are behind from 6 MB. */
+/* Receivers are behind from 6 MB. */
 static void open_node(void)
 {
     cluster_open(SHARDS);
@@ -18,6 +18,7 @@ static void open_node(void)
     b = fake_route_dials_in("b");
     fake_route_say(b, "RS+ $G far\r\nRS+ OTHER far\r\n");
     fake_leafs_begin();
+    fixture.keeps_holds = true;
 }
 
 TestSuite(pace, .init = open_node, .fini = fixture_close);
@@ -44,9 +45,11 @@ static void fill(const char *subject, int megabytes)
 {
     struct client *from = join(0);
 
+    fixture.keeps_holds = false;
     for (int i = 0; i < megabytes; i++)
         say_large(from, subject, 'x', MB);
     leave(from);
+    fixture.keeps_holds = true;
 }
 
 static void set_memory(struct shard_memory memory)
@@ -55,26 +58,51 @@ static void set_memory(struct shard_memory memory)
         fixture.shards[i]->memory = memory;
 }
 
-/* Returns a client's delay in milliseconds for <count> messages of 13 kB, which cost 2 ms each at 6.5 MB/s. */
-static unsigned cost_ms(unsigned shard, const char *subject, int count)
+/* Returns a subscriber that is behind, and whose socket is full. */
+static struct client *slow_consumer(unsigned shard, const char *subject)
+{
+    struct client *c = consumer(shard, subject);
+
+    fill(subject, 6);
+    take(c, 1);
+    return c;
+}
+
+/* A message of this size takes 20 ms at a client's rate, and a source may be 10 ms ahead. */
+#define SIZE 130000
+#define WAIT_MS 11
+
+/* Returns how long a new client is held for one message. */
+static unsigned wait_ms(unsigned shard, const char *subject)
 {
     struct client *from = join(shard);
     unsigned ms;
 
-    for (int i = 0; i < count; i++)
-        say_large(from, subject, 'x', 13000);
-    ms = take_delay_ms(&from->peer);
+    say_large(from, subject, 'x', SIZE);
+    ms = held_ms(&from->peer);
     leave(from);
     return ms;
 }
 
-static void expect_cost_on_each_shard(const char *subject, unsigned ms)
+static void expect_wait_on_each_shard(const char *subject, unsigned ms)
 {
     for (unsigned shard = 0; shard < SHARDS; shard++) {
-        unsigned actual = cost_ms(shard, subject, 2);
+        unsigned actual = wait_ms(shard, subject);
 
-        cr_expect_eq(actual, 2 * ms, "shard %u: %u ms for two messages", shard, actual);
+        cr_expect_eq(actual, ms, "shard %u: %u ms", shard, actual);
     }
+}
+
+static void route_sends(const char *subject, size_t size)
+{
+    fake_route_sayf(b, "RMSG $G %s %zu\r\n%s\r\n", subject, size, large('x', size));
+}
+
+/* Lets time pass without serving any peer, so that late clients stay late. */
+static void pass_late(double seconds)
+{
+    pass(seconds);
+    fixture_carry();
 }
 
 /* --- who is behind ---------------------------------------------------------------------------- */
@@ -84,21 +112,35 @@ Test(pace, subscriber_is_behind_from_three_quarters_of_max_pending)
     struct client *slow = consumer(1, "foo");
 
     fill("foo", 5);
-    expect_cost_on_each_shard("foo", 0);
+    take(slow, 1);
+    expect_wait_on_each_shard("foo", 0);
     fill("foo", 1);
-    expect_cost_on_each_shard("foo", 2);
-    take(slow, MB);
-    expect_cost_on_each_shard("foo", 0);
+    expect_wait_on_each_shard("foo", WAIT_MS);
+    take(slow, 2 * MB);
+    expect_wait_on_each_shard("foo", 0);
 }
 
 Test(pace, subscriber_is_behind_from_an_eighth_of_the_memory)
 {
-    consumer(1, "foo");
+    struct client *slow = consumer(1, "foo");
+
     set_memory((struct shard_memory){.limit_bytes = 16 * MB});
     fill("foo", 1);
-    expect_cost_on_each_shard("foo", 0);
+    take(slow, 1);
+    expect_wait_on_each_shard("foo", 0);
     fill("foo", 1);
-    expect_cost_on_each_shard("foo", 2);
+    expect_wait_on_each_shard("foo", WAIT_MS);
+}
+
+Test(pace, under_memory_pressure_a_subscriber_is_behind_from_64_kib)
+{
+    struct client *slow = consumer(1, "foo");
+
+    say_large(join(0), "foo", 'x', 70000);
+    take(slow, 1);
+    expect_wait_on_each_shard("foo", 0);
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    expect_wait_on_each_shard("foo", WAIT_MS);
 }
 
 Test(pace, links_are_behind_like_subscribers)
@@ -106,8 +148,8 @@ Test(pace, links_are_behind_like_subscribers)
     leaf_consumer("foo");
     fill("far", 6);
     fill("foo", 6);
-    expect_cost_on_each_shard("far", 2);
-    expect_cost_on_each_shard("foo", 2);
+    expect_wait_on_each_shard("far", WAIT_MS);
+    expect_wait_on_each_shard("foo", WAIT_MS);
 }
 
 Test(pace, route_is_only_behind_for_the_account_that_has_filled_it)
@@ -117,112 +159,128 @@ Test(pace, route_is_only_behind_for_the_account_that_has_filled_it)
     client_join(from, broker_account(&fixture.broker, bytes_of_str("OTHER")));
     for (int i = 0; i < 7; i++)
         say_large(from, "far", 'x', MB);
-    cr_expect_gt(take_delay_ms(&from->peer), 0);
-    expect_cost_on_each_shard("far", 0);
+    cr_expect(peer_is_held(&from->peer));
+    expect_wait_on_each_shard("far", 0);
+    cr_expect(peer_is_held(&from->peer));
+    fake_route_takes(b, SIZE_MAX);
+    cr_expect_leq(held_ms(&from->peer), 1);
 }
 
-/* --- a publisher's delay ---------------------------------------------------------------------- */
+/* --- slow receivers --------------------------------------------------------------------------- */
 
-Test(pace, consumer_that_keeps_up_does_not_end_the_backpressure)
+Test(pace, receiver_that_keeps_up_does_not_end_the_backpressure)
 {
-    consumer(1, "foo");
-    fill("foo", 6);
+    slow_consumer(1, "foo");
     for (unsigned shard = 0; shard < SHARDS; shard++)
         consumer(shard, "foo");
-    expect_cost_on_each_shard("foo", 2);
+    expect_wait_on_each_shard("foo", WAIT_MS);
 }
 
 Test(pace, other_messages_are_free)
 {
-    consumer(1, "foo");
+    slow_consumer(1, "foo");
     consumer(1, "bar");
-    fill("foo", 6);
-    expect_cost_on_each_shard("bar", 0);
+    expect_wait_on_each_shard("bar", 0);
 }
 
-Test(pace, message_is_charged_once_for_all_consumers)
+Test(pace, waits_for_several_receivers_and_shards_do_not_add_up)
 {
+    struct client *slow[2 * SHARDS];
+
     for (unsigned shard = 0; shard < SHARDS; shard++) {
-        consumer(shard, "far");
-        sayf(join(shard), "SUB far group%u 1\r\n", shard);
+        slow[shard] = consumer(shard, "far");
+        slow[SHARDS + shard] = join(shard);
+        sayf(slow[SHARDS + shard], "SUB far group%u 1\r\n", shard);
     }
     leaf_consumer("far");
     fill("far", 6);
-    expect_cost_on_each_shard("far", 2);
+    for (unsigned i = 0; i < 2 * SHARDS; i++)
+        take(slow[i], 1);
+    expect_wait_on_each_shard("far", WAIT_MS);
 }
 
-Test(pace, only_messages_for_the_slow_member_of_a_queue_group_are_charged)
+Test(pace, source_waits_only_for_the_messages_of_the_slow_member_of_a_queue_group)
 {
     struct client *from = join(0);
+    struct client *slow = join(0);
     unsigned ms;
 
-    say(join(0), "SUB foo workers 1\r\n");
+    say(slow, "SUB foo workers 1\r\n");
     fill("foo", 6);
+    take(slow, 1);
     say(join(0), "SUB foo workers 1\r\n");
-    for (int i = 0; i < 20; i++) {
-        struct buffer text = {.max = SIZE_MAX};
-
-        for (int n = 0; n < 10; n++)
-            buffer_printf(&text, "PUB foo 1000\r\n%s\r\n", large('x', 1000));
-        say_bytes(from, buffer_bytes(&text));
-        buffer_fini(&text);
-    }
-    ms = take_delay_ms(&from->peer);
-    cr_expect(ms > 10 && ms < 21, "%u ms; all messages would cost 31", ms);
+    for (int i = 0; i < 200; i++)
+        say_large(from, "foo", 'x', 2000);
+    ms = held_ms(&from->peer);
+    cr_expect(ms > 10 && ms < 32, "%u ms; all messages would take 52", ms);
 }
 
-Test(pace, message_costs_5_ms_and_a_pause_lasts_40_ms_at_most)
+Test(pace, large_message_takes_as_long_as_its_bytes)
 {
     struct client *from = join(0);
 
-    consumer(1, "foo");
-    fill("foo", 6);
+    slow_consumer(1, "foo");
     say_large(from, "foo", 'x', MB);
-    cr_expect_not(from->peer.is_paused);
-    cr_expect_eq(take_delay_ms(&from->peer), 5);
-    cr_expect_eq(cost_ms(0, "foo", 50), 40);
+    cr_expect_eq(held_ms(&from->peer), 145);
 }
 
-Test(pace, client_below_the_rate_is_never_paused)
+Test(pace, client_below_the_rate_is_never_held)
 {
-    struct client *slow = consumer(1, "foo");
+    struct client *slow = slow_consumer(1, "foo");
     struct client *from = join(0);
 
-    fill("foo", 7);
     for (int i = 0; i < 200; i++) {
         say_large(from, "foo", 'x', 30000);
+        cr_assert_not(peer_is_held(&from->peer));
         take(slow, 30000);
         pass(0.005);
     }
-    cr_expect_not(from->peer.is_paused);
 }
 
-Test(pace, only_time_ends_a_pause)
+Test(pace, source_goes_on_when_its_receiver_catches_up_or_leaves)
 {
-    struct client *slow = consumer(1, "foo");
-    struct client *from = join(0);
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *slow = slow_consumer(1, "foo");
+        struct client *from = join(shard);
 
-    fill("foo", 6);
-    for (int i = 0; i < 10; i++)
-        say_large(from, "foo", 'x', 13000);
-    cr_expect(from->peer.is_paused);
-    leave(slow);
-    cr_expect(pace_must_wait(&from->peer, fixture.now_ns));
-    pass(0.011);
-    cr_expect_not(pace_must_wait(&from->peer, fixture.now_ns));
+        say_large(from, "foo", 'x', MB);
+        take(slow, MB / 2);
+        pass_late(0.05);
+        cr_assert(peer_is_held(&from->peer));
+        take(slow, MB);
+        cr_expect_leq(held_ms(&from->peer), 1);
+        say_large(from, "foo", 'x', MB);
+        cr_assert(peer_is_held(&from->peer));
+        leave(slow);
+        cr_expect_leq(held_ms(&from->peer), 1);
+    }
 }
 
-Test(pace, paused_client_does_not_run_ahead_of_another_shard_but_a_link_does)
+Test(pace, input_that_was_already_read_waits_too)
+{
+    struct client *other = consumer(0, "bar");
+    struct client *from = join(0);
+
+    slow_consumer(0, "foo");
+    sayf(from, "PUB foo %d\r\n%s\r\nPUB bar 0\r\n\r\nPUB foo 0\r\n\r\nPUB bar 4\r\nlast\r\n", SIZE,
+         large('x', SIZE));
+    pass(0.005);
+    cr_expect_null(strstr(heard(other), "last"));
+    held_ms(&from->peer);
+    pass(0.002);
+    cr_expect_not_null(strstr(heard(other), "last"));
+}
+
+Test(pace, slowed_client_does_not_run_ahead_of_another_shard_but_a_link_does)
 {
     struct client *from = join(0);
 
-    consumer(1, "foo");
-    fill("foo", 6);
-    for (int i = 0; i < 10; i++)
-        say_large(from, "foo", 'x', 13000);
-    for (int i = 0; i < 3; i++)
-        fake_route_sayf(b, "RMSG $G foo 500000\r\n%s\r\n", large('x', 500000));
-    cr_assert(from->peer.is_paused && b->route->peer.is_paused);
+    slow_consumer(1, "foo");
+    say_large(from, "foo", 'x', SIZE);
+    route_sends("foo", 600000);
+    route_sends("foo", 600000);
+    cr_assert(peer_is_held(&from->peer) && peer_is_held(&b->route->peer));
+    pass_late(0.1);
     fixture.is_still = true;
     say(from, "PUB foo 0\r\n\r\n");
     fake_route_say(b, "RMSG $G foo 0\r\n\r\n");
@@ -234,149 +292,212 @@ Test(pace, paused_client_does_not_run_ahead_of_another_shard_but_a_link_does)
 Test(pace, link_may_send_100_mb_per_second_to_a_subscriber_that_is_behind)
 {
     struct leaf *leaf = fake_leaf_joins("west");
+    struct client *slow = slow_consumer(1, "foo");
 
-    consumer(1, "foo");
-    fill("foo", 6);
-    fake_route_sayf(b, "RMSG $G foo 300000\r\n%s\r\n", large('x', 300000));
-    cr_expect_eq(take_delay_ms(&b->route->peer), 3);
-    fake_leaf_say(leaf, "LMSG foo 300000\r\n");
-    fake_leaf_say(leaf, large('x', 300000));
-    fake_leaf_say(leaf, "\r\n");
-    cr_expect_eq(take_delay_ms(&leaf->peer), 3);
+    route_sends("foo", 750000);
+    route_sends("foo", 750000);
+    cr_expect_eq(held_ms(&b->route->peer), 6);
+    take(slow, MB);
+    for (int i = 0; i < 2; i++) {
+        fake_leaf_say(leaf, "LMSG foo 750000\r\n");
+        fake_leaf_say(leaf, large('x', 750000));
+        fake_leaf_say(leaf, "\r\n");
+    }
+    cr_expect_eq(held_ms(&leaf->peer), 6);
 }
 
-static void add_subscriptions(struct client *c, const char *subject, int count)
+Test(pace, rate_of_a_link_is_divided_by_the_slow_copies_down_to_that_of_a_client)
 {
-    for (int i = 0; i < count; i++)
-        sayf(c, "SUB %s %d\r\n", subject, i);
-}
+    struct client *slow[40];
 
-Test(pace, message_costs_at_least_the_time_to_write_it_to_all_receivers)
-{
-    struct client *from = join(0);
-
-    consumer(1, "foo");
-    fill("foo", 6);
-    for (int i = 1; i < 60; i++)
-        consumer((unsigned)i % SHARDS, "foo");
-    fake_route_sayf(b, "RMSG $G foo 300000\r\n%s\r\n", large('x', 300000));
-    cr_expect_eq(take_delay_ms(&b->route->peer), 18);
-    say_large(from, "foo", 'x', MB);
-    cr_expect_eq(take_delay_ms(&from->peer), 60);
-    for (int i = 0; i < 200; i++)
-        consumer(2, "foo");
-    expect_cost_on_each_shard("foo", 2);
-    say_large(from, "foo", 'x', 800000);
-    cr_expect_eq(take_delay_ms(&from->peer), 100);
+    for (int i = 0; i < 40; i++)
+        slow[i] = consumer(1, i < 4 ? "few" : "many");
+    fill("few", 6);
+    fill("many", 6);
+    for (int i = 0; i < 40; i++)
+        take(slow[i], 1);
+    route_sends("few", 500000);
+    cr_expect_eq(held_ms(&b->route->peer), 11);
+    pass(0.1);
+    route_sends("many", SIZE);
+    cr_expect_eq(held_ms(&b->route->peer), WAIT_MS);
 }
 
 Test(pace, link_does_not_wait_for_another_link)
 {
     leaf_consumer("foo");
     fill("foo", 6);
-    fake_route_sayf(b, "RMSG $G foo 900000\r\n%s\r\n", large('x', 900000));
-    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
+    route_sends("foo", 900000);
+    route_sends("foo", 900000);
+    cr_expect_not(peer_is_held(&b->route->peer));
 }
 
-/* --- who slows down nobody -------------------------------------------------------------------- */
-
-Test(pace, consumer_that_accepts_nothing_for_two_seconds_slows_down_nobody)
+Test(pace, receiver_that_accepts_nothing_for_two_seconds_holds_nobody)
 {
-    struct client *stalled = consumer(1, "far");
+    struct client *stalled = slow_consumer(1, "far");
+    struct client *from = join(0);
 
-    fill("far", 7);
-    take(stalled, 1);
     fake_route_takes(b, 1);
     pass(1.9);
-    expect_cost_on_each_shard("far", 2);
-    pass(0.2);
-    expect_cost_on_each_shard("far", 0);
+    say_large(from, "far", 'x', MB);
+    cr_expect_lt(held_ms(&from->peer), 115, "the hold ends when both have stopped");
+    pass(0.1);
+    expect_wait_on_each_shard("far", 0);
     take(stalled, 1);
-    expect_cost_on_each_shard("far", 2);
+    expect_wait_on_each_shard("far", WAIT_MS);
 }
 
-Test(pace, end_user_slows_down_nobody)
+Test(pace, slow_end_user_holds_nobody)
 {
-    struct client *browser = consumer(1, "foo");
+    struct client *browser = slow_consumer(1, "foo");
 
-    fill("foo", 6);
     browser->peer.is_end_user = true;
     set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
-    expect_cost_on_each_shard("foo", 0);
+    expect_wait_on_each_shard("foo", 0);
     browser->peer.is_end_user = false;
 }
 
-Test(pace, node_that_is_late_in_writing_to_very_many_receivers_slows_down_the_publisher)
+Test(pace, held_route_keeps_speaking_so_that_it_passes_a_probe)
 {
-    struct client *c = join(1);
+    struct client *slow[20];
 
-    fixture.options.max_pending = 64 * MB;
-    add_subscriptions(c, "foo", 1001);
-    say_large(join(0), "foo", 'x', 2000);
-    cr_expect_eq(cost_ms(0, "foo", 1), 2);
-    take(c, 1);
-    cr_expect_eq(cost_ms(0, "foo", 1), 0, "its socket is full, so the client is late");
-}
-
-Test(pace, node_that_is_a_gigabyte_late_in_writing_to_importers_slows_down_a_client_but_no_link)
-{
-    struct client *from;
-
-    fixture.options.max_pending = 64 * MB;
-    configure(
-        "accounts { SHOP { users: [ {user: ali, password: x} ], exports: [ {stream: foo} ] }\n"
-        "WEB { users: [ {user: bob, password: x} ],\n"
-        "  imports: [ {stream: {account: SHOP, subject: foo}} ] } }");
-    add_subscriptions(join_as(1, "bob"), "foo", 200);
-    from = join_as(0, "ali");
-    say_large(from, "foo", 'x', 13000);
-    say_large(from, "foo", 'x', 1000);
-    cr_expect_eq(take_delay_ms(&from->peer), 0);
-    say_large(from, "foo", 'x', 13000);
-    take_delay_ms(&from->peer);
-    say_large(from, "foo", 'x', 13000);
-    cr_expect_eq(take_delay_ms(&from->peer), 2);
-    fake_route_sayf(b, "RMSG SHOP foo 13000\r\n%s\r\n", large('x', 13000));
-    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
-}
-
-/* --- memory pressure -------------------------------------------------------------------------- */
-
-Test(pace, under_memory_pressure_messages_cost_more_if_all_their_consumers_lag)
-{
-    for (unsigned shard = 0; shard < SHARDS; shard++)
-        consumer(shard, "foo");
-    consumer(1, "bar");
-    fill("foo", 2);
-    expect_cost_on_each_shard("foo", 0);
-    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
-    expect_cost_on_each_shard("foo", 20);
-    expect_cost_on_each_shard("bar", 0);
-    cr_expect_eq(cost_ms(0, "foo", 10), 100);
-}
-
-Test(pace, under_memory_pressure_a_link_does_not_wait_for_consumers_that_lag)
-{
-    for (unsigned shard = 0; shard < SHARDS; shard++)
-        consumer(shard, "foo");
-    fill("foo", 2);
-    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
-    fake_route_sayf(b, "RMSG $G foo 13000\r\n%s\r\n", large('x', 13000));
-    cr_expect_eq(take_delay_ms(&b->route->peer), 0);
-}
-
-Test(pace, under_memory_pressure_a_fast_subscriber_on_any_shard_keeps_its_feed)
-{
-    for (unsigned shard = 0; shard < SHARDS; shard++)
-        consumer(shard, "foo");
-    fill("foo", 2);
-    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
-    for (unsigned shard = 0; shard < SHARDS; shard++) {
-        struct client *fast = consumer(shard, "foo");
-
-        expect_cost_on_each_shard("foo", 0);
-        leave(fast);
+    fixture.options.max_pending = 1 * MB;
+    for (int i = 0; i < 20; i++)
+        slow[i] = consumer(1, "foo");
+    for (int i = 0; i < 20; i++) /* they are on their way when the hold begins */
+        route_sends("foo", 900000);
+    fake_route_heard(b);
+    for (int second = 0; second < 2; second++) {
+        for (int i = 0; i < 20; i++)
+            take(slow[i], 1);
+        pass_late(1.01);
+        cr_assert(peer_is_held(&b->route->peer));
+        cr_expect_not_null(strstr(fake_route_heard(b), "PING"));
     }
+}
+
+/* --- a late node ------------------------------------------------------------------------------ */
+
+Test(pace, source_waits_until_no_client_of_the_account_is_late)
+{
+    for (unsigned shard = 0; shard < SHARDS; shard++) {
+        struct client *late[] = {consumer(1, "foo"), consumer(1, "foo")};
+        struct client *from = join(shard);
+
+        late[0]->peer.is_end_user = late[1]->peer.is_end_user = true;
+        fill("foo", 6);
+        say(from, "PUB foo 0\r\n\r\n");
+        pass_late(5);
+        cr_assert(peer_is_held(&from->peer));
+        keepalive_written(&late[0]->peer, MB, false, fixture.now_ns);
+        pass_late(5);
+        cr_assert(peer_is_held(&from->peer));
+        keepalive_written(&late[1]->peer, MB, false, fixture.now_ns);
+        pass_late(0.01);
+        cr_expect_not(peer_is_held(&from->peer));
+        late[0]->peer.is_end_user = late[1]->peer.is_end_user = false;
+        leave(late[0]);
+        leave(late[1]);
+    }
+}
+
+Test(pace, full_socket_that_has_room_again_makes_the_node_late)
+{
+    struct client *c = slow_consumer(1, "foo");
+    struct client *from = join(0);
+
+    c->peer.has_room_again = true;
+    say(from, "PUB foo 0\r\n\r\n");
+    pass_late(1);
+    cr_expect(peer_is_held(&from->peer));
+    take(c, 1);
+    cr_expect_leq(held_ms(&from->peer), 1);
+}
+
+Test(pace, late_client_of_another_account_holds_nobody)
+{
+    struct client *from = join(1);
+    struct client *other = join(1);
+
+    consumer(1, "foo");
+    client_join(from, broker_account(&fixture.broker, bytes_of_str("OTHER")));
+    client_join(other, from->account);
+    say(other, "SUB foo 1\r\n");
+    fill("foo", 7);
+    say_large(from, "foo", 'x', MB);
+    cr_expect_not(peer_is_held(&from->peer));
+}
+
+Test(pace, route_keeps_the_rate_of_a_client_while_the_node_is_late)
+{
+    for (int i = 0; i < 40; i++)
+        consumer(1, "foo");
+    fill("foo", 6);
+    route_sends("foo", SIZE);
+    pass_late(0.009);
+    cr_expect(peer_is_held(&b->route->peer));
+    pass_late(0.002);
+    cr_expect_not(peer_is_held(&b->route->peer));
+}
+
+Test(pace, under_memory_pressure_a_route_waits_for_a_late_node)
+{
+    struct client *late = consumer(1, "foo");
+
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    route_sends("foo", SIZE);
+    pass_late(1);
+    cr_expect(peer_is_held(&b->route->peer));
+    take(late, SIZE_MAX);
+    cr_expect_leq(held_ms(&b->route->peer), 1);
+}
+
+/* Its output may await a PONG of another node, and the route's input may be held. */
+Test(pace, client_whose_output_is_paused_is_not_late)
+{
+    struct client *c = consumer(1, "foo");
+    struct client *from = join(0);
+
+    fill("foo", 6);
+    c->peer.is_output_paused = true;
+    say_large(from, "foo", 'x', SIZE);
+    pass_late(0.012);
+    cr_expect_not(peer_is_held(&from->peer));
+    c->peer.is_output_paused = false;
+}
+
+/* --- max_pending ------------------------------------------------------------------------------ */
+
+Test(pace, bytes_of_held_sources_do_not_count_towards_max_pending)
+{
+    struct client *slow = slow_consumer(1, "foo");
+    struct client *from[12];
+
+    for (unsigned i = 0; i < 12; i++)
+        from[i] = join(i % SHARDS);
+    for (int round = 0; round < 5; round++) { /* it reads as fast as they may send together */
+        for (unsigned i = 0; i < 12; i++)
+            say_large(from[i], "foo", 'x', MB);
+        say(slow, "PING\r\n");
+        cr_assert_not(slow->peer.is_closing);
+        take(slow, 12 * MB);
+        held_ms(&from[11]->peer);
+    }
+}
+
+Test(pace, subscriber_below_the_guaranteed_rate_is_closed)
+{
+    struct client *slow = slow_consumer(1, "foo");
+    struct client *from = join(0);
+    int sent = 0;
+
+    for (; sent < 20 && !slow->peer.is_closing; sent++) {
+        say_large(from, "foo", 'x', MB);
+        take(slow, MB / 2);
+        held_ms(&from->peer);
+    }
+    cr_expect_eq(slow->peer.status, STATUS_SLOW_PENDING);
+    cr_expect_leq(sent, 6);
 }
 
 /* --- the limit of a link ---------------------------------------------------------------------- */
@@ -436,5 +557,5 @@ Test(pace, link_with_a_fixed_limit_drops_there_and_dropped_messages_are_free)
     fixture.options.cluster_max_pending = fixture.options.leafnode_max_pending = 2 * MB + 1000;
     fill("far", 3);
     expect_drops(leaf, 1);
-    expect_cost_on_each_shard("far", 0);
+    expect_wait_on_each_shard("far", 0);
 }

@@ -443,18 +443,19 @@ Test(shard_messages_of_three, report_for_a_closed_publisher_is_ignored)
     fixture_carry();
 }
 
-Test(shard_messages_of_three, report_for_a_publisher_waits_for_a_full_ring)
+Test(shard_messages_of_three, hold_for_a_publisher_waits_for_a_full_ring)
 {
     struct client *from = join(0);
 
     join_and_subscribe(1, "SUB foo 1\r\n");
+    fixture.keeps_holds = true;
     fixture.rings[1][0].is_full = true;
     fill(from);
-    cr_expect_not(from->peer.is_paused);
+    cr_expect_not(peer_is_held(&from->peer));
     cr_expect(shard_messages_is_congested(&fixture.shards[1]->shard_messages));
     fixture.rings[1][0].is_full = false;
     fixture_carry();
-    cr_expect(from->peer.is_paused);
+    cr_expect(peer_is_held(&from->peer));
 }
 
 /* ---- messages to the home shard, which has the routes ---- */

@@ -506,11 +506,12 @@ Test(work_queue, full_queue_slows_down_publishers_only_while_it_advances)
     worker_on(2, "jobs.>");
     begin_with(RULE("max_pending: 1000"));
     say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3") JOB("a", "4"));
-    say_large(publisher, "jobs.a", 'x', 13000);
-    cr_expect_eq(take_delay_ms(&publisher->peer), 2);
+    fixture.keeps_holds = true;
+    say_large(publisher, "jobs.a", 'x', 130000);
+    cr_expect_eq(held_ms(&publisher->peer), 11);
     wait_for(1);
-    say_large(publisher, "jobs.a", 'x', 13000);
-    cr_expect_eq(take_delay_ms(&publisher->peer), 0);
+    say_large(publisher, "jobs.a", 'x', 130000);
+    cr_expect_eq(held_ms(&publisher->peer), 0);
 }
 
 Test(work_queue, waiting_jobs_go_to_a_member_behind_a_leaf_node)

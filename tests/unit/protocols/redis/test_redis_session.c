@@ -232,11 +232,14 @@ Test(redis_session, busy_subscriber_outlasts_write_deadline_and_then_pauses_no_p
         for (int i = 0; i < 17; i++)
             say_large(from, "a", 'x', 100000);
         take(busy, 1000);
-        cr_assert_gt(take_delay_ms(&from->peer), 0);
+        fixture.keeps_holds = true;
+        say_large(from, "a", 'x', 100000);
+        cr_assert_gt(held_ms(&from->peer), 0);
         pass(25);
         cr_assert_not(peer_is_closing(&busy->peer));
         say_large(from, "a", 'x', 100000);
-        cr_assert_eq(take_delay_ms(&from->peer), 0);
+        cr_assert_eq(held_ms(&from->peer), 0);
+        fixture.keeps_holds = false;
         leave(busy);
         leave(from);
     }
