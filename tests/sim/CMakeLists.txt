@@ -1,7 +1,7 @@
 # Whole clusters in one process: natter-sim runs random workloads, test_* single situations.
-set(sources allocations.c client.c dial.c faults.c history_oracle.c host.c job_oracle.c job_workload.c
-    key_workload.c knowledge.c leaf.c lookupd.c losses.c mesh.c network.c node.c oracle.c pick.c sim.c socket.c
-    stores.c trace.c users.c value_oracle.c value_workload.c ways.c wishes.c workload.c)
+set(sources allocations.c client.c dial.c faults.c history_oracle.c hold_workload.c host.c job_oracle.c
+    job_workload.c key_workload.c knowledge.c leaf.c lookupd.c losses.c mesh.c network.c node.c oracle.c pick.c sim.c
+    socket.c stores.c trace.c users.c value_oracle.c value_workload.c ways.c wishes.c workload.c)
 
 add_library(natter_sim OBJECT ${sources})
 target_link_libraries(natter_sim PRIVATE natter_broker natter_lookupd_discovery)
@@ -86,6 +86,8 @@ natter_add_test(sim/work_queues_stale_refusals LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --work-queues --seed 305689120273)
 natter_add_test(sim/keys LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --keys --fixed --part 0/${parts})
+natter_add_test(sim/holds LABELS sim
+    COMMAND $<TARGET_FILE:natter-sim> --holds --fixed --part 0/${parts})
 
 # The fixed seeds must find each deliberate bug. Sanitizers would add nothing here.
 if(NOT NATTER_SANITIZE)

@@ -52,7 +52,9 @@ static struct sim_client *client_of_socket(const struct sim_socket *s)
 
 static size_t client_room(const struct sim_socket *s)
 {
-    return client_of_socket(s)->is_stalled ? 0 : SIZE_MAX;
+    const struct sim_client *c = client_of_socket(s);
+
+    return c->is_stalled ? 0 : c->is_slow ? c->room : SIZE_MAX;
 }
 
 static void handle_input(struct sim_client *c);
@@ -61,6 +63,7 @@ static void send_to_client(struct sim_socket *s, struct bytes text)
 {
     struct sim_client *c = client_of_socket(s);
 
+    c->room -= c->is_slow ? text.len : 0;
     sim_text_add(&c->input, text);
     handle_input(c);
 }
@@ -479,6 +482,12 @@ void sim_client_leave(struct sim_client *c)
     sim_node_begin(node);
     sim_socket_hang_up(&c->socket, STATUS_PEER_CLOSED);
     sim_node_end(node);
+}
+
+void sim_client_read(struct sim_client *c, size_t bytes)
+{
+    c->room += bytes;
+    sim_client_resume(c);
 }
 
 void sim_client_stall(struct sim_client *c, bool is_stalled)

@@ -56,6 +56,8 @@ struct sim_client {
     bool is_restricted; /* may not receive some subjects: see users.h */
     bool has_no_echo;   /* does not receive its own messages */
     bool is_stalled;    /* reads nothing */
+    bool is_slow;       /* reads only what sim_client_read() allows */
+    size_t room;        /* that many bytes */
     bool is_gathering;  /* its output waits, so that the node reads several messages at once */
     bool has_stalled;   /* may still receive messages of ended subscriptions */
     bool is_draining;   /* closes the connection after the next PONG */
@@ -113,6 +115,9 @@ void sim_client_disable_echo(struct sim_client *c);
 void sim_client_leave(struct sim_client *c);
 void sim_client_lose(struct sim_client *c);
 void sim_client_resume(struct sim_client *c);
+
+/* Lets a client with <is_slow> read <bytes> more. */
+void sim_client_read(struct sim_client *c, size_t bytes);
 
 /* Stops reading; reads again. */
 void sim_client_stall(struct sim_client *c, bool is_stalled);

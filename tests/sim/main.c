@@ -1,6 +1,7 @@
 /* natter-sim: simulates whole clusters in one process, one for each seed. */
 #include "lib/base/random.h"
 #include "tests/sim/figure.h"
+#include "tests/sim/hold_workload.h"
 #include "tests/sim/job_workload.h"
 #include "tests/sim/key_workload.h"
 #include "tests/sim/leaf_figure.h"
@@ -25,6 +26,7 @@ static const struct kind ordinary = {"", workload_run, 240};
 static const struct kind last_values = {" --last-values", value_workload_run, 60};
 static const struct kind work_queues = {" --work-queues", job_workload_run, 140};
 static const struct kind keys = {" --keys", key_workload_run, 60};
+static const struct kind holds = {" --holds", hold_workload_run, 60};
 
 struct arguments {
     const char *program;
@@ -55,6 +57,7 @@ static const char usage[] =
     "  --last-values       play last values instead of ordinary messages\n"
     "  --work-queues       play the jobs of a work queue instead\n"
     "  --keys              play a queue group with keys instead\n"
+    "  --holds             play receivers that fall behind instead\n"
     "  --trace             print all events as they happen\n"
     "  --mutation NAME     add a deliberate bug (natter-sim-mutated only)\n"
     "  --restart-figure    measure how long interest takes to recover after a node restarts\n"
@@ -120,6 +123,9 @@ static void apply_option(struct arguments *args, int option, const char *value)
     case 'k':
         args->kind = &keys;
         break;
+    case 'o':
+        args->kind = &holds;
+        break;
     case 'p':
         read_part(args, value);
         break;
@@ -158,15 +164,23 @@ static void apply_option(struct arguments *args, int option, const char *value)
 
 static struct arguments read_arguments(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"fixed", no_argument, NULL, 'f'},          {"part", required_argument, NULL, 'p'},
-        {"seeds", required_argument, NULL, 'n'},    {"seed", required_argument, NULL, 's'},
-        {"nodes", required_argument, NULL, 'N'},    {"last-values", no_argument, NULL, 'v'},
-        {"trace", no_argument, NULL, 't'},          {"mutation", required_argument, NULL, 'm'},
-        {"restart-figure", no_argument, NULL, 'r'}, {"lookupd-figure", no_argument, NULL, 'l'},
-        {"leaf-figure", no_argument, NULL, 'L'},    {"subscriptions", required_argument, NULL, 'S'},
-        {"work-queues", no_argument, NULL, 'w'},    {"keys", no_argument, NULL, 'k'},
-        {"help", no_argument, NULL, 'h'},           {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"fixed", no_argument, NULL, 'f'},
+                                            {"part", required_argument, NULL, 'p'},
+                                            {"seeds", required_argument, NULL, 'n'},
+                                            {"seed", required_argument, NULL, 's'},
+                                            {"nodes", required_argument, NULL, 'N'},
+                                            {"last-values", no_argument, NULL, 'v'},
+                                            {"trace", no_argument, NULL, 't'},
+                                            {"mutation", required_argument, NULL, 'm'},
+                                            {"restart-figure", no_argument, NULL, 'r'},
+                                            {"lookupd-figure", no_argument, NULL, 'l'},
+                                            {"leaf-figure", no_argument, NULL, 'L'},
+                                            {"subscriptions", required_argument, NULL, 'S'},
+                                            {"work-queues", no_argument, NULL, 'w'},
+                                            {"keys", no_argument, NULL, 'k'},
+                                            {"holds", no_argument, NULL, 'o'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {NULL, 0, NULL, 0}};
     struct arguments args = {.program = argv[0],
                              .kind = &ordinary,
                              .first = fresh_seed(),

@@ -107,6 +107,7 @@ void sim_socket_read(struct sim_socket *s, struct bytes text)
     bool is_shared = random_below(random, 2) == 0;
 
     for (size_t at = 0, n; at < text.len && s->peer != NULL && !peer_is_ending(s->peer); at += n) {
+        s->was_waiting |= peer_is_held(s->peer); /* the runtime would not read */
         n = s->was_waiting ? text.len - at : piece_of(random, manner, text.len - at);
         if (s->was_waiting)
             keep_more(s, bytes_of(text.data + at, n));
@@ -211,7 +212,7 @@ void sim_socket_flush(struct sim_socket *s)
 {
     struct peer *p = s->peer;
 
-    if (s->was_waiting && !peer_is_waiting(p) && !peer_is_closing(p))
+    if (s->was_waiting && !peer_is_waiting(p) && !peer_is_held(p) && !peer_is_closing(p))
         resume(s);
     if (p->blocked_ns == 0 || peer_is_closing(p))
         write_outbox(s);
