@@ -137,6 +137,19 @@ it("delivers a burst to 300 slow readers whose messages wait under a rule", (t) 
         size: 3000,
     }));
 
+// Each reader needs its own copy of a message that waits under a rule. All of them would take 400 MB.
+for (const hasRoute of [false, true]) {
+    it(`delivers short messages from ${hasRoute ? "another node" : "a client"} to 600 readers with a rule`, (t) =>
+        burstReachesAll(t, {
+            limitMib: 64,
+            rules: "slow_subscribers: [ { subject: feed, drop: oldest, max_pending: 4mb } ]",
+            count: 600,
+            hasRoute,
+            messages: 3000,
+            size: 200,
+        }));
+}
+
 it("delivers short messages to 8,000 sids", (t) =>
     burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
 

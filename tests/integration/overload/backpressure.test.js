@@ -11,8 +11,10 @@ const { namedScenario } = require("./compare/scenarios.js");
 const QUIET_MS = 10_000; // a busy machine may deliver nothing for a while
 const isTimed = Boolean(process.env.NATTER_TIMED);
 
-async function assertHarmless(name) {
-    const scenario = { ...namedScenario(name), shards: Number(process.env.NATTER_SHARDS ?? 1) };
+const MB = 1e6;
+
+async function assertHarmless(name, changes = {}) {
+    const scenario = { ...namedScenario(name), shards: Number(process.env.NATTER_SHARDS ?? 1), ...changes };
     const { error, logs, closed, expected, received, services } = await runScenario(scenario, programs.node, QUIET_MS);
     const check = (isTrue, text) => assert.ok(isTrue, `${text}\n${logs.map((log) => log.slice(-2000)).join("---\n")}`);
     check(!error, error);
@@ -26,11 +28,39 @@ it("a burst reaches a subscriber that pauses beside a fast one", () => assertHar
 
 it("a burst reaches a slow leaf node through another hub", () => assertHarmless("burst_through_hub"));
 
+it("a pausing subscriber outlasts one message from each of twelve publishers, which together exceed max_pending", () =>
+    assertHarmless("pausing_subscriber", {
+        messageBytes: 8 * MB,
+        publishers: [{ node: 0, count: 12, bytes: 96 * MB }],
+        subscribers: [{ node: 0, pauseMs: 1000 }],
+    }));
+
 // On a busy machine, these clients would not reach their rates.
 if (isTimed) {
     it("a burst reaches a slow subscriber beside a fast one", () => assertHarmless("slow_beside_fast"));
 
     it("a burst of twenty publishers reaches a slower subscriber", () => assertHarmless("twenty_publishers"));
+
+    // Four clients are guaranteed 26 MB/s together, and a route 100 MB/s.
+    const paths = [
+        ["at the same node", { topology: "single", subscribers: [{ node: 0, bytesPerSec: 40 * MB }] }],
+        ["behind a route", { topology: "cluster", subscribers: [{ node: 1, bytesPerSec: 120 * MB }] }],
+    ];
+    for (const [where, path] of paths) {
+        for (const messageBytes of [100, MB, 8 * MB]) {
+            for (const shards of [1, 4]) {
+                it(`a fast enough reader ${where} gets all messages of ${messageBytes} B, with ${shards} shards`, () =>
+                    assertHarmless("large_messages", {
+                        ...path,
+                        messageBytes,
+                        shards,
+                        seconds: 10,
+                        publishers: [{ node: 0, count: 4, bytes: 192 * MB }],
+                        services: [],
+                    }));
+            }
+        }
+    }
 
     it("a service answers local requests while its events saturate a leaf connection", () =>
         assertHarmless("service_events_over_leaf"));

@@ -193,9 +193,10 @@ class Subscribers extends Group {
         const onRead = (length) => {
             if (!this.#isLimited) return;
             nextReadAt = Math.max(nextReadAt, now() - READ_CREDIT_MS) + (1000 * length) / this.bytesPerSec;
-            if (nextReadAt <= now()) return;
+            const earlyMs = nextReadAt - now();
+            if (earlyMs <= 0) return;
             connection.socket.pause();
-            setTimeout(() => connection.socket.resume(), nextReadAt - now());
+            setTimeout(() => connection.socket.resume(), earlyMs);
         };
         const readBytes = Math.ceil(Math.min(READ_BYTES, this.bytesPerSec / 50));
         const connection = new Connection(this.address, { frameBytes, onRead, readBytes });

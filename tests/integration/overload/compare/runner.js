@@ -54,14 +54,16 @@ class Run {
     }
 
     async startServers(program) {
-        const { shards, maxMemoryMib } = this.scenario;
+        const { shards, maxMemoryMib, messageBytes } = this.scenario;
+        const limit = `max_payload: ${Math.max(messageBytes, 2 ** 20)}`;
         const { isReference } = new Process(program);
         const args = isReference
             ? []
             : ["--shards", shards, ...(maxMemoryMib ? [`--max_memory=${maxMemoryMib}mb`] : [])];
         for (const [node, config] of this.topology.configs.entries()) {
             const path = file(`node${node}.conf`);
-            fs.writeFileSync(path, `server_name: n${node}\nlisten: "${addressOf(node)}:${CLIENT_PORT}"\n${config}\n`);
+            const listen = `listen: "${addressOf(node)}:${CLIENT_PORT}"`;
+            fs.writeFileSync(path, `server_name: n${node}\n${listen}\n${limit}\n${config}\n`);
             const server = new Process("nsenter").start(onHost(node, program, "-c", path, ...args));
             this.servers.push(server);
             await until(() => server.hasExited || acceptsClients(node), `node ${node} accepts clients`);
