@@ -476,14 +476,36 @@ static bool is_too_long(const struct client *c, const struct waiting_queue *q)
                          (q->bytes > q->bytes_max || (all > max - max / 8 && q->bytes > max / 64)));
 }
 
+static void drop_oldest(struct client *c, struct waiting_queue *q)
+{
+    struct waiting_entry *e = oldest_entry(q);
+
+    count_loss(c, LOSS_DROPPED_OLDEST, has_message(e), subject_of(e));
+    remove_entry(q, e);
+}
+
 static void drop_beyond_limits(struct client *c, struct waiting_queue *q)
 {
-    struct waiting_entry *e;
+    while (oldest_entry(q) != NULL && is_too_long(c, q))
+        drop_oldest(c, q);
+}
 
-    while ((e = oldest_entry(q)) != NULL && is_too_long(c, q)) {
-        count_loss(c, LOSS_DROPPED_OLDEST, has_message(e), subject_of(e));
-        remove_entry(q, e);
+/* Whether the queue may lose old messages when the node is full. One of latest values may not, because its subscriber
+ * would keep a stale value until it reconnects. */
+static bool may_drop_for_memory(const struct waiting_queue *q)
+{
+    return q->rule_id != 0 && !q->keeps_latest;
+}
+
+bool waiting_drop_spare(struct client *c)
+{
+    uint64_t before = c->waiting->dropped;
+
+    for (struct waiting_queue *q = c->waiting->oldest; q != nullptr; q = q->newer) {
+        while (may_drop_for_memory(q) && q->message_count > 1)
+            drop_oldest(c, q);
     }
+    return c->waiting->dropped > before;
 }
 
 /* Renders message <at> into a new entry, or over the older one of its subject. False when out of memory. A small
@@ -509,8 +531,12 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
     /* If thousands of subscriptions wait, the copies of one turn could exhaust the memory before the node evicts
      * anybody. */
     if (shard->memory.waiting_bytes_max != 0 &&
-        shard->waiting_bytes > shard->memory.waiting_bytes_max)
-        return false;
+        shard->waiting_bytes > shard->memory.waiting_bytes_max) {
+        if (!may_drop_for_memory(q))
+            return false;
+        if (q->message_count > 0)
+            drop_oldest(client_of_queue(q), q);
+    }
     if (is_shared && what->payloads[at] == NULL)
         what->payloads[at] = is_whole ? batch_render_alone(what->form, m, &shard->blocks)
                                       : copy_to_block(shard, end - m->size - 2, m->size + 2);

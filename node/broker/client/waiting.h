@@ -129,6 +129,10 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what);
 /* Copies the messages into their queue, and counts what the rule drops. May close the client. */
 void waiting_add(struct client *c, const struct waiting_messages *what);
 
+/* Frees memory in place of closing the client: each queue with a rule "drop: oldest" loses all but its newest message.
+ * The client must have a struct waiting. False if there was nothing to drop. */
+bool waiting_drop_spare(struct client *c);
+
 /* Moves messages to the outbox. REFILL_SOME removes subscriptions that reach their maximum, so no batch may be pending.
  * REFILL_LAST ignores `every`, and moves up to WAITING_PASS_BYTES. May close the client. */
 void waiting_refill(struct client *c, enum refill how);

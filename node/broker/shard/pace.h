@@ -18,7 +18,7 @@
  * undone when either of them closes or moves, or when the options change.
  *
  * Threads   Call each function on the thread of the shard or peer that it is given.
- * Cost      Nothing unless a receiver is behind. Then one allocation for each source, and a visit to it in each turn. */
+ * Cost      Nothing unless a receiver is behind. Then each source costs an allocation, and a visit in each turn. */
 #ifndef NATTER_NODE_BROKER_SHARD_PACE_H
 #define NATTER_NODE_BROKER_SHARD_PACE_H
 

@@ -139,8 +139,8 @@ struct peer_kind {
     void (*moved)(struct peer *p, struct shard *from);
     /* For peer_refill(). NULL: nothing waits elsewhere. */
     void (*refill)(struct peer *p, enum refill how);
-    /* Returns the bytes that await its socket, in the outbox and elsewhere. A route counts the queue of <account> alone.
-     * NULL: those of the outbox. */
+    /* Returns the bytes that await its socket, in the outbox and elsewhere. A route counts only the queue of
+     * <account>. NULL: those of the outbox. */
     size_t (*backlog)(const struct peer *p, const struct account *account);
     /* While it <is_output_paused>: notes <written> bytes, and returns how many more may be written. NULL: none may. */
     size_t (*writable)(struct peer *p, size_t written);

@@ -622,7 +622,8 @@ void pressure_note_release(struct pressure_end *end, uint64_t bytes)
     subtract(&end->pressure->block_bytes_peak, bytes);
 }
 
-/* Drops the queued messages of a route, or else closes the connection. May free it. */
+/* Drops the queued messages of a route, or those that a client's rule lets it drop. Otherwise closes the
+ * connection, and may free it. */
 static void evict_connection(struct pressure *pressure, struct connection *conn)
 {
     struct peer *p = conn->peer;
@@ -634,6 +635,9 @@ static void evict_connection(struct pressure *pressure, struct connection *conn)
         route_drop_queued(route_of(p));
         return;
     }
+    if (p != nullptr && client_of(p) != nullptr && client_of(p)->waiting != nullptr &&
+        waiting_drop_spare(client_of(p)))
+        return;
     /* The next sample measures what the kernel has freed. Freed state stays resident, like the memory of a burst. */
     if (atomic_load(&pressure->counts_buffers))
         subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));

@@ -9,7 +9,8 @@
  *              closes a client that *leaks*, which means that its subscriptions take more memory than is left.
  *     wait     From 85 % (memory_budget.h), a receiver is behind (shard/pace.h) from 64 KiB.
  *     evict    From 100 %, the node writes the output that no socket has refused. Then it closes connections, by their
- *              bytes times how long these have not moved. A route first loses its queued messages.
+ *              bytes times how long these have not moved. A route first loses its queued messages, and a
+ *              subscriber those that its rule lets it drop.
  *              An end user loses connections earlier, once its own backlog takes 1/8 of the budget.
  *
  * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that

@@ -10,7 +10,7 @@ const fs = require("node:fs");
 const { startMember, until } = require("../../support/harness");
 const { join, pub, say, times } = require("../../support/js/memory.js");
 const mqtt = require("../../support/js/mqtt.js");
-const { Client, natsPublish, payloadOf } = require("./clients.js");
+const { Client, LAST_NUMBER, natsPublish, payloadOf } = require("./clients.js");
 
 const MIB = 2 ** 20;
 const SHARDS = Number(process.env.NATTER_SHARDS ?? 1);
@@ -137,18 +137,23 @@ it("delivers a burst to 300 slow readers whose messages wait under a rule", (t) 
         size: 3000,
     }));
 
-// Each reader needs its own copy of a message that waits under a rule. All of them would take 400 MB.
-for (const hasRoute of [false, true]) {
-    it(`delivers short messages from ${hasRoute ? "another node" : "a client"} to 600 readers with a rule`, (t) =>
-        burstReachesAll(t, {
-            limitMib: 64,
-            rules: "slow_subscribers: [ { subject: feed, drop: oldest, max_pending: 4mb } ]",
-            count: 600,
-            hasRoute,
-            messages: 3000,
-            size: 200,
-        }));
-}
+// Each reader needs its own copy of a message that waits under a rule. All of them would take 400 MB, and the route
+// does not wait for readers whose sockets are full.
+it("skips short messages from another node instead of closing 600 readers with a rule", async (t) => {
+    const rules = "slow_subscribers: [ { subject: feed, drop: oldest, max_pending: 4mb } ]";
+    const limitMib = 48 * SHARDS; // the least for which a node would use that many shards
+    const node = await startMember(t, `max_memory: ${limitMib}mb\n${rules}\n${PATIENT}`);
+    const readers = await addReaders(t, node, 600, natsReader);
+    const publisher = await join(await addRemoteNode(t, node, rules));
+
+    assert.ok(await say(publisher, numbered(3000, 200) + natsPublish("feed", payloadOf(LAST_NUMBER))));
+    const hasEnded = (reader) => reader.isClosed || reader.hasLast;
+    await until(() => readers.every(hasEnded), "the newest message arrives", 120_000);
+    const received = readers.reduce((sum, reader) => sum + reader.received, 0);
+    t.diagnostic(`${received} of ${600 * 3000} messages arrived; at most ${peakMib(node).toFixed(0)} MiB`);
+    assert.equal(readers.filter((reader) => reader.isClosed).length, 0, node.log.slice(-2000));
+    assert.ok(peakMib(node) < (4 / 3) * limitMib, `${peakMib(node)} MiB`);
+});
 
 it("delivers short messages to 8,000 sids", (t) =>
     burstReachesAll(t, { limitMib: 96, count: 8000, messages: 300, size: 200 }));
