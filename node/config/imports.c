@@ -1,5 +1,6 @@
 #include "node/config/imports.h"
 
+#include "lib/base/conf.h"
 #include "lib/base/text.h"
 #include "lib/nats/interest.h"
 #include "lib/nats/subject.h"
@@ -8,6 +9,52 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* --- the accounts that an export admits ------------------------------------------------------ */
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+struct admitted_accounts *admitted_accounts_new(const struct conf_value *list)
+{
+    struct admitted_accounts *names;
+    size_t count = 0;
+
+    for (const struct conf_value *name = list->first; name != nullptr; name = name->next)
+        count++;
+    names = calloc(1, sizeof *names + count * sizeof *names->items);
+    if (names == nullptr)
+        return nullptr;
+    atomic_init(&names->refs, 1);
+    for (const struct conf_value *name = list->first; name != nullptr; name = name->next) {
+        if ((names->items[names->count++] = strdup(text_or_empty(name->text))) == nullptr) {
+            admitted_accounts_unref(names);
+            return nullptr;
+        }
+    }
+    qsort((void *)names->items, names->count, sizeof *names->items, compare_names);
+    return names;
+}
+
+void admitted_accounts_unref(struct admitted_accounts *names)
+{
+    if (names == nullptr || atomic_fetch_sub(&names->refs, 1) > 1)
+        return;
+    for (size_t i = 0; i < names->count; i++)
+        free(names->items[i]);
+    free(names);
+}
+
+static bool are_same_names(const struct admitted_accounts *a, const struct admitted_accounts *b)
+{
+    bool is_same = a != nullptr && b != nullptr && a->count == b->count;
+
+    for (size_t i = 0; is_same && i < a->count; i++)
+        is_same = strcmp(a->items[i], b->items[i]) == 0;
+    return is_same || a == b;
+}
 
 /* --- building -------------------------------------------------------------------------------- */
 
@@ -94,6 +141,7 @@ static bool is_duplicate(const struct import_list *list, const struct import *im
 static void free_import(struct import *import)
 {
     free(import->account);
+    admitted_accounts_unref(import->admitted);
     subject_transform_free(import->outward);
     subject_transform_free(import->inward);
 }
@@ -101,11 +149,12 @@ static void free_import(struct import *import)
 bool imports_add(struct imports **imports, const struct wanted_import *wanted,
                  const struct export *export, struct transform_error *refusal)
 {
-    struct import import = {.shares = wanted->shares,
-                            .allows_trace = wanted->allows_trace || export->allows_trace,
-                            .response = export->response,
-                            .threshold_ns = export->threshold_ns > 0 ? export->threshold_ns
-                                                                     : IMPORT_THRESHOLD_NS};
+    struct import import = {
+        .shares = wanted->shares,
+        .allows_trace = wanted->allows_trace || export->allows_trace,
+        .response = export->response,
+        .is_private = export->restriction != nullptr || export->account_position > 0,
+        .threshold_ns = export->threshold_ns > 0 ? export->threshold_ns : IMPORT_THRESHOLD_NS};
     struct import_list *list;
     struct import *items = NULL;
 
@@ -124,6 +173,9 @@ bool imports_add(struct imports **imports, const struct wanted_import *wanted,
         free_import(&import);
         return false;
     }
+    import.admitted = export->admitted;
+    if (import.admitted != nullptr)
+        atomic_fetch_add(&import.admitted->refs, 1);
     list->items = items;
     items[list->count++] = import;
     return true;
@@ -156,6 +208,17 @@ static bool closes_cycle(const struct import_walk *walk, struct bytes there)
             return true;
     }
     return false;
+}
+
+bool import_walk_is_admitted(const struct import_walk *walk, const struct import *import)
+{
+    const struct admitted_accounts *names = import->admitted;
+
+    if (walk->hops == 0 || !import->is_private || strcmp(walk->accounts[0], import->account) == 0)
+        return true;
+    return names != nullptr &&
+           bsearch((const void *)&walk->accounts[0], (const void *)names->items, names->count,
+                   sizeof *names->items, compare_names) != nullptr;
 }
 
 bool import_walk_enter(struct import_walk *walk, const struct imports *imports,
@@ -210,7 +273,8 @@ static void free_list(struct import_list *list)
 static bool is_same_stream(const struct import *a, const struct import *b)
 {
     return strcmp(a->account, b->account) == 0 && a->allows_trace == b->allows_trace &&
-           subject_transform_is_equal(a->inward, b->inward);
+           subject_transform_is_equal(a->inward, b->inward) && a->is_private == b->is_private &&
+           are_same_names(a->admitted, b->admitted);
 }
 
 bool imports_share_streams(struct imports *fresh, struct imports *before)

@@ -8,7 +8,7 @@
  *
  * Stream: SHOP publishes orders.eu.paid, clients of WEB receive shop.orders.eu.paid.
  * Service: clients of WEB send requests to ask.stock.7, SHOP receives them on stock.7 and responds.
- * An account can import what another account has imported itself.
+ * An account can import what another account has imported itself, if that export is public or names it too.
  *
  * In this module, *here* is a subject in the importing account, and *there* the same subject in the exporting
  * account. A *chain* is a path of imports, such as A imports from B, which imports from C. *Tokens* are the account
@@ -59,6 +59,17 @@ enum response_kind {
     RESPONSE_STREAM /* several; an empty one ends them. Also used for "chunked". */
 };
 
+/* The list "accounts" of a configured export, which its imports share. */
+struct admitted_accounts {
+    _Atomic unsigned refs;
+    size_t count;
+    char *items[]; /* sorted */
+};
+
+/* Copies the texts of <list>. NULL when out of memory. */
+struct admitted_accounts *admitted_accounts_new(const struct conf_value *list);
+void admitted_accounts_unref(struct admitted_accounts *names); /* NULL is fine */
+
 struct import {
     char *account;                     /* the exporting account */
     struct subject_transform *outward; /* from the importing account's subjects to the exporter's */
@@ -69,6 +80,10 @@ struct import {
     enum response_kind response;
     int64_t threshold_ns; /* service: how long to wait for a response */
     bool is_from_system;  /* <account> is the system account */
+    /* Not every account may import the export. Chains pass this import only if they begin at one of <admitted>, which
+     * may be NULL. The export of a token has no such list, since only a direct importer shows an activation token. */
+    bool is_private;
+    struct admitted_accounts *admitted;
 };
 
 struct import_list {
@@ -93,7 +108,8 @@ struct export
     size_t literal_len;
     /* NULL: any account may import it. Otherwise the list "accounts", or in a token the JSON of its revocations. */
     const void *restriction;
-    size_t account_position; /* account_token_position, from 1; 0: none */
+    struct admitted_accounts *admitted; /* for struct import; may be NULL */
+    size_t account_position;            /* account_token_position, from 1; 0: none */
     enum response_kind response;
     int64_t threshold_ns; /* 0: IMPORT_THRESHOLD_NS */
     bool allows_trace;
@@ -159,6 +175,9 @@ static inline struct import_walk import_walk_from(const char *account)
 /* Returns how many of the current account's <imports> the caller may look at. They may be NULL. */
 size_t import_walk_count(struct import_walk *walk, const struct imports *imports,
                          enum import_kind kind);
+
+/* Whether the export behind <import>, an import of the current account, admits the account where the walk began. */
+bool import_walk_is_admitted(const struct import_walk *walk, const struct import *import);
 
 /* Makes the exporter of <import>, which is one of <imports>, the current account. <there> is the subject or pattern in
  * that account. Returns false beyond the limits, or if the import closes a cycle. */

@@ -177,6 +177,9 @@ static void read_export(struct reading *reading, const char *account, const stru
     } else if (!array_grow(&reading->exports, &reading->cap, reading->count + 1, sizeof export)) {
         auth_report(reading->r, map->place, "out of memory");
     } else if (export.subject != NULL) {
+        if (export.restriction != nullptr && reading->r->errors == 0 &&
+            (export.admitted = admitted_accounts_new(export.restriction)) == nullptr)
+            auth_report(reading->r, map->place, "out of memory");
         reading->exports[reading->count++] = export;
     }
 }
@@ -279,19 +282,35 @@ static void check_last_values(struct reading *reading, struct conf_place place,
     }
 }
 
+/* Returns <export> as the import needs it. No chain passes an importer that exports nothing. It gets no list of
+ * admitted accounts, so a reload that changes this list does not rebuild its subscriptions. */
+static struct export export_for(const struct reading *reading, const struct wanted_import *entry,
+                                struct export export)
+{
+    for (uint32_t i = 0; export.admitted != nullptr && i < reading->count; i++) {
+        if (reading->exports[i].kind == entry->kind &&
+            strcmp(reading->exports[i].account, entry->importer) == 0)
+            return export;
+    }
+    export.admitted = nullptr;
+    return export;
+}
+
 static void add_import(struct reading *reading, struct conf_place place,
                        const struct wanted_import *entry, struct auth_account *account)
 {
     const struct export *export =
         exports_find(reading->exports, reading->count, entry, lists_importer, account->name);
     const char *kind = import_kind_name(entry->kind);
+    struct export used =
+        export == nullptr ? (struct export){} : export_for(reading, entry, *export);
     struct transform_error refusal;
 
     if (export == NULL) {
         auth_report(reading->r, place,
                     "Error adding %s import \"%.100s\": %s import not authorized", kind,
                     entry->subject, kind);
-    } else if (!imports_add(&account->imports, entry, export, &refusal)) {
+    } else if (!imports_add(&account->imports, entry, &used, &refusal)) {
         auth_report(reading->r, place, "Error adding %s import \"%.100s\": %s", kind,
                     entry->subject, refusal.text);
     } else if (entry->kind == IMPORT_STREAM) {
@@ -315,9 +334,11 @@ static void read_import(struct reading *reading, const struct conf_value *map,
 
 /* --- import chains --------------------------------------------------------------------------- */
 
-/* Follows the imports that match <pattern>, and the imports of their accounts, until the walk is cut. */
+/* Follows the imports that match <pattern>, and the imports of their accounts, until the walk is cut. Sets *<closed> to
+ * an import whose private export has ended a chain. */
 static void follow_imports(const struct reading *reading, struct import_walk *walk,
-                           enum import_kind kind, struct bytes pattern)
+                           enum import_kind kind, struct bytes pattern,
+                           const struct import **closed)
 {
     const struct auth_account *account = find_account(reading, walk->accounts[walk->hops]);
     size_t count = account == NULL ? 0 : import_walk_count(walk, account->imports, kind);
@@ -327,9 +348,12 @@ static void follow_imports(const struct reading *reading, struct import_walk *wa
     for (size_t i = 0; i < count && !walk->is_cut; i++) {
         const struct import *import = &account->imports->of[kind].items[i];
 
-        if (import_reaches(import, pattern, text, &there) &&
-            import_walk_enter(walk, account->imports, import, there)) {
-            follow_imports(reading, walk, kind, there);
+        if (!import_reaches(import, pattern, text, &there))
+            continue;
+        if (!import_walk_is_admitted(walk, import)) {
+            *closed = import;
+        } else if (import_walk_enter(walk, account->imports, import, there)) {
+            follow_imports(reading, walk, kind, there, closed);
             import_walk_leave(walk);
         }
     }
@@ -340,8 +364,17 @@ static void check_import_chains(struct reading *reading, const char *account,
 {
     for (enum import_kind kind = IMPORT_STREAM; kind <= IMPORT_SERVICE; kind++) {
         struct import_walk walk = import_walk_from(account);
+        const struct import *closed = nullptr;
 
-        follow_imports(reading, &walk, kind, bytes_of_str(">"));
+        follow_imports(reading, &walk, kind, bytes_of_str(">"), &closed);
+        if (closed != nullptr) {
+            auth_warn(
+                reading->r, place,
+                "%.40s does not reach the private %s \"%.*s\" of %.40s through the account in "
+                "between. If it should, add %.40s to \"accounts\" of that export",
+                account, import_kind_name(kind),
+                BYTES_ARG(subject_transform_source(closed->inward)), closed->account, account);
+        }
         if (walk.is_cut) {
             auth_report(reading->r, place,
                         "%s: a %s import forms a cycle, or a chain of more than %d accounts, or "
@@ -387,5 +420,7 @@ void imports_read(struct auth_reading *r, const struct conf_value *accounts)
     for (block = accounts->first; block != NULL && r->errors == 0; block = block->next)
         check_import_chains(&reading, block->key, block->key_place);
     table_fini(&reading.accounts);
+    for (uint32_t i = 0; i < reading.count; i++)
+        admitted_accounts_unref(reading.exports[i].admitted);
     free(reading.exports);
 }

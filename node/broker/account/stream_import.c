@@ -172,7 +172,7 @@ static enum status add_imports_of(const struct chain_step *step)
 
         /* A registration or a loop subject says something only in its own account. */
         if (!import_reaches(import, step->pattern, text, &next.pattern) ||
-            registers_instance(next.pattern) ||
+            !import_walk_is_admitted(step->walk, import) || registers_instance(next.pattern) ||
             (step->importer->source != NULL && interest_is_for_loops(next.pattern)))
             continue;
         account = accounts_find(step->importer->accounts, bytes_of_str(import->account));

@@ -10,7 +10,7 @@
  *
  * From then on the exporting account treats it like any other subscription: it is matched, counted, announced
  * to other nodes, and can be chosen in its queue group. Delivery costs nothing extra. If SHOP imports the
- * stream from a third account, the chain continues there.
+ * stream from a third account, the chain continues there, unless that export is private and does not name WEB.
  *
  * Ownership  The importer owns its imported subscriptions. Its table is empty for accounts without imports.
  * Threads    The importer's shard. Functions lock the exporting accounts themselves, one at a time, unless noted. While

@@ -102,7 +102,8 @@ bool service_import_has_left(struct bytes left_accounts, const struct account *a
     struct bytes word;
 
     while (bytes_take_word(&left_accounts, &word)) {
-        if (bytes_equal(bytes_after(word, sizeof LEFT_ACCOUNT_PREFIX - 1), account_name(account)))
+        if (bytes_equal_str(word, LEFT_ALL_ACCOUNTS) ||
+            bytes_equal(bytes_after(word, sizeof LEFT_ACCOUNT_PREFIX - 1), account_name(account)))
             return true;
     }
     return false;
@@ -397,8 +398,9 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
             continue; /* the import begins with a wildcard */
         loss = find_service(shard, import, e->subject, text, &target);
         if (loss == LOSS_NONE &&
-            (is_for_operators(shard, &target) || is_denied_to_client(from, &target) ||
-             authority_uses(target.subject) || subject_is_revocation(target.subject) ||
+            (!import_walk_is_admitted(walk, import) || is_for_operators(shard, &target) ||
+             is_denied_to_client(from, &target) || authority_uses(target.subject) ||
+             subject_is_revocation(target.subject) ||
              service_import_reserves_subject(shard, from->account, target.subject) ||
              (c != NULL && permissions_refuse_import(c->login.permissions,
                                                      subject_transform_source(import->inward),
@@ -457,14 +459,13 @@ static uint32_t publish_response(struct shard *shard, const struct source *from,
                                        .reply = e->reply,
                                        .kind = return_path->kind,
                                        .threshold_ns = return_path->threshold_ns};
-    char left_accounts[LEFT_ACCOUNTS_MAX];
     struct source there = {.peer = from->peer,
                            .account = return_path->to,
                            .kind = SOURCE_RESPONSE,
                            .hops = (uint8_t)(from->hops + 1),
                            .stored_subject = from->stored_subject,
                            .origin = bytes_of("", 0),
-                           .left_accounts = add_left_account(from, left_accounts),
+                           .left_accounts = bytes_of_str(LEFT_ALL_ACCOUNTS),
                            .flags = (from->flags & MESSAGE_ANSWER) |
                                     storable_answer_flags(return_path->reply)};
     char reply[SERVICE_REPLY_SUBJECT_LEN];

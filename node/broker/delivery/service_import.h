@@ -34,6 +34,8 @@
 
 #define LEFT_ACCOUNTS_MAX 4096 /* bytes */
 #define LEFT_ACCOUNT_PREFIX "_sys_."
+/* A response counts as having left all accounts, so no stream export passes it on: its service may be private. */
+#define LEFT_ALL_ACCOUNTS LEFT_ACCOUNT_PREFIX ">"
 
 /* Whether clients must not use this queue group. On links, the list of a message's groups also carries marks that begin
  * with LEFT_ACCOUNT_PREFIX, so other nodes would not deliver to such a group. nats-server reserves "_sys_". */

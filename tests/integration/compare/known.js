@@ -97,6 +97,10 @@ const forbidsReply = (setup, owner, inbox) =>
 const callsImport = (setup, step) =>
     rulesOf(setup, "import").some((rule) => rule.type === "service" && mayMatch(setup, step, renamingOf(rule)[0]));
 
+// Returns the rules that make the export behind an import private.
+const privacyOf = (setup, { owner, from, type }) =>
+    rulesOf(setup, "private", owner).filter(({ account, exportType }) => account === from && exportType === type);
+
 // Tells whether a server or an account at either end of a remote has a limit of payload.
 const limitsPayload = (setup, remote) =>
     setup.rules.some(
@@ -469,6 +473,7 @@ const KNOWN = [
             const follows = (first, second) =>
                 first.owner === second.owner &&
                 first.account === second.from &&
+                privacyOf(setup, first).every(({ when }) => when) &&
                 overlap(targetOf(first), second.subject) &&
                 [first, second].every(({ subject }) => mayMatch(setup, stepOf(setup, difference), subject));
             return natterDeliversMore(difference) && streams.some((a) => streams.some((b) => follows(a, b)));

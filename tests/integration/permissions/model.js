@@ -105,11 +105,12 @@ class Model {
         return messagesOf(deliveries).filter(({ reply }) => reply !== subject);
     }
 
-    // Returns the places that a message reaches from one place, through imports and dead letters.
-    spread(account, subject) {
+    // Returns the places that a message reaches from one place, through imports and dead letters. The response of an
+    // imported service follows no imports.
+    spread(account, subject, isResponse = false) {
         const places = [{ account, subject }];
         const follow = (next, renamed) => renamed && places.push(...this.spread(next, renamed));
-        for (const importer of this.accounts) {
+        for (const importer of isResponse ? [] : this.accounts) {
             for (const { kind, account: exporter, remote, local } of importer.imports) {
                 if (kind === "stream" && exporter === account) follow(importer.name, rename(subject, remote, local));
                 if (kind === "service" && importer.name === account) follow(exporter, rename(subject, local, remote));
@@ -159,20 +160,20 @@ class Model {
     }
 
     // Returns the places that a message reaches from one place, including the way back through a service import.
-    placesFrom(account, subject, visited = []) {
+    placesFrom(account, subject, visited = [], isResponse = false) {
         const requests = this.requestsBehind(subject).filter((request) => !visited.includes(request));
-        const answers = requests.flatMap((request) => this.placesOfAnswer(request, visited));
-        return [...this.spread(account, subject), ...answers];
+        const answers = requests.flatMap((request) => this.placesOfAnswer(request, visited, true));
+        return [...this.spread(account, subject, isResponse), ...answers];
     }
 
     // Returns the places where a node may deliver the answer to <request>.
-    placesOfAnswer(request, visited = []) {
+    placesOfAnswer(request, visited = [], isResponse = false) {
         if (!request.reply) return [];
         const { account } = request.client.user;
         const plain = withoutGateway(request.reply);
         return [...new Set([request.reply, plain, this.mapped(account, plain)])]
             .filter((subject) => this.mayCause(request, subject))
-            .flatMap((subject) => this.placesFrom(account, subject, [...visited, request]));
+            .flatMap((subject) => this.placesFrom(account, subject, [...visited, request], isResponse));
     }
 
     placesOf(message) {
