@@ -286,10 +286,28 @@ static natsStatus set_options(natsOptions *options, const struct attempt *a, int
     if (s == NATS_OK)
         s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH &&
                                                  a->use != CONNECTION_TO_PUBLISH_MANY);
+    /* Only a verbose client learns that a node has dropped a message, as at a rate limit. */
+    if (s == NATS_OK && (a->use == CONNECTION_TO_PUBLISH || a->use == CONNECTION_TO_PUBLISH_MANY))
+        s = natsOptions_SetVerbose(options, true);
     if (s == NATS_OK)
         s = reconnects ? set_reconnect(options, a->use)
                        : natsOptions_SetAllowReconnect(options, false);
     return s;
+}
+
+/* libnats does not read the -ERR that answers a verbose CONNECT, and only quotes it. Returns the server's text, or NULL
+ * if the last error is another one. */
+static const char *verbose_refusal(void)
+{
+    static const char begin[] = "Expected '+OK', got '-ERR '";
+    static thread_local char text[256];
+    const char *why = nats_GetLastError(NULL);
+
+    if (why == nullptr || (why = strstr(why, begin)) == nullptr)
+        return nullptr;
+    why += sizeof begin - 1;
+    snprintf(text, sizeof text, "%.*s", (int)strcspn(why, "'"), why);
+    return text;
 }
 
 /* The last error text of libnats, without the location in its source code. */
@@ -298,6 +316,8 @@ static const char *libnats_error_text(natsStatus status)
     const char *why = nats_GetLastError(NULL);
     const char *place_end = why != NULL ? strstr(why, "): ") : NULL;
 
+    if (verbose_refusal() != nullptr)
+        return verbose_refusal();
     if (place_end != NULL && *why == '(')
         return place_end + 3;
     return why != NULL && *why != '\0' ? why : natsStatus_GetText(status);
@@ -422,8 +442,11 @@ static const char *login_error_text(const struct attempt *attempt)
 static enum command_status explain_failure(const struct attempt *attempt, natsStatus status)
 {
     const char *servers = attempt->connection->servers;
-    const char *why;
+    const char *why = verbose_refusal();
 
+    if (why != nullptr && (strcasestr(why, "authorization violation") != nullptr ||
+                           strcasestr(why, "authentication") != nullptr))
+        status = NATS_CONNECTION_AUTH_FAILED;
     switch (status) {
     case NATS_NO_SERVER:
     case NATS_TIMEOUT:

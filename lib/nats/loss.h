@@ -16,8 +16,10 @@
     X(LOSS_RATE_LIMIT, "rate_limit",                                                               \
       "the sender's user or account has exceeded a rate limit, which all its connections share",   \
       "Publish less, or raise max_messages_per_second or max_bytes_per_second.")                   \
-    X(LOSS_MAPPING, "mapping", "a subject mapping drops it",                                       \
-      "Make sure that the mapping's weights add up to 100, and check its destination.")            \
+    X(LOSS_MAPPING, "mapping", "the weights of a subject mapping drop it",                         \
+      "Make sure that the mapping's weights add up to 100.")                                       \
+    X(LOSS_MAPPING_FAILED, "mapping_failed", "a subject mapping gives no valid subject for it",    \
+      "Check the mapping's destination, and the subject that the sender uses.")                    \
     X(LOSS_TOO_LARGE, "too_large", "its payload or its names are too long",                        \
       "Send smaller messages and shorter names, or raise max_payload on all nodes.")               \
     X(LOSS_SLOW_CONSUMER, "slow_consumer", "the subscriber was disconnected as a slow consumer",   \
@@ -92,6 +94,13 @@ const char *loss_advice(enum loss reason);
 /* Whether the configuration asks for such losses, or clients cause them all the time. They fire no alert. The alert
  * NatterMessagesLost has the same list. */
 bool loss_is_routine(enum loss reason);
+
+/* Whether a publisher gets an error instead of a confirmation if the node drops its message at once for this reason.
+ * Only weights are exempt: the configuration asks for a sample, so the rest is like messages without subscribers. */
+static inline bool loss_fails_publish(enum loss reason)
+{
+    return reason != LOSS_NONE && reason != LOSS_MAPPING;
+}
 
 /* Returns the reason with this name, or LOSS_NONE. */
 enum loss loss_find(struct bytes name);

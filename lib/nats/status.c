@@ -47,15 +47,11 @@ bool status_reason_is_cut_off(const char *reason, bool has_connected)
     static const struct {
         const char *reason;
         bool needs_connect;
-    } cut_offs[] = {{"Slow Consumer", false},
-                    {"Stale Connection", true},
-                    {"Out Of Memory", false},
-                    {"Unfinished Message", false},
-                    {"Maximum Message Payload", true},
-                    {"Maximum Control Line", true},
-                    {"Message Header Violation", true},
-                    {"Parse Error", true},
-                    {"Kicked", false},
+    } cut_offs[] = {{"Slow Consumer", false},           {"Stale Connection", true},
+                    {"Out Of Memory", false},           {"Unfinished Message", false},
+                    {"Maximum Message Payload", true},  {"Maximum Control Line", true},
+                    {"Message Header Violation", true}, {"Parse Error", true},
+                    {"Message Dropped", false},         {"Kicked", false},
                     {"Credentials Revoked", false}};
 
     for (size_t i = 0; i < sizeof cut_offs / sizeof cut_offs[0]; i++) {

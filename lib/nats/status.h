@@ -33,6 +33,7 @@ enum status_fate {
     X(STATUS_MOVED, NULL, CLOSES, "Moved")   /* by a drain */                                      \
     X(STATUS_DUPLICATE_CLIENT_ID, NULL, CLOSES, "Duplicate Client ID") /* a newer one has it */    \
     X(STATUS_UNSUPPORTED, NULL, CLOSES, "Unsupported Feature")         /* by refuse_unsupported */ \
+    X(STATUS_MESSAGE_DROPPED, NULL, CLOSES, "Message Dropped") /* MQTT 3 has no other answer */    \
     X(STATUS_UNKNOWN_OPERATION, "Unknown Protocol Operation", CLOSES_AND_LOGS, "Parse Error")      \
     X(STATUS_BAD_ARGUMENTS, NULL, CLOSES_AND_LOGS, "Parse Error")                                  \
     X(STATUS_BAD_CONNECT, NULL, CLOSES_AND_LOGS, "Parse Error")                                    \

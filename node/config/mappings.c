@@ -313,8 +313,10 @@ static struct mapped apply_destination(const struct destination *destination,
     struct mapped mapped = {.outcome = MAPPING_CHANGED, .is_steady = destination->is_steady};
 
     if (subject_transform_apply(destination->transform, request->subject, request->chance, out,
-                                TRANSFORM_RESULT_MAX, &mapped.subject) != TRANSFORM_DONE)
+                                TRANSFORM_RESULT_MAX, &mapped.subject) != TRANSFORM_DONE) {
         mapped.outcome = MAPPING_DROPPED;
+        mapped.has_failed = true;
+    }
     return mapped;
 }
 
@@ -340,7 +342,8 @@ static struct mapped apply_mapping(const struct mapping *mapping,
     return (struct mapped){.outcome = mapping->drops_all || (mapping->names_source && !is_empty)
                                           ? MAPPING_DROPPED
                                           : MAPPING_UNCHANGED,
-                           .is_steady = total == 0};
+                           .is_steady = total == 0,
+                           .has_failed = mapping->drops_all};
 }
 
 struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,

@@ -66,7 +66,7 @@ bool mappings_refuse(struct mappings *mappings, struct bytes source);
 enum mapping_outcome {
     MAPPING_UNCHANGED,
     MAPPING_CHANGED,
-    MAPPING_DROPPED /* by its weight, or because the result is not a valid subject */
+    MAPPING_DROPPED /* by its weight, unless <has_failed> */
 };
 
 /* A subject to map. */
@@ -79,6 +79,7 @@ struct mapping_request {
 struct mapped {
     enum mapping_outcome outcome;
     bool is_steady;       /* this subject always maps to the same result in this cluster */
+    bool has_failed;      /* MAPPING_DROPPED: the mapping or its result is not valid */
     struct bytes subject; /* MAPPING_CHANGED: the new subject, in <out> */
 };
 

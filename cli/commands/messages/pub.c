@@ -295,7 +295,7 @@ const struct command command_pub = {
     .name = "pub",
     .alias = "publish",
     .summary = "publish a message",
-    .details = "Exits with status 0 once the server has received every message.\n"
+    .details = "Exits with status 0 once the server has accepted every message.\n"
                "With --confirm, the first message that reaches nobody ends the command with\n"
                "status 4.\n"
                "With --lines or --count, it reconnects without limit. Messages that the server\n"

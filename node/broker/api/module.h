@@ -112,6 +112,8 @@ struct module {
      * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
      * intake_confirm() later. It runs on the publisher's shard, and must not publish. */
     enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
+    /* Whether on_confirmed_intake() would report a loss now. Any shard. */
+    bool (*refuses_intake)(struct account *account, struct bytes subject, struct bytes group);
     void (*on_note)(struct shard *shard, const struct note *note);
     /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least
      * those whose subject begins with '_' or '$'. True: it goes to nobody else. The client's shard; do not publish. */

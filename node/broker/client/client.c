@@ -74,6 +74,20 @@ void client_deny(struct client *c, const struct denial *denial)
     send_text(c, "'\r\n");
 }
 
+void client_answer_publish(struct client *c, struct bytes subject, enum loss loss)
+{
+    char why[200];
+
+    if (!loss_fails_publish(loss)) {
+        client_send_ok(c);
+    } else if (c->verbose || loss == LOSS_PUBLISH_DENIED) {
+        snprintf(why, sizeof why, ", dropped (%s): %s", loss_name(loss),
+                 loss == LOSS_PUBLISH_DENIED ? "its service import leads to a denied subject"
+                                             : loss_text(loss));
+        client_deny(c, &(struct denial){.what = "Publish to", .name = subject, .more = why});
+    }
+}
+
 /* --- INFO ------------------------------------------------------------------------------------ */
 
 /* Returns the connect_urls for a client: this node's first, unless it is shutting down, then those

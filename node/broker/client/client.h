@@ -158,6 +158,10 @@ void client_deny(struct client *c, const struct denial *denial);
 /* Sends +OK if the client is in verbose mode. */
 void client_send_ok(struct client *c);
 
+/* Answers a NATS client's message: with +OK as above, unless the node has dropped it for <loss>. Every client learns
+ * of a denial, and a verbose one of any other loss too, by an -ERR that libraries survive. */
+void client_answer_publish(struct client *c, struct bytes subject, enum loss loss);
+
 /* Sends "INFO {...} CRLF", with the client's account or without. Closes the client if the line is too long, or if
  * memory runs out. */
 void client_send_info(struct client *c, bool names_account);

@@ -37,6 +37,7 @@
 #include "lib/base/bytes.h"
 #include "lib/base/table.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/client_protocol.h"
 
 struct client;
 struct form;
@@ -90,10 +91,11 @@ struct waiting {
     uint64_t job_due_ns;
 };
 
-/* Only for a client whose publishes are confirmed, by its protocol or by publish_acks. */
+/* Only for a client whose protocol has <confirms_publishes>, or after waiting_begin(). */
 static inline struct intake_results *waiting_intake_results(struct client *c)
 {
-    return c->peer.kind->extra_bytes > 0 ? client_state(c) : &c->waiting->job_results;
+    return client_protocols[c->port_kind].confirms_publishes ? client_state(c)
+                                                             : &c->waiting->job_results;
 }
 
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */

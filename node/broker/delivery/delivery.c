@@ -175,6 +175,7 @@ static bool normalize_tail(struct shard *shard, const struct event *e, struct by
     *block = block_take(&shard->blocks, batch_tail_room(e));
     if (*block == NULL) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+        shard->delivery->results.refusal = LOSS_OUT_OF_MEMORY;
         return false;
     }
     *tail = bytes_of((*block)->data, batch_write_tail(e, (*block)->data));
@@ -362,6 +363,7 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
  * must not cross to it. */
 static void count_js_blocked(struct shard *shard, struct account *account, struct bytes subject)
 {
+    shard->delivery->results.refusal = LOSS_JETSTREAM_DOMAIN;
     lost_count(shard, &(struct lost){.reason = LOSS_JETSTREAM_DOMAIN,
                                      .count = 1,
                                      .account = account,
@@ -396,6 +398,39 @@ static struct node_subscription *choose_node_subscription(struct delivery *d)
     return sub;
 }
 
+/* Whether the publisher gets an answer, and a work queue in the current plan refuses jobs. */
+static bool has_refusing_intake(struct delivery *d)
+{
+    const struct plan *p = d->current.plan;
+
+    for (uint32_t i = 0; d->results.is_answered && i < p->queue_count; i++) {
+        const struct plan_queue *q = &p->queues[i];
+
+        if (q->intake != nullptr &&
+            modules[q->intake_slot].module->refuses_intake(d->source.account, d->current.subject,
+                                                           plan_text(p, q->name_at, q->name_len)))
+            return true;
+    }
+    return false;
+}
+
+/* Calls deliver_batch() for one message. If a work queue refuses jobs, the message takes the way of a confirmed job,
+ * which tells the result. All other jobs take the usual way, which has backpressure. */
+static uint32_t deliver_message(struct delivery *d)
+{
+    struct client *c = d->source.peer == nullptr ? nullptr : client_of(d->source.peer);
+    uint32_t reached;
+
+    if (c == nullptr || !has_refusing_intake(d) || !waiting_begin(c))
+        return deliver_batch(d->shard);
+    c->is_in_acked_publish = true;
+    reached = deliver_batch(d->shard);
+    c->is_in_acked_publish = false;
+    d->results.job_loss = waiting_intake_results(c)->loss;
+    waiting_intake_results(c)->loss = LOSS_NONE;
+    return reached;
+}
+
 /* Delivers one message to its subscribers, then to the node's own subscription, then to other accounts. The last two
  * may publish, which can replace the plan. So the plan's flags are copied first. */
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
@@ -411,8 +446,10 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
     uint32_t reached_there = is_forwarded ? service_import_forward(shard, from, event) : 0;
 
-    if (!begin_batch(shard, from, event->subject, input_block))
-        return reached_there; /* out of memory: the message is lost */
+    if (!begin_batch(shard, from, event->subject, input_block)) {
+        d->results.refusal = LOSS_OUT_OF_MEMORY;
+        return reached_there;
+    }
     of_node = choose_node_subscription(d);
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
     is_js_blocked = d->current.plan->is_js_blocked;
@@ -423,7 +460,9 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         if (block != NULL)
             d->batch.input_block = block;
         add_message(d, event, tail);
-        reached = deliver_batch(shard);
+        reached = deliver_message(d);
+        if (reached == 0 && d->current.plan->has_too_many_wildcards)
+            d->results.refusal = LOSS_TOO_MANY_WILDCARDS;
         end_batch(d);
     }
     d->current.plan = NULL;
@@ -435,6 +474,9 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         reached_there = service_import_forward(shard, from, event);
     if (is_js_blocked && reached + reached_there == 0)
         count_js_blocked(shard, from->account, event->subject);
+    /* Subscribers in the publisher's own account do not make up for a service that it cannot reach. */
+    if (reached_there > 0 || (reached > 0 && !crosses_accounts))
+        d->results.refusal = LOSS_NONE;
     return reached + reached_there;
 }
 
@@ -460,6 +502,14 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
     return reached;
 }
 
+bool delivery_may_refuse(struct delivery *d)
+{
+    const struct plan *p = d->current.plan;
+
+    return p->crosses_accounts || p->is_js_blocked || p->has_too_many_wildcards ||
+           has_refusing_intake(d);
+}
+
 /* Not inlined, to keep delivery_publish() small. */
 __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const struct event *event,
                                                        struct block *input_block, uint8_t flags)
@@ -469,9 +519,14 @@ __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const s
     struct delivery *d = c->peer.shard->delivery;
     uint32_t copies_before = d->source.client_ref.copy;
     uint32_t reached;
+    enum loss refusal;
+    bool goes_on;
 
     d->results.reached = d->results.asked_shards = 0;
+    d->results.refusal = d->results.job_loss = LOSS_NONE;
     reached = delivery_publish_at_once(c->peer.shard, &from, event, input_block);
+    refusal = d->results.job_loss != LOSS_NONE ? d->results.job_loss : d->results.refusal;
+    client_answer_publish(c, event->subject, refusal);
     d->results.had_no_subscribers = reached == 0;
     if (c->no_responders && event->reply.len > 0) {
         if (reached == 0)
@@ -487,7 +542,9 @@ __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const s
         if (p != NULL && p->is_empty && !p->crosses_accounts)
             reached = 0;
     }
-    return reached > 0 || unrouted_publish(c, event);
+    goes_on = reached > 0 || unrouted_publish(c, event);
+    d->results.refusal = refusal; /* not that of the unrouted copy */
+    return goes_on;
 }
 
 /* --- publishing ------------------------------------------------------------------------------- */
@@ -496,6 +553,7 @@ __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const s
 __attribute__((noinline)) static bool publish_to_nobody(struct client *c, const struct event *event)
 {
     struct delivery *d = c->peer.shard->delivery;
+    bool goes_on;
 
     d->results.had_no_subscribers = true;
     if (d->current.plan->is_js_blocked)
@@ -504,7 +562,9 @@ __attribute__((noinline)) static bool publish_to_nobody(struct client *c, const 
         d->current.plan = NULL;
         no_responders_send(c, event->reply);
     }
-    return !unrouted_is_configured(c) || unrouted_publish(c, event);
+    goes_on = !unrouted_is_configured(c) || unrouted_publish(c, event);
+    d->results.refusal = LOSS_NONE; /* that of the unrouted copy does not count */
+    return goes_on;
 }
 
 /* For extra blanks or leading zeros: subscribers get a normal form. */
@@ -577,7 +637,8 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
         return false;
     delivery_flush(shard);
     if (mapped == NULL || mapped->outcome == MAPPING_DROPPED) {
-        lost_count_one(from->peer, mapped == NULL ? LOSS_OUT_OF_MEMORY : LOSS_MAPPING,
+        lost_count_one(from->peer,
+                       mapped == NULL ? LOSS_OUT_OF_MEMORY : subject_mapping_loss(mapped),
                        from->account, m->subject);
         return true;
     }

@@ -84,6 +84,11 @@ struct delivery_results {
     /* Other shards that got them; their subscribers may have left meanwhile. */
     uint32_t asked_shards;
     bool had_no_subscribers;
+    /* Set by the caller, and reset by it afterwards: the publisher gets an answer for the message, but does not wait
+     * for work queues. */
+    bool is_answered;
+    enum loss refusal;  /* why the node has dropped a message that it has delivered singly */
+    enum loss job_loss; /* why a work queue has refused it, with <is_answered> */
 };
 
 /* Memory that each batch uses again. */
@@ -302,8 +307,13 @@ void delivery_publish_routed(struct peer *from, struct account *account, enum so
 void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
                             const struct event *message);
 
-/* Delivers a client's message at once, after the current batch, and answers "no responders" if nobody receives it.
- * <flags>: 0 or MESSAGE_RETAINED. False if the step may be over. */
+/* Whether the node may still drop the message for which delivery_begin() was called. It must then go to
+ * delivery_publish_singly(), and must not be confirmed before. */
+bool delivery_may_refuse(struct delivery *d);
+
+/* Delivers a client's message at once, after the current batch, and sets results.refusal. It calls
+ * client_answer_publish(), and answers "no responders" if nobody receives the message. <flags>: 0 or MESSAGE_RETAINED.
+ * False if the step may be over. */
 bool delivery_publish_singly(struct client *from, const struct event *event,
                              struct block *input_block, uint8_t flags);
 

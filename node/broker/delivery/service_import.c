@@ -49,6 +49,7 @@ bool service_import_matches(const struct account *account, struct bytes subject)
 static uint32_t lose(struct shard *shard, enum loss reason, const struct source *from,
                      const struct event *e)
 {
+    shard->delivery->results.refusal = reason;
     lost_count(shard, &(struct lost){.reason = reason,
                                      .count = 1,
                                      .account = from->account,
@@ -270,22 +271,22 @@ static uint32_t request_service(struct shard *shard, const struct source *from,
     return reached;
 }
 
-/* Applies the exporter's own subject mappings. False if they drop the message. */
-static bool apply_exporter_mappings(struct shard *shard, struct service_target *target,
-                                    char text[TRANSFORM_RESULT_MAX])
+/* Applies the exporter's own subject mappings. Returns why they drop the message, or LOSS_NONE. */
+static enum loss apply_exporter_mappings(struct shard *shard, struct service_target *target,
+                                         char text[TRANSFORM_RESULT_MAX])
 {
     const struct mappings *mappings = atomic_load(&target->account->mappings);
     char out[TRANSFORM_RESULT_MAX];
     struct mapped mapped;
 
     if (mappings == NULL)
-        return true;
+        return LOSS_NONE;
     mapped = subject_mapping_apply_once(shard, mappings, target->subject, out);
     if (mapped.outcome == MAPPING_CHANGED) {
         memcpy(text, mapped.subject.data, mapped.subject.len);
         target->subject = bytes_of(text, mapped.subject.len);
     }
-    return mapped.outcome != MAPPING_DROPPED;
+    return subject_mapping_loss(&mapped);
 }
 
 /* Finds the exporting account and the subject's name there. Returns why the message cannot go
@@ -299,7 +300,7 @@ static enum loss find_service(struct shard *shard, const struct import *import,
         subject_transform_apply(import->outward, subject, NULL, text, TRANSFORM_RESULT_MAX,
                                 &target->subject) != TRANSFORM_DONE)
         return LOSS_IMPORT_FAILED;
-    return apply_exporter_mappings(shard, target, text) ? LOSS_NONE : LOSS_MAPPING;
+    return apply_exporter_mappings(shard, target, text);
 }
 
 /* Whether a JetStream request must be refused because it would run with the rights of the system account. That is so

@@ -125,7 +125,7 @@ struct mapped subject_mapping_apply_once(struct shard *shard, const struct mappi
     const struct subject_mapping *subject_mapping = subject_mapping_of(shard);
 
     if (subject_mapping == NULL)
-        return (struct mapped){.outcome = MAPPING_DROPPED}; /* out of memory */
+        return (struct mapped){.outcome = MAPPING_DROPPED, .has_failed = true}; /* out of memory */
     return apply_mappings(shard, subject_mapping, mappings, subject, out);
 }
 

@@ -11,6 +11,7 @@
 #ifndef NATTER_NODE_BROKER_DELIVERY_SUBJECT_MAPPING_H
 #define NATTER_NODE_BROKER_DELIVERY_SUBJECT_MAPPING_H
 
+#include "lib/nats/loss.h"
 #include "node/config/mappings.h"
 
 #define SUBJECT_MAPPING_CACHED 8
@@ -33,5 +34,13 @@ struct bytes subject_mapping_cluster(struct shard *shard);
 
 /* Frees the cache: after a reload, and when the shard ends. */
 void subject_mapping_clear(struct shard *shard);
+
+/* Returns why a mapping has dropped a message, or LOSS_NONE. */
+static inline enum loss subject_mapping_loss(const struct mapped *mapped)
+{
+    if (mapped->outcome != MAPPING_DROPPED)
+        return LOSS_NONE;
+    return mapped->has_failed ? LOSS_MAPPING_FAILED : LOSS_MAPPING;
+}
 
 #endif

@@ -163,17 +163,20 @@ static void deny_publish(struct client *c, const char *what, struct bytes name, 
     client_deny(c, &(struct denial){.what = what, .name = name, .more = more});
 }
 
-/* Drops a message. The publisher gets the same answer as if there were no subscribers. */
-static void drop_publish(struct client *c, const struct event *e)
+/* Answers a message that is not delivered, and counts its <loss>. A request gets "no responders". LOSS_NONE: a module
+ * has taken the message. */
+static void drop_publish(struct client *c, const struct event *e, enum loss loss)
 {
     bool expects_reply = c->no_responders && e->reply.len > 0;
 
-    if (!c->verbose && !expects_reply)
-        return;
-    delivery_flush(c->peer.shard);
-    client_send_ok(c);
+    if (c->verbose || expects_reply)
+        delivery_flush(c->peer.shard);
+    client_answer_publish(c, e->subject, loss);
     if (expects_reply)
         no_responders_send(c, e->reply);
+    if (loss != LOSS_NONE)
+        lost_count_one(&c->peer, loss, c->account, e->subject);
+    c->peer.shard->last_loss = loss; /* client_session_publish() reports it */
 }
 
 /* Replaces the subject according to the account's mappings. False if they drop the message. */
@@ -191,10 +194,12 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     }
     if (mapped->outcome == MAPPING_UNCHANGED)
         return true;
-    e->subject = mapped->outcome == MAPPING_CHANGED ? mapped->subject : bytes_of("", 0);
     if (protocol_log_is_on())
-        protocol_log_mapping(&c->peer, original, e->subject);
+        protocol_log_mapping(&c->peer, original,
+                             mapped->outcome == MAPPING_CHANGED ? mapped->subject
+                                                                : bytes_of("", 0));
     if (mapped->outcome == MAPPING_CHANGED) {
+        e->subject = mapped->subject;
         if (shard->trace != NULL)
             tracing_note_mapping(shard, e->subject);
         if (shard->delivery->current.subject_len >
@@ -202,8 +207,7 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
             delivery_flush(shard);
         return true;
     }
-    drop_publish(c, e);
-    lost_count_one(&c->peer, LOSS_MAPPING, c->account, original);
+    drop_publish(c, e, subject_mapping_loss(mapped));
     return false;
 }
 
@@ -268,8 +272,7 @@ static bool is_taken_by_module(struct client *c, const struct event *e)
     shard->has_new_interest |= shard->index == SHARD_HOME; /* so its turn_end() runs soon */
     MODULES_WITH (entry, on_publish) {
         if (c->account->states[entry - modules] != NULL && entry->module->on_publish(c, e)) {
-            drop_publish(c, e);
-            shard->last_loss = LOSS_NONE; /* client_session_publish() reports it */
+            drop_publish(c, e, LOSS_NONE);
             return true;
         }
     }
@@ -288,8 +291,7 @@ static bool check_publish(struct client *c, struct event *e)
     if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
         return false;
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
-        drop_publish(c, e);
-        lost_count_one(&c->peer, LOSS_RATE_LIMIT, c->account, e->subject);
+        drop_publish(c, e, LOSS_RATE_LIMIT);
         return false;
     }
     if (c->login.user != NULL && c->login.user->kind == AUTH_JWT && !check_token_user(c, e))
@@ -334,7 +336,6 @@ __attribute__((noinline)) bool client_session_publish_singly(struct client *c, s
     delivery_flush(c->peer.shard);
     if (!check_publish(c, e) || !may_publish(c, e->subject))
         return false;
-    client_send_ok(c);
     delivery_publish_singly(c, e, input_block,
                             (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
     return true;
@@ -384,13 +385,11 @@ admit_message(struct client *c, const struct delivery *d, struct event *e,
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
     if (*is_new_subject && !may_publish(c, e->subject))
         return false;
-    if (c->verbose)
-        client_send_ok(c);
     return !*is_new_subject || delivery_begin(c, e, input_block);
 }
 
-/* The part of client_session_publish() that a plain PUB or HPUB needs. False if the step may be over, or the message is
- * refused or lost. */
+/* The part of client_session_publish() that a plain PUB or HPUB without an answer needs. False if the step may be
+ * over, or the message is refused or lost. */
 static inline __attribute__((always_inline)) bool
 on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *input_block)
 {
@@ -441,7 +440,12 @@ static inline uint32_t add_to_batch(struct client *c, struct delivery *d, const 
     uint32_t receivers = plan_receiver_count(d->current.plan);
 
     d->results.reached = d->results.asked_shards = 0;
-    delivery_publish(c, e, input_block);
+    if (delivery_may_refuse(d)) {
+        delivery_publish_singly(c, e, input_block, 0);
+    } else {
+        client_send_ok(c);
+        delivery_publish(c, e, input_block);
+    }
     /* It may have gone to another subject: see unrouted.h. */
     return receivers > 0 ? receivers : d->results.reached + d->results.asked_shards > 0;
 }
@@ -473,6 +477,14 @@ __attribute__((noinline)) static bool publish_sample(struct client *c, struct de
     return goes_on;
 }
 
+/* Whether the client gets an answer for its message, but does not wait for work queues as HTTP does. */
+static inline bool is_answered_at_once(const struct client *c)
+{
+    if (client_protocol_is_module(c->port_kind))
+        return !client_protocols[c->port_kind].confirms_publishes;
+    return c->verbose && !c->is_in_acked_publish;
+}
+
 struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags)
 {
@@ -493,14 +505,21 @@ struct published client_session_publish(struct client *c, struct event *e,
     p->in_msgs++;
     p->in_bytes += size;
     d->results.had_no_subscribers = false;
+    d->results.refusal = LOSS_NONE;
+    d->results.is_answered = is_answered_at_once(c);
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0)
         is_admitted = client_session_publish_singly(c, e, input_block, flags);
     else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
         result.receivers = add_to_batch(c, d, e, input_block);
-    if (!is_admitted)
+    d->results.is_answered = false;
+    if (is_admitted)
+        result.loss = d->results.refusal;
+    else
         result.loss = d->shard->last_loss;
+    if (!is_admitted && result.loss == LOSS_OUT_OF_MEMORY)
+        client_answer_publish(c, subject, result.loss);
     if (!(is_traced && tracing_is_only(d->shard)) && traffic_is_sample(p))
         count_sample(c, subject, size);
     if (is_traced)
@@ -664,7 +683,8 @@ void client_session_end_input(struct client *c)
 
 static inline bool needs_slow_path(const struct client *c)
 {
-    return c->peer.has_delaying_limit || c->connect.publish_acks || history_order_applies(c);
+    return c->peer.has_delaying_limit || c->verbose || c->connect.publish_acks ||
+           history_order_applies(c);
 }
 
 /* Processes all complete operations, and returns the rest of the input. The rest may begin with a message that waits

@@ -18,10 +18,9 @@ struct publish_error publish_error_of_refusal(enum loss loss)
 {
     struct publish_error error = {.status = 503};
 
-    switch (loss) {
-    case LOSS_NONE:
-    case LOSS_MAPPING: /* as configured, so it is like a message without subscribers */
+    if (!loss_fails_publish(loss))
         return (struct publish_error){0};
+    switch (loss) {
     case LOSS_PUBLISH_DENIED:
         return (struct publish_error){403, "Permissions Violation"};
     case LOSS_TOO_LARGE:

@@ -91,8 +91,8 @@ static bool publish_held_value(struct client *c, struct event *e)
     if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
         denial.more = ", which has no presence rule";
     } else if (!client_session_publish_singly(c, e, NULL, 0)) {
-        /* A refusal has already been answered. A rate limit sends no -ERR, so this function adds one. */
-        if (c->peer.shard->last_loss != LOSS_RATE_LIMIT)
+        /* A refusal has already been answered. A rate limit sends -ERR only to a verbose client, so this adds one. */
+        if (c->peer.shard->last_loss != LOSS_RATE_LIMIT || c->verbose)
             return false;
         denial.more = ", since a rate limit has dropped it";
     } else if ((limit = client_take_refusal(c)) != NULL) {

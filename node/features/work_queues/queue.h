@@ -184,7 +184,7 @@ struct work_queue {
     uint64_t kept_bytes; /* after the last jobs_limit() */
     bool slows_publishers;
     int pressure; /* at the owner: NODE_SLOWS and NODE_IS_FULL, for the other nodes */
-    /* Why new jobs are refused, or LOSS_NONE. Only publishers that wait for a confirmation learn it. */
+    /* Why new jobs are refused, or LOSS_NONE. Only publishers that get an answer learn it. */
     _Atomic enum loss refusal;
     _Atomic bool is_owned_elsewhere; /* so such a publisher needs a receipt */
     uint32_t awaited_count;          /* waiting jobs with a sender */
@@ -252,6 +252,8 @@ struct work_account {
     } receipts;
     struct table receipts_by_id;
     bool has_link_changed; /* since receipts_expire() */
+    _Atomic uint32_t
+        refusing_count; /* queues with a <refusal>; while it is 0, publishers take no lock to ask */
     /* A counting filter: the number of jobs in flight for each digest modulo REPLY_FILTER_SIZE. If the counter for a
      * subject is 0, any shard knows that a message to it is no response, and need not ask the home shard. */
     _Atomic uint32_t reply_filter[REPLY_FILTER_SIZE];
@@ -269,6 +271,14 @@ struct work_account {
 static inline struct work_account *work_account_of(struct account *account)
 {
     return account_view(account).states[work_queues_slot];
+}
+
+static inline void queue_set_refusal(struct work_queue *q, enum loss refusal)
+{
+    if (q->refusal == refusal)
+        return;
+    q->owned_by->refusing_count += (refusal != LOSS_NONE) - (q->refusal != LOSS_NONE);
+    q->refusal = refusal;
 }
 
 static inline uint64_t queue_now_ns(const struct work_queue *q)
@@ -450,6 +460,7 @@ void workers_client_freed(struct client *c);
 void workers_finish_client(struct client *c, bool (*close)(struct client *c));
 void workers_on_pong(struct client *c);
 enum loss workers_on_confirmed_job(struct shard *shard, struct note *note);
+bool workers_refuse_job(struct account *account, struct bytes subject, struct bytes group);
 
 /* Watches a client's messages for responses. A job ends with a message to its reply subject, or when its worker
  * delegates it by publishing a message with the same reply subject.

@@ -431,9 +431,9 @@ void queue_owner_set_pressure(struct work_queue *q)
         queue_wake_at(q, q->advancing_until_ns);
     q->slows_publishers = slows || (of_owner & NODE_SLOWS) != 0;
     if (q->owner == NULL && q->owned_by->node->is_stopping)
-        q->refusal = LOSS_SHUTDOWN;
+        queue_set_refusal(q, LOSS_SHUTDOWN);
     else
-        q->refusal = is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE;
+        queue_set_refusal(q, is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE);
     if (pressure != q->pressure)
         queue_mark_dirty(q); /* to tell the other nodes */
     q->pressure = pressure;

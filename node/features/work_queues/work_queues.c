@@ -97,6 +97,7 @@ static void free_queue(struct work_queue *q)
     }
     table_fini(&q->by_sub);
     table_fini(&q->by_id);
+    queue_set_refusal(q, LOSS_NONE);
     free(q);
 }
 
@@ -615,6 +616,7 @@ const struct module work_queues_module = {
     .on_intake = jobs_take,
     .on_note = workers_on_note,
     .on_confirmed_intake = workers_on_confirmed_job,
+    .refuses_intake = workers_refuse_job,
     .on_publish = workers_on_publish,
     .on_pong = workers_on_pong,
     .link_opened = queue_owner_link_changed,

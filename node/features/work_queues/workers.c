@@ -358,6 +358,22 @@ enum loss workers_on_confirmed_job(struct shard *shard, struct note *note)
     return note->detail;
 }
 
+bool workers_refuse_job(struct account *account, struct bytes subject, struct bytes group)
+{
+    struct account_lock *lock = account_view(account).lock;
+    const struct work_account *all = work_account_of(account);
+    const struct work_queue *q;
+    bool refuses;
+
+    if (all == nullptr || all->refusing_count == 0)
+        return false;
+    account_lock_read(lock);
+    q = queue_find(account, subject, group, subject_matches);
+    refuses = q != nullptr && q->refusal != LOSS_NONE;
+    account_lock_read_end(lock);
+    return refuses;
+}
+
 /* False if a second login has taken the client to an account without queues. */
 static bool tell_home(struct client *c, enum note_kind kind)
 {

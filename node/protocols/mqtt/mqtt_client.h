@@ -42,6 +42,7 @@ struct mqtt_client {
     uint8_t skipped_qos;
     enum mqtt_stage stage;
     bool is_v5;
+    bool has_unanswered;  /* a message was lost: close it after the <delayed_acks> */
     bool has_new_filters; /* since its last PUBLISH */
     uint8_t replay_waits; /* see await_retained() in mqtt_publish.c */
 };

@@ -1,7 +1,7 @@
 /* mqtt_publish: PUBLISH of an MQTT client, and its acknowledgements.
  *
- * The node acknowledges a message when it has passed it on, or has dropped and counted it. MQTT 5 learns the
- * reason. Closing the connection instead would make the device send the message again for ever.
+ * The node acknowledges a message when it has passed it on. If it drops the message, MQTT 5 gets a reason code. MQTT 3
+ * has none, so the node closes the connection, although a device that resends the message then reconnects in a loop.
  *
  * At QoS 2, the message is delivered at once. Its packet id is then "unreleased" until the device sends PUBREL. Another
  * PUBLISH with an unreleased id is a duplicate, and is only acknowledged. mqtt_session.c calls this file.
@@ -12,6 +12,7 @@
 #include "node/protocols/mqtt/mqtt_client.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "node/broker/api/history.h"
 #include "node/protocols/mqtt/mqtt_properties.h"
@@ -145,7 +146,27 @@ bool mqtt_send_delayed_acks(struct mqtt_client *m)
         client_close(m->client, STATUS_OUT_OF_MEMORY);
     client_send(m->client, buffer_bytes(m->delayed_acks));
     mqtt_drop_delayed_acks(m);
+    if (m->has_unanswered)
+        client_reject(m->client, STATUS_MESSAGE_DROPPED);
     return true;
+}
+
+/* Closes an MQTT 3 device instead of acknowledging a message that is lost. It first gets the acknowledgements of its
+ * earlier messages, or it would resend those too. */
+static void close_for_loss(struct mqtt_client *m, enum loss loss)
+{
+    struct client_view client = client_view(m->client);
+
+    log_ratelimited(LOG_WARN, "mqtt.message_dropped",
+                    "cid=%llu ip=%s name=\"%.100s\" reason=%s text=\"MQTT 3 cannot refuse a "
+                    "message, so the connection closes. %s\"",
+                    (unsigned long long)client.cid, client.ip, session_view(m->client).name,
+                    loss_name(loss), loss_advice(loss));
+    m->has_unanswered = true;
+    if (m->delayed_acks == NULL)
+        client_reject(m->client, STATUS_MESSAGE_DROPPED);
+    else
+        mqtt_send_delayed_acks(m);
 }
 
 static bool is_unreleased(const struct mqtt_client *m, uint16_t id)
@@ -210,7 +231,9 @@ static inline void answer_message(struct mqtt_client *m, uint8_t qos, uint16_t i
 {
     enum mqtt_code code = m->is_v5 ? code_of_result(result) : MQTT_OK;
 
-    if (qos == 2 && code == MQTT_OK && !is_unreleased(m, id) && !await_release(m, id))
+    if (qos > 0 && !m->is_v5 && loss_fails_publish(result.loss))
+        close_for_loss(m, result.loss);
+    else if (qos == 2 && code == MQTT_OK && !is_unreleased(m, id) && !await_release(m, id))
         client_close(m->client, STATUS_OUT_OF_MEMORY);
     else if (qos > 0)
         acknowledge(m, qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, id, code);

@@ -184,8 +184,9 @@ const conversations = {
         assert.equal(await lamp.subscribe("door/#"), version === 5 ? 0x87 : 0x80);
         assert.equal(await lamp.subscribe("lamp/#"), 0);
         await near.subscribe("+/switch");
-        await lamp.publish("door/switch", "on");
-        await lamp.publish("lamp/switch", "x".repeat(MAX_PAYLOAD + 1));
+        const qos = version === 5 ? 1 : 0; // MQTT 3 would be disconnected instead of acknowledged
+        await lamp.publish("door/switch", "on", qos);
+        await lamp.publish("lamp/switch", "x".repeat(MAX_PAYLOAD + 1), qos);
         assert.ifError(await lamp.publish("lamp/switch", "on"));
         await near.receives("lamp/switch on");
     },

@@ -204,9 +204,14 @@ const HANG_UP = Symbol("hang up");
 /** Returned to leave a PING unanswered. */
 const SILENCE = "";
 
+function usualAnswer(line) {
+    if (line === "PING") return "PONG\r\n";
+    return /^CONNECT .*"verbose":true/.test(line) ? "+OK\r\n" : SILENCE;
+}
+
 /**
  * A fake server. <script> is called with each line from the client and returns what to send back. For undefined, the
- * server answers PING and ignores everything else. <more> is added to INFO; a function is called for each client.
+ * server gives the usualAnswer(). <more> is added to INFO; a function is called for each client.
  */
 async function fakeServer(script, more = {}) {
     const info = { server_id: "F", version: "2.9.0", proto: 1, headers: true, max_payload: 1048576 };
@@ -221,7 +226,7 @@ async function fakeServer(script, more = {}) {
             const lines = (rest + data).split("\r\n");
             rest = lines.pop();
             for (const line of lines) {
-                const said = script(line) ?? (line === "PING" ? "PONG\r\n" : SILENCE);
+                const said = script(line) ?? usualAnswer(line);
                 if (said === HANG_UP) return socket.destroy();
                 socket.write(said);
             }

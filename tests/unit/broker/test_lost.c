@@ -99,6 +99,13 @@ static struct expected mapping(void)
     return (struct expected){"SHOP", 1};
 }
 
+static struct expected mapping_failed(void)
+{
+    configure("accounts { " SHOP("mappings: { \"foo.*\": \"$1.$1.$1.$1.$1.$1.$1.$1.$1\" }") "}");
+    sayf(join_as(0, "ann"), "PUB foo.%s 2\r\nhi\r\n", large('x', TRANSFORM_RESULT_MAX / 9 + 1));
+    return (struct expected){"SHOP", 1};
+}
+
 static struct expected too_large(void)
 {
     fake_route_sayf(b, "RS+ $G %s\r\n", large('w', 65536)); /* no message */
@@ -355,6 +362,7 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_PUBLISH_DENIED] = publish_denied,
     [LOSS_RATE_LIMIT] = rate_limit,
     [LOSS_MAPPING] = mapping,
+    [LOSS_MAPPING_FAILED] = mapping_failed,
     [LOSS_TOO_LARGE] = too_large,
     [LOSS_SLOW_CONSUMER] = slow_consumer,
     [LOSS_REPLACED] = replaced,

@@ -173,7 +173,11 @@ Test(jetstream_streams, requests_about_all_accounts_are_for_the_system_account)
     fake_route_heard(b);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
         sayf(c, "PUB $JS.API.%s in 0\r\n\r\n", requests[i]);
-        cr_expect_str_eq(heard(c), NOBODY, "%s", requests[i]);
+        cr_expect_str_eq(
+            heard(c),
+            text_of("-ERR 'Permissions Violation for Publish to \"$JS.API.%s\", dropped "
+                    "(publish_denied): its service import leads to a denied subject'\r\n" NOBODY,
+                    requests[i]));
         cr_expect_str_eq(fake_route_heard(b), "", "%s", requests[i]);
     }
     fixture_close();

@@ -301,7 +301,9 @@ Test(service_import, imports_do_not_bypass_the_clients_permissions)
     say(bob, "SUB admin.* 1\r\n");
     say(eve, "SUB in 1\r\nPUB a in 2\r\nhi\r\n");
     cr_expect_str_eq(heard(bob), "");
-    cr_expect_str_eq(heard(eve), NOBODY);
+    cr_expect_str_eq(heard(eve),
+                     "-ERR 'Permissions Violation for Publish to \"a\", dropped (publish_denied): "
+                     "its service import leads to a denied subject'\r\n" NOBODY);
     say(bob, "PUB a 2\r\nhi\r\n");
     cr_expect_not_null(strstr(heard(bob), "hi\r\n"));
     fixture_close();

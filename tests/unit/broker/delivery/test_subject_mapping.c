@@ -171,5 +171,5 @@ Test(subject_mapping, message_is_dropped_if_its_new_subject_is_too_long)
     say(c, "SUB > 1\r\n");
     sayf(c, "PUB w.%s 0\r\n\r\nPUB a 0\r\n\r\n", large('y', TRANSFORM_RESULT_MAX / 8));
     cr_expect_str_eq(heard(c), "MSG a 1 0\r\n\r\n");
-    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_MAPPING], 1);
+    cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_MAPPING_FAILED], 1);
 }

@@ -118,7 +118,10 @@ Test(login_rate_limit, drops_messages_above_the_limit_if_configured)
     cr_expect_str_eq(heard(from), "", "no_responders is off");
     say(from, "CONNECT {\"verbose\":true,\"headers\":true,\"no_responders\":true}\r\n"
               "PUB foo in 0\r\n\r\n");
-    cr_expect_str_eq(heard(from), "+OK\r\n+OK\r\nHMSG in 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n");
+    cr_expect_str_eq(heard(from),
+                     text_of("+OK\r\n-ERR 'Permissions Violation for Publish to \"foo\", dropped "
+                             "(rate_limit): %s'\r\nHMSG in 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n",
+                             loss_text(LOSS_RATE_LIMIT)));
     pass(0.5);
     publish(from, 10);
     cr_expect_eq(count_messages(to), 5);

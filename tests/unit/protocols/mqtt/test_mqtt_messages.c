@@ -237,7 +237,7 @@ Test(mqtt_messages, refusals_have_their_codes_and_keep_the_connection)
     EXPECT_PACKETS(p, "\x40\4\0\3\x87\0\x40\4\0\4\x87\0");
 }
 
-Test(mqtt_messages, large_message_is_skipped_counted_and_acknowledged)
+Test(mqtt_messages, large_message_is_skipped_counted_and_not_confirmed)
 {
     fixture.options.max_payload = 100;
     for (int i = 0; i < 4; i++) {
@@ -246,7 +246,11 @@ Test(mqtt_messages, large_message_is_skipped_counted_and_acknowledged)
         struct peer *p = open_device(is_v5, "t");
 
         device_publishes(p, 1, 7, "t", payload);
-        cr_expect(bytes_equal(peer_hears(p), is_v5 ? B("\x40\4\0\7\x97\0") : B("\x40\2\0\7")));
+        fixture_carry();
+        cr_expect(bytes_equal(peer_hears(p), is_v5 ? B("\x40\4\0\7\x97\0") : B("")));
+        cr_expect_eq(peer_is_closing(p), !is_v5);
+        if (!is_v5)
+            p = open_device(false, "t");
         device_publishes(p, 0, 0, "t", "m");
         cr_expect_str_eq(device_hears(p), "MSG t \r\nm\r\n");
         device_publishes(p, 0, 0, "t", payload);

@@ -106,7 +106,7 @@ Test(mqtt_session, qos_2_delivers_each_id_once_until_its_release)
                      "PUBREC 65535\r\nPUBCOMP 65535\r\nPUBCOMP 5\r\nPUBREC 1\r\nPUBREC 65535\r\n");
 }
 
-Test(mqtt_session, denied_message_is_acknowledged_and_denied_will_is_dropped)
+Test(mqtt_session, denied_message_closes_and_denied_will_is_dropped)
 {
     struct client *to;
     struct peer *p;
@@ -116,7 +116,8 @@ Test(mqtt_session, denied_message_is_acknowledged_and_denied_will_is_dropped)
     to = watch_all(join_as(1, "v"));
     p = open_device((struct device){.user = "u", .password = "x", .will_topic = "will"});
     device_publishes(p, 1, 3, "b", "m");
-    cr_assert_str_eq(device_hears(p), "PUBACK 3\r\n");
+    cr_assert_str_eq(device_hears(p), "");
+    cr_assert_eq(p->status, STATUS_MESSAGE_DROPPED);
     cr_assert_str_eq(after_end(p, STATUS_PEER_CLOSED, to), "");
     cr_assert_eq(fixture.broker.losses.by_reason[LOSS_PUBLISH_DENIED], 2);
 }
