@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/ip_network.h"
 #include "lib/base/time_zone.h"
+#include "lib/nats/subject.h"
 #include "node/features/operator/claims/user_claims.h"
 
 #include <ctype.h>
@@ -236,13 +237,22 @@ static void expand_tags(struct granting *g, const json_t *tags, struct bytes key
         drop_entry(g);
 }
 
+/* End users often choose their names, and one named "*" must not get the subjects of all others. */
+static void expand_name(struct granting *g, const char *name, struct bytes rest, size_t depth)
+{
+    if (subject_has_wildcard(bytes_of_str(name)))
+        drop_entry(g);
+    else
+        expand_with(g, name, rest, depth);
+}
+
 static void expand_call(struct granting *g, struct bytes call, struct bytes rest, size_t depth)
 {
     bool is_of_account = call.len > 8 && strncasecmp(call.data, "account-", 8) == 0;
     struct bytes function = bytes_after(call, is_of_account ? 8 : 0);
 
     if (bytes_equal_nocase(function, "name()"))
-        expand_with(g, is_of_account ? g->account->name : g->user->name, rest, depth);
+        expand_name(g, is_of_account ? g->account->name : g->user->name, rest, depth);
     else if (bytes_equal_nocase(function, "subject()"))
         expand_with(g, is_of_account ? g->account->key : g->user->subject, rest, depth);
     else if (bytes_skip(&call, is_of_account ? "account-tag(" : "tag(") && call.len > 0 &&

@@ -3,7 +3,7 @@
  *
  *     "team.{{tag(team)}}.{{name()}}"  with  {"name":"ann","tags":["team:red"]}  -->  "team.red.ann"
  *
- * Unlike in templates.h, a value is inserted as it is, also with dots and wildcards: nats-server does so.
+ * Unlike in templates.h, a value may have dots, and a tag also wildcards, as in nats-server.
  * Functions that return a text return NULL, or the reason for refusing the user.
  *
  * Threads    Any. */

@@ -329,6 +329,17 @@ Test(user_claims, template_gives_every_combination_of_tags)
     cr_expect(user->max_subscriptions == -1 && user->max_payload == 5);
 }
 
+Test(user_claims, name_never_becomes_a_wildcard_but_a_tag_may)
+{
+    set_scope("'sub':{'allow':['orders.{{name()}}','teams.{{tag(team)}}']}");
+    cr_assert_str_eq(log_in(keyed_token("*", "'team:*'")), "");
+    cr_expect(!may("sub orders.ann") && may("sub teams.red"));
+    cr_assert_str_eq(log_in(keyed_token("ann.>", "")), "");
+    cr_expect(!may("sub orders.ann.paid"));
+    cr_assert_str_eq(log_in(keyed_token("a*b@example.com", "")), "");
+    cr_expect(may("sub orders.a*b@example.com"));
+}
+
 Test(user_claims, template_without_a_value_never_allows_more)
 {
     set_scope("'pub':{'allow':['a.{{tag(x)}}']},'sub':{'allow':['a.{{name()}}']}");
