@@ -218,6 +218,7 @@ size_t connect_write_route(const struct route_connect *connect, char *out, size_
     json_put_flag(&line, "pedantic", false);
     json_put_exact(&line, "user", connect->user);
     json_put_exact(&line, "pass", connect->pass);
+    json_put_exact(&line, "sig", connect->sig);
     json_put_flag(&line, "tls_required", connect->tls_required);
     json_put_flag(&line, "headers", true);
     json_put_exact(&line, "name", connect->name);

@@ -70,6 +70,7 @@ void connect_forget_secrets(struct connect_options *options);
 struct route_connect {
     const char *user; /* NULL: left out */
     const char *pass; /* NULL: left out */
+    const char *sig;  /* instead of <pass>; NULL: left out */
     const char *name; /* server id */
     const char *cluster;
     bool cluster_dynamic;

@@ -82,6 +82,8 @@ static const struct field fields[] = {
     FIELD(import_deny, URLS, false),
     FIELD(nodes_digest, TEXT, false),
     FIELD(nodes, TEXT, false),
+    FIELD(challenge, TEXT, false),
+    FIELD(proof, TEXT, false),
 #undef FIELD
     {"urls", URLS, false, offsetof(struct server_info, redis.urls), redis},
     {"separator", TEXT, false, offsetof(struct server_info, redis.separator), redis},

@@ -132,6 +132,9 @@ struct server_info {
     /* natter only: the nodes that the sender knows (node/broker/cluster/node_sync.h) */
     const char *nodes_digest;
     const char *nodes;
+    /* natter only: for a login without the password (node/broker/cluster/route_proof.h) */
+    const char *challenge;
+    const char *proof;
     /* natter only: an object. A node has <separator> if it has a port for Redis clients. <urls> follow the rules of
      * <connect_urls>, so they are missing while the node takes no new clients. */
     struct {

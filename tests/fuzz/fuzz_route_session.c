@@ -17,6 +17,7 @@
  *     A B     this client sends the rest      a b   it reads its output
  *     F       the rings between shards are full, or free again
  *     L       the node enters lame duck mode
+ *     P       this node gets a cluster password
  *     T       time passes: one second for each byte of the rest
  *
  * After each step all structures are checked, and that other nodes receive only valid lines. All memory must be freed
@@ -178,6 +179,8 @@ static void run_step(struct bytes text)
         toggle_full_rings();
     } else if (what == 'L') {
         membership_begin_lame_duck(&test_cluster);
+    } else if (what == 'P') {
+        fixture.options.cluster_user = fixture.options.cluster_password = (char *)(uintptr_t)"u";
     } else if (what == 'T') {
         pass(rest.len < PASS_SECONDS_MAX ? (double)rest.len : PASS_SECONDS_MAX);
     }

@@ -318,6 +318,8 @@ static void open_route(struct sim_end *end)
     allocations_end_safe();
     end->dial_target = NULL;
     assert(peer != NULL);
+    if (route_of(peer) != nullptr)
+        snprintf(route_of(peer)->own_ip, PEER_IP_MAX, "%s", end->ip);
     sim_socket_open(&socket->socket, peer);
     sim_node_end(node);
 }

@@ -103,6 +103,8 @@ void dial_target_route_closed(struct dial_target *target, struct random *random,
         target->no_route_since_ns = now_ns;
         target->refused_logins = 0;
     }
+    if (target->answer == DIAL_TARGET_ACCEPTS)
+        target->announced_until_ns = 0;
     target->answer =
         target->answer == DIAL_TARGET_ACCEPTS ? DIAL_TARGET_UNTRIED : DIAL_TARGET_REFUSES;
     dial_target_retry_soon(target, random, now_ns);

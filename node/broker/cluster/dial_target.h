@@ -87,6 +87,8 @@ struct dial_target {
     uint64_t no_route_since_ns;
     uint64_t due_ns;       /* WAITING, or SELF with a seed: when to dial */
     uint64_t last_seen_ns; /* when it was last connected, or named by gossip or a seed */
+    /* Until then, it counts as just announced by another server, and may get the password: see route_proof.h. */
+    uint64_t announced_until_ns;
 };
 
 /* Whether there is a route to the node at this address. */

@@ -521,6 +521,8 @@ void dial_targets_add_from_gossip(struct dial_targets *targets, const char *host
     if (target == NULL)
         return;
     target->last_seen_ns = now_ns;
+    if (!has_route)
+        target->announced_until_ns = now_ns + DIAL_TARGET_GONE_NS;
     if (target->state == DIAL_TARGET_SELF) {
         target->is_abandoned = false;
         return;

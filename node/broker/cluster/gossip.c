@@ -133,6 +133,8 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .natter_proto = NATTER_PROTOCOL,
         .loop_secret = broker->loop_secret,
         .export = export,
+        .challenge = route->proof.challenge,
+        .proof = route->link.is_dialled ? nullptr : route->proof.answer,
     };
     char url_text[ROUTE_URL_SIZE];
     struct route_url url;
@@ -219,7 +221,7 @@ static bool announce_to(const struct route *node, struct route *to)
     /* that node may have sent another name before it adopted this one */
     info.cluster = to->cluster->name;
     info.cluster_dynamic = cluster_name_is_dynamic(to->cluster);
-    info.nonce = info.export = NULL;
+    info.nonce = info.export = info.challenge = info.proof = NULL;
     info.import_allow = info.import_deny = (struct server_urls){0};
     info.route_pool_size = info.route_pool_idx = 0;
     if (gossip_write_info(to, &info))

@@ -284,12 +284,15 @@ void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_ta
                             enum dial_target_answer answer, const char *reason, uint64_t now_ns)
 {
     bool must_log = dial_target->failures == 0 ||
+                    (dial_target->answer == DIAL_TARGET_ABSENT && answer == DIAL_TARGET_SILENT) ||
                     (dial_target->answer == DIAL_TARGET_REFUSES) != (answer == DIAL_TARGET_REFUSES);
 
     log_event(must_log ? LOG_INFO : LOG_DEBUG, "route.unreachable",
               "host=%s port=%u failures=%u reason=\"%s\"", dial_target->host, dial_target->port,
               dial_target->failures + 1, reason);
     dial_target->answer = answer;
+    if (answer == DIAL_TARGET_ABSENT) /* whoever listens there next was not announced */
+        dial_target->announced_until_ns = 0;
     dial_targets_failed(&cluster->dial_targets, dial_target, now_ns);
     cluster->has_changed = true;
 }
@@ -350,35 +353,80 @@ void membership_login_refused(struct route *route)
                                route->link.is_registered ? route->info.server_id : "");
 }
 
-/* Sends CONNECT with the credentials in the seed's URL, or else those of this cluster: the first password that the
- * other side has not refused. */
-static void send_connect(struct cluster *cluster, struct route *route)
+/* Returns the user for a dialled route, or NULL, and copies its password. They come from the seed's URL, or else from
+ * this cluster: the first password that the other side has not refused. */
+static const char *choose_credentials(const struct route *route, char password[PASSWORD_SIZE])
 {
-    const struct options *options = options_of(cluster);
+    const struct options *options = options_of(route->cluster);
     const struct seed *seed = route->dial_target->seed;
     bool has_own = seed != NULL && seed->url.user != NULL;
-    char password[PASSWORD_SIZE] = "";
+    const char *user = has_own ? seed->url.user : options->cluster_user;
+
+    (void)secret_copy_line(text_or_empty(has_own ? seed->url.password : options->cluster_password),
+                           route->dial_target->refused_logins, password, PASSWORD_SIZE);
+    return text_is_set(user) ? user : NULL;
+}
+
+static void send_connect(struct route *route, const char *user, const char *password,
+                         const char *sig)
+{
+    const struct cluster *cluster = route->cluster;
     struct route_connect connect = {
-        .user = has_own ? seed->url.user : options->cluster_user,
-        .pass = has_own ? seed->url.password : password,
+        .user = user,
+        .pass = user == NULL ? NULL : password,
+        .sig = sig,
         .name = cluster->home->broker->server_id,
         .cluster = cluster->name,
         .cluster_dynamic = cluster_name_is_dynamic(cluster),
-        .tls_required = options_require_route_tls(options),
+        .tls_required = options_require_route_tls(options_of(cluster)),
     };
     char line[ROUTE_GREETING_MAX];
-    size_t len;
+    size_t len = connect_write_route(&connect, line, sizeof line);
 
-    if (!has_own && options->cluster_password != NULL)
-        (void)secret_copy_line(options->cluster_password, route->dial_target->refused_logins,
-                               password, sizeof password);
-    if (connect.user != NULL && connect.user[0] == '\0')
-        connect.user = connect.pass = NULL;
-    len = connect_write_route(&connect, line, sizeof line);
     if (len == 0)
         peer_close(&route->peer, STATUS_OUT_OF_MEMORY);
     peer_send(&route->peer, bytes_of(line, len));
+}
+
+/* Begins the handshake of a dialled route: with the password, or by asking for a challenge. */
+static void greet(struct route *route)
+{
+    char password[PASSWORD_SIZE];
+    const char *user = choose_credentials(route, password);
+
+    if (user == NULL || route_proof_is_unnecessary(route)) {
+        send_connect(route, user, password, nullptr);
+        gossip_send_info(route->cluster, route);
+    } else {
+        route->proof.stage = PROOF_AWAITS_CHALLENGE;
+        peer_send(&route->peer, bytes_of_str("PING\r\n"));
+    }
     explicit_bzero(password, sizeof password);
+}
+
+/* Handles an INFO of the accepting node while the route is in a handshake with proofs. */
+static enum status continue_proof(struct route *route)
+{
+    char password[PASSWORD_SIZE];
+    char sig[ROUTE_SIG_SIZE];
+    const char *user;
+    bool is_signed;
+
+    if (route->proof.stage == PROOF_AWAITS_ANSWER) {
+        if (!secret_is_equal(route->proof.answer, route->info.proof))
+            return STATUS_NOT_AUTHORIZED;
+        route->proof.stage = PROOF_NOT_AWAITED;
+        gossip_send_info(route->cluster, route);
+        return STATUS_OK;
+    }
+    user = choose_credentials(route, password);
+    is_signed = user != nullptr && route_proof_sign(route, user, password, sig);
+    explicit_bzero(password, sizeof password);
+    if (!is_signed)
+        return STATUS_AUTH_UNAVAILABLE;
+    route->proof.stage = PROOF_AWAITS_ANSWER;
+    send_connect(route, user, nullptr, sig);
+    return STATUS_MORE;
 }
 
 static uint64_t greeting_timeout_ns(const struct route *route)
@@ -402,41 +450,56 @@ void membership_begin_handshake(struct cluster *cluster, struct route *route)
     keepalive_expect(&route->peer, route->peer.is_in_handshake
                                        ? KEEPALIVE_LATER
                                        : route->peer.started_ns + greeting_timeout_ns(route));
-    if (route->link.is_dialled && route->dial_target->is_abandoned)
+    if (!route->link.is_dialled) {
+        route_proof_offer(route);
+        gossip_send_info(cluster, route);
+    } else if (route->dial_target->is_abandoned) {
         peer_close(&route->peer, STATUS_ROUTE_REMOVED);
-    else if (route->link.is_dialled)
-        send_connect(cluster, route);
-    gossip_send_info(cluster, route);
+    } else {
+        greet(route);
+    }
     cluster->has_changed = true;
 }
 
 /* The password is compared even if the user is wrong, so the time does not reveal which of them was. */
-static bool is_authorized(const struct options *options, const struct route *route,
+static bool is_authorized(const struct options *options, struct route *route,
                           const struct connect_options *connect)
 {
     bool is_open = !text_is_set(options->cluster_user);
     bool user_is_right = is_open || secret_is_equal(options->cluster_user, connect->user);
     bool is_plain = options->cluster_allow_non_tls && route->peer.tls_version == NULL;
+    bool has_proof = connect->sig != nullptr && connect->pass == nullptr;
 
+    if (has_proof && !route_proof_check(route, connect->name, connect->sig))
+        return false;
     if (route_cert_auth_is_needed(options) && !is_plain)
         return route->is_cert_authenticated;
-    return (is_open || secret_is_any_line(options->cluster_password, connect->pass)) &&
+    return (is_open || has_proof || secret_is_any_line(options->cluster_password, connect->pass)) &&
            user_is_right;
 }
 
 enum status membership_check_connect(struct cluster *cluster, struct route *route,
                                      const struct connect_options *connect)
 {
+    enum status st = STATUS_OK;
+
     if (connect->lang != NULL)
         return STATUS_WRONG_PORT; /* it is a client */
     if (!is_authorized(options_of(cluster), route, connect)) {
-        log_ratelimited(LOG_WARN, "route.unauthorized", "ip=%s port=%u", route->peer.ip,
-                        route->peer.port);
+        log_ratelimited(LOG_WARN, "route.unauthorized", "ip=%s port=%u%s", route->peer.ip,
+                        route->peer.port,
+                        connect->sig == nullptr ? ""
+                                                : " reason=\"its proof is for another password or "
+                                                  "address; behind NAT, set cluster.advertise\"");
         return STATUS_NOT_AUTHORIZED;
     }
-    if (connect->cluster == NULL)
-        return STATUS_OK; /* old servers send no name */
-    return cluster_name_agree(cluster, route, connect->cluster, connect->cluster_dynamic);
+    if (connect->cluster != NULL) /* old servers send no name */
+        st = cluster_name_agree(cluster, route, connect->cluster, connect->cluster_dynamic);
+    route->proof.challenge[0] = '\0';
+    if (st == STATUS_OK && text_is_set(route->proof.answer))
+        gossip_send_info(cluster, route);
+    route->proof.answer[0] = '\0';
+    return st;
 }
 
 /* --- registering routes ----------------------------------------------------------------------- */
@@ -594,6 +657,8 @@ enum status membership_register(struct cluster *cluster, struct route *route)
         return STATUS_BAD_ARGUMENTS;
     if (info->client_id != 0) /* INFO for clients contains a client id, INFO for routes does not */
         return STATUS_CLIENT_PORT;
+    if (route->proof.stage != PROOF_NOT_AWAITED && (st = continue_proof(route)) != STATUS_OK)
+        return st;
     if (text_is_set(info->route_account))
         return reject_account_route(route);
     if (text_is_set(info->cluster))
@@ -673,7 +738,12 @@ static const char *close_reason(const struct route *route)
         !tls_is_configured(&options_of(route->cluster)->cluster_tls))
         return "the other side closed the connection before sending INFO; if it requires TLS, "
                "configure cluster.tls";
+    if (route->proof.stage == PROOF_AWAITS_ANSWER && st == STATUS_NOT_AUTHORIZED)
+        return "the server at this address does not know the cluster password";
     switch (st) {
+    case STATUS_AUTH_UNAVAILABLE:
+        return "the address of a lost node gets no password, and this server takes no proof; list "
+               "nats-servers and 1.0.0 nodes in cluster.routes";
     case STATUS_PEER_ERROR:
         return "rejected by the other side: see the route.error line in the log";
     case STATUS_CLIENT_PORT:
@@ -687,9 +757,14 @@ static const char *close_reason(const struct route *route)
 
 void membership_route_closed(struct cluster *cluster, struct route *route)
 {
+    /* A server that takes no proof has not seen the password, so it has not refused this node unless it did before. */
+    bool is_unasked = route->proof.stage == PROOF_AWAITS_CHALLENGE &&
+                      route->dial_target != nullptr &&
+                      route->dial_target->answer != DIAL_TARGET_REFUSES;
+
     if (route->link.is_registered)
         unregister_route(cluster, route);
-    membership_end_dial(route, is_silent(route), close_reason(route));
+    membership_end_dial(route, is_silent(route) || is_unasked, close_reason(route));
     cluster->has_changed = true;
 }
 

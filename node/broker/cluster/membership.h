@@ -106,7 +106,8 @@ void membership_begin_handshake(struct cluster *cluster, struct route *route);
 /* TLS is established: starts the time limit for the other node's greeting. */
 void membership_await_greeting(struct route *route);
 
-/* Handles the first INFO on a route: registers the route, or returns why not. */
+/* Handles route->info before the route is registered: registers it, or returns why not. STATUS_MORE: the INFO had a
+ * challenge (route_proof.h), and the next one decides. */
 enum status membership_register(struct cluster *cluster, struct route *route);
 
 /* Call it at the first interest or PONG on a registered route. Both show that the other side has accepted this node. */

@@ -18,6 +18,7 @@
 
 #include "lib/nats/server_info.h"
 #include "node/broker/account/local_interest.h"
+#include "node/broker/cluster/route_proof.h"
 #include "node/broker/cluster/route_queue.h"
 #include "node/broker/link/link_interest.h"
 
@@ -58,6 +59,9 @@ struct route {
     uint32_t buckets[ROUTE_KEYS];
     /* the address that was dialled; NULL: accepted, or the result was reported */
     struct dial_target *dial_target;
+    struct route_proof proof;
+    char own_ip
+        [PEER_IP_MAX]; /* at which the other side has reached an accepted route; the runtime sets it */
     bool is_cert_authenticated; /* see route_cert_auth.h */
     bool is_accepted;           /* by the other side: see admission_accept() */
     /* There was another route to the same node when this one was registered. One of them will close. */

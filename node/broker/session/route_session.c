@@ -84,6 +84,8 @@ static enum status on_route_info(struct route *route, const struct route_event *
     server_info_fini(&route->info);
     route->info = info;
     st = membership_register(route->cluster, route);
+    if (st == STATUS_MORE)
+        return STATUS_OK;
     set_limits(route);
     open_store(route);
     lanes_route_opened(route);
@@ -214,6 +216,8 @@ static enum status on_route_error(struct route *route, const struct route_event 
 {
     if (is_refusal(e->message.args, SERVER_INFO_ACCOUNT_ROUTE_REFUSAL))
         return STATUS_DUPLICATE_ROUTE; /* every newer nats-server tries this once: nothing is wrong */
+    if (route->proof.stage == PROOF_AWAITS_CHALLENGE)
+        return STATUS_AUTH_UNAVAILABLE; /* a nats-server refuses the PING */
     log_ratelimited(LOG_WARN, "route.error", "peer=\"%s\" ip=%s port=%u text=\"%.*s\"",
                     route_name(route), route->peer.ip, route->peer.port,
                     BYTES_ARG(e->message.args));
