@@ -341,11 +341,18 @@ static bool move_lane(void *arg, struct peer *p, unsigned shard)
 
 /* --- accepting --------------------------------------------------------------------------------- */
 
+struct accepted_route {
+    struct cluster *cluster;
+    struct address_ip own; /* the address that the other side has reached */
+};
+
 static struct peer *make_accepted_route(void *arg, const struct peer_setup *setup)
 {
-    struct cluster_io *cluster_io = arg;
-    struct route *route = route_session_open(&cluster_io->cluster, setup, NULL);
+    const struct accepted_route *accepted = arg;
+    struct route *route = route_session_open(accepted->cluster, setup, NULL);
 
+    if (route != nullptr)
+        (void)text_copy(bytes_of_str(accepted->own.ip), route->own_ip, sizeof route->own_ip);
     return route == NULL ? NULL : &route->peer;
 }
 
@@ -353,12 +360,16 @@ static void on_accepted(void *arg, const struct listener_accepted *accepted)
 {
     struct cluster_io *cluster_io = arg;
     struct handshake_terms terms = route_handshake_terms(cluster_io, TLS_SERVER);
+    struct accepted_route route = {.cluster = &cluster_io->cluster};
+    struct sockaddr_storage own;
 
+    if (getsockname(accepted->fd, (struct sockaddr *)&own, &(socklen_t){sizeof own}) == 0)
+        address_of_socket((struct sockaddr *)&own, &route.own);
     lost_sockets_reset(&cluster_io->home->lost_sockets, accepted->peer.ip);
     connection_open(cluster_io->home, &(struct connection_setup){.fd = accepted->fd,
                                                                  .address = &accepted->peer,
                                                                  .make = make_accepted_route,
-                                                                 .arg = cluster_io,
+                                                                 .arg = &route,
                                                                  .terms = &terms});
 }
 
