@@ -75,8 +75,8 @@ struct protocol {
     bool name_is_id;             /* monitoring also shows a client's name as its client id */
     bool confirms_subscriptions; /* whatever the option of that name says: see client_subscribe() */
     bool has_subscription_flags; /* see struct subscribing */
-    /* Its clients send a message again after a reconnect, so closing one for a message that is too large would cause a
-     * loop. */
+    /* Its clients send a message again after a reconnect. So the broker does not close one for a message that is too
+     * large, and leaves the answer to the module. */
     bool repeats_messages;
     /* Its clients can leave a will, so the node still reads a client to which it cannot write. */
     bool has_will;
@@ -299,7 +299,7 @@ struct published {
      * STATUS_LINE_TOO_LONG, STATUS_PAYLOAD_TOO_LARGE: these come with LOSS_TOO_LARGE.
      * STATUS_HEADERS_NOT_NEGOTIATED: the node or the format does not support headers. */
     enum status status : 16;
-    enum loss loss : 16; /* why it was refused, which is counted; or LOSS_NONE */
+    enum loss loss : 16; /* why it was dropped, which is counted; or LOSS_NONE */
     /* Each subscription on this node, each queue group, each other server, and one for all other accounts. */
     uint32_t receivers;
 };
