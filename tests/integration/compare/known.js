@@ -480,6 +480,15 @@ const KNOWN = [
         },
     },
     {
+        line: "A chain of service imports ends at a private export that does not name the requester's account.",
+        omits: (rule, setup) =>
+            rule.kind === "import" &&
+            rule.type === "service" &&
+            rulesOf(setup, "import", rule.owner).some(
+                (next) => next.type === "service" && next.account === rule.from && privacyOf(setup, next).length > 0,
+            ),
+    },
+    {
         line: "A reload can remove the last of the global `mappings`.",
         omits: (rule, setup) =>
             rule.kind === "mapping" &&
