@@ -25,7 +25,7 @@ struct reading {
     unsigned warnings;
     bool is_merged; /* a reload derives a second time; the warnings were reported the first time */
     const struct options *running; /* a reload: the options in use; otherwise NULL */
-    bool shows_notes;              /* -t */
+    FILE *notes;                   /* with -t; otherwise NULL */
     bool had_options;              /* a reload: the file had some before */
 };
 
@@ -40,21 +40,26 @@ void settings_free(struct settings *settings)
 
 /* --- errors and warnings --- */
 
+/* Writes the beginning of a message, and returns its length. */
+static size_t write_place(struct conf_place place, char line[LINE_SIZE])
+{
+    if (place.file == NULL)
+        return 0;
+    if (place.line == 0)
+        return (size_t)snprintf(line, LINE_SIZE, "%.255s: ", place.file);
+    return (size_t)snprintf(line, LINE_SIZE, "%.255s:%u:%u: ", place.file, place.line,
+                            place.column);
+}
+
 void reading_report(struct reading *r, bool is_error, struct conf_place place, const char *format,
                     ...)
 {
     char line[LINE_SIZE];
-    size_t len = 0;
+    size_t len = write_place(place, line);
     va_list args;
 
     if (!is_error && r->is_merged)
         return;
-    if (place.file != NULL && place.line > 0) {
-        len = (size_t)snprintf(line, sizeof line, "%.255s:%u:%u: ", place.file, place.line,
-                               place.column);
-    } else if (place.file != NULL) {
-        len = (size_t)snprintf(line, sizeof line, "%.255s: ", place.file);
-    }
     va_start(args, format);
     vsnprintf(line + len, sizeof line - len, format, args);
     va_end(args);
@@ -78,14 +83,15 @@ void reading_warn(struct reading *r, struct conf_place place, const char *format
 void reading_note(struct reading *r, struct conf_place place, const char *format, ...)
 {
     char text[LINE_SIZE];
+    size_t len = write_place(place, text);
     va_list args;
 
-    if (!r->shows_notes)
+    if (r->notes == nullptr)
         return;
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    vsnprintf(text + len, sizeof text - len, format, args);
     va_end(args);
-    reading_report(r, false, place, "%s", text);
+    fprintf(r->notes, "%s: note: %s\n", r->program->name, text);
 }
 
 static struct conf_place *place_of(struct reading *r, const struct option *option)
@@ -443,8 +449,9 @@ static enum settings_action read_options(struct settings *s, FILE *out, FILE *er
     struct console console = {
         .program = s->program->name, .err = err, .has_warnings = !is_health_check};
     struct settings_listener listener = {.problem = print_problem, .arg = &console};
-    struct reading r = {
-        .program = s->program, .listener = &listener, .shows_notes = s->command_line.is_test};
+    struct reading r = {.program = s->program,
+                        .listener = &listener,
+                        .notes = s->command_line.is_test ? err : nullptr};
     const char *path = s->command_line.config_path;
 
     if (!read_all(&r, &s->command_line))

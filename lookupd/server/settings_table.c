@@ -349,6 +349,11 @@ static void place_ports(struct reading *reading, struct options *options)
     }
     if (options->dns_port != 0)
         port_follow_host(reading, options, "dns.host");
+    if (options->dns_port != 0 && !port_host_is_loopback(options->dns_host)) {
+        reading_note(reading, READING_NOWHERE,
+                     "DNS clients with public addresses get at most 512 bytes over UDP; if HAProxy "
+                     "has such an address, write \"nameserver NAME tcp@ADDRESS:PORT\"");
+    }
 }
 
 static void check_reload(struct reading *reading, const struct options *running,
@@ -392,16 +397,6 @@ static void release(struct options *options)
     options->users = NULL;
 }
 
-static void print_summary(const struct options *options, FILE *out)
-{
-    if (options->dns_port != 0 && !port_host_is_loopback(options->dns_host)) {
-        fputs("Note: DNS clients with public addresses get at most 512 bytes over UDP.\n  If "
-              "HAProxy has such "
-              "an address, write \"nameserver NAME tcp@ADDRESS:PORT\".\n",
-              out);
-    }
-}
-
 static void describe_health_check(const struct options *options, struct health_check *check)
 {
     check->is_encrypted = tls_is_configured(&options->tls) && !options->http_no_tls;
@@ -436,6 +431,5 @@ const struct settings_program lookupd_program = {
     .check = check,
     .derive = derive,
     .release = release,
-    .print_summary = print_summary,
     .describe_health_check = describe_health_check,
 };

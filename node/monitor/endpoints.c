@@ -175,8 +175,7 @@ static const char *find_refusal(const struct request *request, enum endpoint_con
         return "a foreign web page could use this host name; use localhost or an IP address\n";
     if (shows_names && !policy.is_loopback && has_logins && !options_has_monitoring_host(options))
         return "only localhost may read this; use a system user, or give the monitoring port its "
-               "own "
-               "address, as in http: \"0.0.0.0:8222\"\n";
+               "own address, as in http: \"0.0.0.0:8222\"\n";
     return nullptr;
 }
 

@@ -60,8 +60,8 @@ struct route {
     /* the address that was dialled; NULL: accepted, or the result was reported */
     struct dial_target *dial_target;
     struct route_proof proof;
-    char own_ip
-        [PEER_IP_MAX]; /* at which the other side has reached an accepted route; the runtime sets it */
+    /* at which the other side has reached an accepted route; the runtime sets it */
+    char own_ip[PEER_IP_MAX];
     bool is_cert_authenticated; /* see route_cert_auth.h */
     bool is_accepted;           /* by the other side: see admission_accept() */
     /* There was another route to the same node when this one was registered. One of them will close. */
