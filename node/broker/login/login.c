@@ -55,7 +55,9 @@ static const struct user *find_current(struct peer *p, const struct user *user)
         return auth->authority->renew(p->shard, user, &user) == STATUS_OK ? user : NULL;
     if (user->kind == AUTH_JWT)
         user = tokens_renew(auth, user);
-    else if (user->is_issued && auth->authority != NULL)
+    else if (user->is_issued && auth->authority == nullptr)
+        user = nullptr; /* the auth callout has been removed */
+    else if (user->is_issued)
         auth->authority->renew(p->shard, user, &user);
     else
         user = user_ref(auth_find_again(auth, user));
@@ -672,10 +674,11 @@ enum status login_find_again(struct peer *p, const struct user **user)
         is_found = login_find_default_user(p, user);
         user_ref(*user);
     }
-    /* A JWT may still be valid under the new configuration. Its client gets no authorization error, because libraries
-     * stop reconnecting after repeated ones. */
+    /* A JWT or an auth callout may still admit the client under the new configuration. It gets no authorization error,
+     * because libraries stop reconnecting after repeated ones. */
     if (!is_found)
-        return is_token_user ? STATUS_ACCOUNT_CHANGED : STATUS_NOT_AUTHORIZED;
+        return login->user != nullptr && login->user->is_issued ? STATUS_ACCOUNT_CHANGED
+                                                                : STATUS_NOT_AUTHORIZED;
     if (*user != NULL && login->user != NULL && strcmp((*user)->account, login->user->account) != 0)
         return STATUS_ACCOUNT_CHANGED;
     return enter_end_user(p, *user);

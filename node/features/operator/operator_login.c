@@ -323,7 +323,8 @@ enum status operator_login_renew(struct shard *shard, const struct user *user,
     if (auth_is_external(auth))
         return entry != NULL && entry->ending == STATUS_NOT_AUTHORIZED ? STATUS_NOT_AUTHORIZED
                                                                        : STATUS_ACCOUNT_EXPIRED;
-    if (!callout_is_exposed(callout_of(auth), user))
+    if (strcmp(user->labels->issuer_key, callout_of(auth)->issuer) == 0 &&
+        !callout_is_exposed(callout_of(auth), user))
         *current = user_ref(auth_find_again(auth, user));
     return *current != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED;
 }

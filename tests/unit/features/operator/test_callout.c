@@ -634,9 +634,25 @@ Test(callout, users_stay_after_a_reload_unless_their_account_is_gone_or_gets_the
     cr_expect_not(global->peer.is_closing || spy->peer.is_closing);
     configure(text_of("accounts { APP {} }, authorization { auth_callout { issuer: %s, "
                       "auth_users: [auth] } }",
-                      test_key("A2")));
+                      test_key("A")));
     cr_expect_not(app->peer.is_closing || stranger->peer.is_closing);
     cr_expect(global->peer.is_closing && spy->peer.is_closing);
+}
+
+Test(callout, new_issuer_and_removal_of_the_service_close_its_users_without_an_error)
+{
+    struct client *c = admitted("'aud':'APP'", "");
+
+    configure(text_of(ACCOUNTS "\nauthorization { auth_callout { issuer: %s, account: AUTH, "
+                               "auth_users: [auth] } }",
+                      test_key("A2")));
+    cr_expect(c->peer.is_closing);
+    cr_expect_null(strstr(heard(c), "-ERR"));
+    configure_callout("", "");
+    c = admitted("'aud':'APP'", "");
+    configure(ACCOUNTS);
+    cr_expect(c->peer.is_closing);
+    cr_expect_null(strstr(heard(c), "-ERR"));
 }
 
 Test(callout, answer_is_judged_by_the_settings_after_a_reload)
