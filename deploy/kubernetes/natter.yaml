@@ -143,7 +143,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-f61c6265b2
+  name: natter-access-982594b8cf
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -154,12 +154,18 @@ type: Opaque
 stringData:
   access.conf: |
     # authorization and accounts of the nodes
+    authorization: {
+      users: [{
+        password: $CLIENT_PASSWORD
+        user: $CLIENT_USER
+      }]
+    }
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-f61c6265b2
+  name: natter-node-982594b8cf
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -192,7 +198,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-30d954a8ce
+  name: natter-lookupd-abd20f5eae
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -216,7 +222,7 @@ data:
       host: "0.0.0.0"
       no_tls: true
       port: 4161
-      public_reads: true
+      public_discovery: true
       users: [{
         password: $OPERATOR_PASSWORD
         role: "operator"
@@ -239,6 +245,7 @@ metadata:
     app.kubernetes.io/version: "1.0.0"
 data:
   cluster: "clusterName=natter,tls.cluster=off"
+  clients: authenticated
 ---
 # For clients: any node.
 apiVersion: v1
@@ -351,7 +358,7 @@ spec:
         app.kubernetes.io/component: lookupd
       annotations:
         natter/chart: natter
-        natter/restart-options: "d2c59d00f239e1dc"
+        natter/restart-options: "21e03cf86a631271"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -385,7 +392,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-30d954a8ce}
+          configMap: {name: natter-lookupd-abd20f5eae}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -487,7 +494,7 @@ spec:
         natter/service-accounts: disabled
       annotations:
         natter/chart: natter
-        natter/restart-options: "a04de1bec4265a71"
+        natter/restart-options: "b8f3d8f29ab15591"
     spec:
       # After drain_timeout, the node may need nine seconds to send what is pending.
       terminationGracePeriodSeconds: 45
@@ -522,13 +529,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-f61c6265b2}
+          configMap: {name: natter-node-982594b8cf}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-f61c6265b2}
+          secret: {secretName: natter-access-982594b8cf}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
@@ -540,6 +547,14 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: CLIENT_USER_TEXT
+              valueFrom: {secretKeyRef: {name: natter-client, key: NATS_USER}}
+            - name: CLIENT_USER
+              value: "'$(CLIENT_USER_TEXT)'"
+            - name: CLIENT_PASSWORD_TEXT
+              valueFrom: {secretKeyRef: {name: natter-client, key: NATS_PASSWORD}}
+            - name: CLIENT_PASSWORD
+              value: "'$(CLIENT_PASSWORD_TEXT)'"
           resources:
             limits:
               memory: 512Mi
@@ -585,6 +600,14 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: CLIENT_USER_TEXT
+              valueFrom: {secretKeyRef: {name: natter-client, key: NATS_USER}}
+            - name: CLIENT_USER
+              value: "'$(CLIENT_USER_TEXT)'"
+            - name: CLIENT_PASSWORD_TEXT
+              valueFrom: {secretKeyRef: {name: natter-client, key: NATS_PASSWORD}}
+            - name: CLIENT_PASSWORD
+              value: "'$(CLIENT_PASSWORD_TEXT)'"
           resources:
             limits:
               memory: 512Mi

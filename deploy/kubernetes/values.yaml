@@ -1,2 +1,3 @@
-# The values with which natter.yaml is rendered. Its passwords come from a Secret that you create: see README.md.
+# The values with which natter.yaml is rendered. Its passwords come from Secrets that you create: see README.md.
 existingSecret: natter-passwords
+clientSecret: natter-client

@@ -11,6 +11,11 @@ config: {}
 # When a Job validates the configuration before Helm applies it: `upgrade`, `never`, or `always` for Argo CD, which
 # cannot distinguish upgrades from installations.
 checkConfig: upgrade
+# Existing Secret with the keys `NATS_USER` and `NATS_PASSWORD`, for a user that may do everything. If empty, a new
+# release without another login generates one. The values must not contain single quotes.
+clientSecret: ""
+# Generate no password, so that anybody who reaches a port can connect if there is no other login.
+anonymousClients: false
 # Existing Secret with the key `access.conf`, which contains `authorization` or `accounts`. Use it to keep users out of
 # your values.
 accessSecret: ""
@@ -286,7 +291,7 @@ imagePullSecrets: []
 toolbox: false
 # Secret with the environment variables NATS_USER and NATS_PASSWORD, or NATS_TOKEN, for the toolbox and `helm test`.
 # With `operatorSecret`, it contains the file `user.creds` instead. Required for any authentication other than
-# `serviceAccounts`.
+# `serviceAccounts` and `clientSecret`.
 testSecret: ""
 
 ## Pods

@@ -187,6 +187,83 @@ it("an autoscaled installation names its replicas, for a later rollback", async 
     );
 });
 
+describe("the password of clients", () => {
+    const generated = (objects) => objects.find(({ metadata }) => metadata.name === "shop-natter-client");
+    const access = (objects) =>
+        objects.findLast(
+            ({ metadata }) =>
+                metadata.name ===
+                servers(objects)
+                    .at(-1)
+                    .spec.volumes.find(({ name }) => name === "access").secret.secretName,
+        ).stringData["access.conf"];
+    const hasPassword = (objects) => access(objects).includes("password: $CLIENT_PASSWORD");
+    const users = { config: { authorization: { users: [{ user: "ann", password: "a" }] } } };
+
+    it("is generated once for a new release, and the toolbox and helm test use it", async () => {
+        const first = await install(plain, { toolbox: true });
+        assert.match(generated(first).stringData.NATS_PASSWORD, /^\w{32}$/);
+        assert.ok(hasPassword(first));
+        assert.doesNotMatch(JSON.stringify(first), /public_reads: true/);
+        for (const name of ["shop-natter-toolbox", "shop-natter-test"])
+            assert.deepEqual(pods(first).find((pod) => pod.name === name).spec.containers[0].envFrom, [
+                { secretRef: { name: "shop-natter-client" } },
+            ]);
+        find(first, "Job", "shop-natter-check-node");
+
+        apply([...first, secret("shop-natter-client", generated(first).stringData)]);
+        const second = await accepted(plain, { toolbox: true });
+        assert.deepEqual([generated(second), servers(second)], [undefined, servers(first)]);
+        assert.ok(hasPassword(await accepted(plain, { external: { allowAnonymous: ["websocket"] } })));
+    });
+
+    it("is not generated beside another login, or if the values allow anonymous clients", async () => {
+        for (const values of [
+            users,
+            { serviceAccounts: { enabled: true } },
+            { config: { include: "/users.conf" } },
+            { tls: { clients: { enabled: true, secretName: "clients", verify: true } } },
+            { anonymousClients: true },
+            { external: { type: "LoadBalancer", allowAnonymous: ["nats"] } },
+        ]) {
+            const objects = await install(plain, values);
+            assert.deepEqual([generated(objects), hasPassword(objects)], [undefined, false], JSON.stringify(values));
+        }
+        assert.match(access(await install(plain, users, { clientSecret: "mine" })), /"ann"[^]*CLIENT_USER/);
+    });
+
+    it("does not lock out the anonymous clients of a running release, also of version 1.0", async () => {
+        const old = await install(plain, { anonymousClients: true });
+        const record = find(old, "ConfigMap", "shop-natter-deployed");
+        delete record.data.clients;
+        for (const [objects, running] of [
+            [old, undefined],
+            [old, []],
+            [old.filter((object) => object !== record), undefined],
+        ]) {
+            apply(objects, running);
+            assert.ok(!hasPassword(apply(await accepted(plain))));
+            assert.ok(!hasPassword(await accepted(plain)), "the next upgrade");
+        }
+        assert.ok(hasPassword(await accepted(plain, { clientSecret: "mine" })));
+    });
+
+    it("takes the place of the last login that an upgrade removes", async () => {
+        await install(plain, users);
+        assert.ok(generated(await accepted(plain)));
+        assert.ok(!hasPassword(await accepted(plain, { anonymousClients: true })));
+    });
+
+    it("needs a decision if Helm cannot ask Kubernetes", () => {
+        const render = (values) =>
+            spawnSync("helm", ["template", "shop", chart, "--set", `existingSecret=a,${values}`], { encoding: "utf8" });
+        assert.match(render("replicas=3").stderr, /clientSecret: .* NATS_PASSWORD\. .* set anonymousClients to true/);
+        assert.ok(hasPassword(parse(render("clientSecret=mine").stdout)));
+        assert.ok(!hasPassword(parse(render("anonymousClients=true").stdout)));
+        assert.equal(render("serviceAccounts.enabled=true").status, 0);
+    });
+});
+
 describe("old pods", () => {
     // With an include, the daemons' API is private from the start, so new logins give them nothing to reload.
     const base = { ...plain, config: { include: "/base.conf" } };
@@ -261,7 +338,7 @@ describe("an upgrade", () => {
                 .map(({ name }) => name);
         };
         const all = ["shop-natter-lookupd", "shop-natter"];
-        assert.deepEqual(await replaced(users, { config: { authorization: null } }), all);
+        assert.deepEqual(await replaced(users, { config: { authorization: null }, anonymousClients: true }), all);
         assert.deepEqual(await replaced(users, { config: { no_auth_user: "ann" } }), ["shop-natter"]);
         assert.deepEqual(
             await replaced(
@@ -283,7 +360,11 @@ describe("an upgrade", () => {
                 .flatMap((data) => Object.values(data ?? {}))
                 .join("\n");
         const ports = { redis: { enabled: true }, mqtt: { enabled: true } };
-        const open = await text({ ...ports, config: { authorization: { users: [] }, accounts: { A: { users: [] } } } });
+        const open = await text({
+            ...ports,
+            anonymousClients: true,
+            config: { authorization: { users: [] }, accounts: { A: { users: [] } } },
+        });
         for (const block of ["redis", "mqtt", "http"])
             assert.match(open, new RegExp(`^${block}: \\{\n(  .*\n)*  host: "0.0.0.0"`, "m"));
         assert.doesNotMatch(open, /users: \[\]/);
@@ -513,6 +594,15 @@ describe("the table of the guide", () => {
         config: { max_payload: "2mb" },
         "lookupd.config": { max_nodes: 9 },
         checkConfig: "never",
+        clientSecret: () => [{ config: { authorization: null } }, { clientSecret: "client" }],
+        anonymousClients: () => [
+            {
+                config: { authorization: null },
+                external: { allowAnonymous: ["nats", "websocket"] },
+                clientSecret: "client",
+            },
+            { clientSecret: "", anonymousClients: true },
+        ],
         "serviceAccounts.account": () => [
             { serviceAccounts: { enabled: true } },
             { serviceAccounts: { account: "SHOP" } },

@@ -76,7 +76,7 @@ function sendRequests(clients, subject) {
 
 /** `common` has the values that all releases need. */
 async function updateHub(test, common) {
-    const small = `${common},replicas=2,lookupd.replicas=1,drainSeconds=15,leafnodes.secretName=login`;
+    const small = `${common},replicas=2,lookupd.replicas=1,drainSeconds=15,leafnodes.secretName=login,anonymousClients=true`;
     const sides = {
         hub:
             "leafnodes.port=7422,leafnodes.authorization.user=site,leafnodes.authorization.password=<< $PASSWORD >>," +

@@ -154,6 +154,17 @@ it("installs where only restricted pods are allowed", { timeout: 400_000 }, () =
     assert.equal(nodes("shop").length, 3);
 });
 
+it("admits only clients with the generated password, as its notes say", { timeout: 60_000 }, () => {
+    assert.match(helm("get", "notes", "shop"), /get secret shop-natter-client/);
+    const login = Object.entries(JSON.parse(secret("shop-natter-client"))).map(([name, text]) => [name, atob(text)]);
+    const publish = (variables) =>
+        spawnSync(process.env.NATTER_CLI, ["pub", "a", "b", "--server", "nats://shop-natter.natter:4222"], {
+            env: { ...process.env, ...variables },
+        }).status;
+    assert.notEqual(publish({}), 0);
+    assert.equal(publish(Object.fromEntries(login)), 0);
+});
+
 it("passes helm test with ServiceAccounts, and keeps namespaces apart", { timeout: 600_000 }, (test) =>
     separateNamespaces(test, image),
 );
@@ -194,7 +205,9 @@ it("lets the operator drain a node, as its notes say", { timeout: 60_000 }, asyn
     assert.equal(natter("undrain", names[0]).state, "up");
 });
 
-it("reloads changed options and users without new pods", { timeout: 300_000 }, async () => {
+it("reloads changed options and users without new pods", { timeout: 500_000 }, async () => {
+    deploy("shop", "config.authorization.token=open");
+    await until(() => nodes("shop").length === 3);
     const before = nodes("shop");
     deploy("shop", "config.max_payload=2mb", "config.authorization.token=sesame");
     await until(async () => {
@@ -369,7 +382,8 @@ async function replaceNode() {
 describe("while clients work", () => {
     const clients = new Clients();
     before(async () => {
-        deploy("shop", "config.authorization=null");
+        deploy("shop", "config.authorization=null", "anonymousClients=true");
+        await until(() => nodes("shop").length === 3);
         await until(async () => !(await info("shop-natter.natter")).auth_required);
         await clients.start();
     });

@@ -79,13 +79,18 @@ it("the pods of the manifests serve clients", async () => {
             (await fetch(`http://${address}:8222/readyz`)).ok &&
             (await (await fetch(`http://${address}:8222/routez`)).json()).num_routes === nodes.length - 1;
         for (const address of nodes) await until(() => isReady(address), `the node at ${address} is ready`, 120_000);
-        subscriber = spawnChild(process.env.NATTER_CLI, ["reply", "greet", "good morning", "--server", nodes[0]], {
-            stdio: ["ignore", "ignore", "pipe"],
-        });
+        const login = ["--user", "sesame", "--password", "sesame"];
+        subscriber = spawnChild(
+            process.env.NATTER_CLI,
+            ["reply", "greet", "good morning", "--server", nodes[0], ...login],
+            {
+                stdio: ["ignore", "ignore", "pipe"],
+            },
+        );
         await once(createInterface(subscriber.stderr), "line"); // "listening on greet"
         const reply = execFileSync(
             process.env.NATTER_CLI,
-            ["req", "greet", "", "--raw", "--lookupd", lookupds.join()],
+            ["req", "greet", "", "--raw", "--lookupd", lookupds.join(), ...login],
             { encoding: "utf8" },
         );
         assert.equal(reply, "good morning\n");

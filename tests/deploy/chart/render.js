@@ -34,7 +34,7 @@ function template(set, ...args) {
  * chart generates none
  *  without Kubernetes. */
 function render(set, ...args) {
-    return parse(template(set, "--set", "existingSecret=passwords,checkConfig=always", ...args));
+    return parse(template(set, "--set", "existingSecret=passwords,anonymousClients=true,checkConfig=always", ...args));
 }
 
 /** `name` is without the digest that ends the names of objects with the configuration. */

@@ -98,6 +98,7 @@ function makeVolume(name) {
 
 it("clients of natter nodes create streams on nats-servers", { timeout: 600_000 }, async () => {
     const values = stringify({
+        anonymousClients: true,
         config: { cluster: { routes: ["nats-route://streams:6222"] } },
         networkPolicy: { cluster: [{ podSelector: { matchLabels: { app: "streams" } } }] },
     });

@@ -72,6 +72,9 @@ name: it is the name of the pod
 {{- if and .Values.accessSecret (or .Values.config.authorization .Values.config.accounts) -}}
 {{- fail "accessSecret: config.authorization and config.accounts would be ignored; put them into the Secret" -}}
 {{- end -}}
+{{- if and .Values.clientSecret (or .Values.anonymousClients .Values.accessSecret .Values.operatorSecret (pick (kindIs "map" .Values.config.authorization | ternary .Values.config.authorization dict) "user" "username" "token" | values | compact)) -}}
+{{- fail "clientSecret: it does not work beside anonymousClients, accessSecret, operatorSecret, or a single user or token in config.authorization. Remove one of them, or list that user in config.authorization.users" -}}
+{{- end -}}
 {{- if and .Values.operatorSecret (or .Values.config.accounts .Values.serviceAccounts.enabled) -}}
 {{- fail "operatorSecret: the operator signs all accounts; remove config.accounts and serviceAccounts" -}}
 {{- end -}}

@@ -40,9 +40,11 @@ securityContext:
 resources:
   requests: {cpu: 10m, memory: 32Mi}
   limits: {memory: 32Mi}
-{{- if and .Values.testSecret (not .Values.operatorSecret) }}
+{{- if not (include "natter.cliHasCreds" .) }}
+{{- with .Values.testSecret | default (include "natter.clientSecret" .) }}
 envFrom:
-  - secretRef: {name: {{ .Values.testSecret }}}
+  - secretRef: {name: {{ . }}}
+{{- end }}
 {{- end }}
 {{- if or .Values.tls.clients.enabled (include "natter.cliHasCreds" .) }}
 volumeMounts:

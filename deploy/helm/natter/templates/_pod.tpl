@@ -21,6 +21,14 @@
 {{- else }}
 - name: POD_IP
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
+{{- with $secret := include "natter.clientSecret" $root }}
+{{- range list "USER" "PASSWORD" }}
+- name: CLIENT_{{ . }}_TEXT
+  valueFrom: {secretKeyRef: {name: {{ $secret }}, key: NATS_{{ . }}}}
+- name: CLIENT_{{ . }}
+  value: "'$(CLIENT_{{ . }}_TEXT)'"
+{{- end }}
+{{- end }}
 {{- if $root.Values.zone }}
 - name: ZONE
   value: {{ printf "'%s'" $root.Values.zone | quote }}

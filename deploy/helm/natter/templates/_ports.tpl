@@ -162,7 +162,7 @@ accessSecret has no users with a password
 {{- end -}}
 {{- else -}}
 {{- $users := include "natter.usersOf" $config.authorization | fromYamlArray -}}
-{{- if .Values.serviceAccounts.enabled }}{{ $users = append $users (dict "token" true) }}{{ end -}}
+{{- if or .Values.serviceAccounts.enabled (include "natter.clientSecret" .) }}{{ $users = append $users (dict "token" true) }}{{ end -}}
 {{- $operators := list -}}
 {{- $system := $config.system_account | default $config.system | default "$SYS" -}}
 {{- range $name, $account := kindIs "map" $config.accounts | ternary $config.accounts dict -}}

@@ -18,6 +18,11 @@ stringData:
     {{- range $block := append (kindIs "map" $blocks.accounts | ternary $blocks.accounts dict | values) $blocks.authorization }}
     {{- if and (kindIs "map" $block) (empty $block.users) }}{{ $_ := unset $block "users" }}{{ end }}
     {{- end }}
+    {{- if include "natter.clientSecret" . }}
+    {{- $block := $blocks.authorization | default dict }}
+    {{- $user := dict "user" "<< $CLIENT_USER >>" "password" "<< $CLIENT_PASSWORD >>" }}
+    {{- $_ := set $blocks "authorization" (set $block "users" (append ($block.users | default list) $user)) }}
+    {{- end }}
     {{- $blocks | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -112,8 +112,8 @@ spec:
 {{- end -}}
 {{- end -}}
 {{- $missing := list -}}
-{{- /* The Secret with the passwords is created before. */ -}}
-{{- range without (uniq $needed) (list "Secret" (include "natter.secretName" $root)) -}}
+{{- /* The Secrets with generated passwords are created before. */ -}}
+{{- range without (uniq $needed) (list "Secret" (include "natter.secretName" $root)) (list "Secret" (include "natter.newClientSecret" $root)) -}}
 {{- if not (lookup "v1" (first .) (include "natter.namespace" $root) (last .)) }}{{ $missing = append $missing (join " " .) }}{{ end -}}
 {{- end -}}
 {{- join ", " $missing -}}

@@ -20,5 +20,21 @@ stringData:
   cluster-password: {{ randAlphaNum 32 | quote }}
   operator-password: {{ randAlphaNum 32 | quote }}
 {{- end }}
+{{- with include "natter.newClientSecret" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ . }}
+  labels:
+    {{- include "natter.labels" (dict "root" $) | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-10"
+type: Opaque
+stringData:
+  NATS_USER: client
+  NATS_PASSWORD: {{ randAlphaNum 32 | quote }}
+{{- end }}
 {{- end }}
 {{- include "natter.objects" (list . "natter.passwords") }}

@@ -23,6 +23,7 @@ metadata:
     {{- include "natter.labels" (dict "root" .) | nindent 4 }}
 data:
   cluster: {{ print $record $login.tls | quote }}
+  clients: {{ include "natter.lacksLogin" (dict "root" . "port" (include "natter.port" (list . "nats") | fromYaml)) | empty | ternary "authenticated" "anonymous" }}
 {{- $seesPods := hasKey . "natter.pods" }}
 {{- $pod := include "natter.podTemplate" $node | fromJson }}
 {{- if and $pod (or (eq .Values.checkConfig "always") (and $seesPods (eq .Values.checkConfig "upgrade"))) }}
