@@ -53,7 +53,7 @@ function attempt(set, ...args) {
         return error.stderr;
     }
 }
-const withSecret = ["--set", "existingSecret=passwords"];
+const withSecret = ["--set", "existingSecret=passwords,anonymousClients=true"];
 const refusal = (...args) => attempt("default", ...withSecret, ...args);
 
 describe("values", () => {
@@ -228,7 +228,7 @@ describe("manifests", () => {
                         "--namespace",
                         "trade",
                         "--set",
-                        `natter.enabled=${isOn},natter.existingSecret=passwords,global.other=1`,
+                        `natter.enabled=${isOn},natter.existingSecret=passwords,natter.anonymousClients=true,global.other=1`,
                     ],
                     { encoding: "utf8" },
                 ),
@@ -389,9 +389,19 @@ describe("manifests", () => {
             stringify({ apiVersion: "v2", name: "both", version: "1.0.0", dependencies }),
         );
         const objects = parse(
-            execFileSync("helm", ["template", "shop", parent, "--set", "east.existingSecret=a,west.existingSecret=b"], {
-                encoding: "utf8",
-            }),
+            execFileSync(
+                "helm",
+                [
+                    "template",
+                    "shop",
+                    parent,
+                    "--set",
+                    "east.existingSecret=a,east.clientSecret=c,west.existingSecret=b,west.clientSecret=d",
+                ],
+                {
+                    encoding: "utf8",
+                },
+            ),
         );
         for (const name of ["shop-east", "shop-west"])
             assert.deepEqual(
@@ -1258,8 +1268,10 @@ describe("configuration", () => {
             first.socket.destroy();
             const route = open(ports.routes);
             const { cluster } = await read(route);
+            const pass = readFileSync(`${root}/etc/natter/passwords/cluster`, "utf8").split("\n")[0];
+            route.socket.write(`CONNECT ${JSON.stringify({ cluster, user: "natter", pass })}\r\n`);
             route.socket.write(
-                `CONNECT {"cluster":"${cluster}"}\r\nINFO {"server_id":"peer","cluster":"${cluster}","host":"10.9.8.6",` +
+                `INFO {"server_id":"peer","cluster":"${cluster}","host":"10.9.8.6",` +
                     '"port":6222,"ip":"nats-route://10.9.8.6:6222/","connect_urls":["peer:4222"]}\r\nPING\r\n',
             );
             for (let line = ""; line !== "PONG"; line = (await route.lines.next()).value);
