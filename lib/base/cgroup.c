@@ -126,11 +126,12 @@ static bool read_kernel_memory_v2(const char *dir, void *out)
     char room[FILE_SIZE_MAX];
     struct bytes text = read_file_in(dir, "memory.stat", room);
 
-    if (text.len > 0)
+    if (text.len > 0) {
         *(struct cgroup_kernel_memory *)out =
             (struct cgroup_kernel_memory){.object_bytes = stat_number(text, "slab "),
                                           .buffer_bytes = stat_number(text, "sock "),
                                           .counts_buffers = true};
+    }
     return text.len == 0;
 }
 

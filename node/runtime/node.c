@@ -243,10 +243,11 @@ static void await_valid_tokens(const struct options *options)
 
     while (issuer != nullptr && !issuer->is_revocable)
         issuer = issuer->next;
-    if (issuer != nullptr && options->seeds.count + options->lookupds.count == 0)
+    if (issuer != nullptr && options->seeds.count + options->lookupds.count == 0) {
         nanosleep(&(struct timespec){.tv_nsec = (long)(CLOCK_NS_PER_SEC - 1 -
                                                        clock_wall_ns() % CLOCK_NS_PER_SEC)},
                   nullptr);
+    }
 }
 
 bool node_start(struct node *node)

@@ -194,10 +194,11 @@ static bool map_subject(struct client *c, const struct mappings *mappings, struc
     }
     if (mapped->outcome == MAPPING_UNCHANGED)
         return true;
-    if (protocol_log_is_on())
+    if (protocol_log_is_on()) {
         protocol_log_mapping(&c->peer, original,
                              mapped->outcome == MAPPING_CHANGED ? mapped->subject
                                                                 : bytes_of("", 0));
+    }
     if (mapped->outcome == MAPPING_CHANGED) {
         e->subject = mapped->subject;
         if (shard->trace != NULL)

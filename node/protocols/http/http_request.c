@@ -252,12 +252,13 @@ static bool check_login(struct http_client *h, const struct http_request *reques
         http_refuse(h, 401, "invalid Authorization header");
     else if (result == HTTP_LOGIN_FOREIGN)
         http_refuse(h, 403, "this origin may only use Bearer; see websocket.allowed_origins");
-    else if (lacks_secret)
+    else if (lacks_secret) {
         http_refuse(
             h, 403,
             "this origin or host name needs a token, or an entry in websocket.allowed_origins");
-    else if (is_done)
+    } else if (is_done) {
         h->exchange->phase = HTTP_IN_BEGIN;
+    }
     return is_done;
 }
 

@@ -81,10 +81,11 @@ static bool update_budget(struct pressure *pressure)
                  limit.is_of_cgroup && cgroup_kernel_memory(&system_dirs_usual).counts_buffers);
     if (atomic_exchange(&pressure->budget_bytes, bytes) == bytes)
         return false;
-    if (is_default)
+    if (is_default) {
         log_event(LOG_INFO, "memory.limit", "%s=%llu budget=%llu",
                   limit.is_of_cgroup ? "cgroup" : "machine", (unsigned long long)limit.bytes,
                   (unsigned long long)bytes);
+    }
     return true;
 }
 

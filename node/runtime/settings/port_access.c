@@ -299,10 +299,11 @@ static bool admits_anonymous_pages(const struct options *o)
 
     /* MQTT over WebSocket and HTTP count as ports of their own. */
     for (enum port_kind kind = 0; o->websocket_port != 0 && kind < client_protocol_count; kind++) {
-        if (kind == PORT_WEBSOCKET || shares_websocket_port(o, kind))
+        if (kind == PORT_WEBSOCKET || shares_websocket_port(o, kind)) {
             admits |= default_user_of_port(o, kind) != nullptr ||
                       client_protocol_auth(kind, o)->also_enters != nullptr ||
                       needs_certificate(o, kind);
+        }
     }
     return admits;
 }
@@ -399,11 +400,12 @@ void port_access_print(const struct options *o, FILE *out)
     if (o->leafnode_port != 0)
         print_users(out, "leafnodes", o->leafnode_host,
                     o->leafnode_tls.verify ? NULL : options_leaf_auth(o), leaf_types);
-    if (options_have_cluster(o) && port_admits_anybody(cluster_protection(o)))
+    if (options_have_cluster(o) && port_admits_anybody(cluster_protection(o))) {
         fprintf(out, LABEL "anybody, with the messages of all accounts%s\n", "routes",
                 describe_reach(o->cluster_host));
-    else if (options_have_cluster(o))
+    } else if (options_have_cluster(o)) {
         fprintf(out, LABEL "nobody\n", "routes");
+    }
     if (o->http_port != 0 || o->https_port != 0)
         fprintf(out, LABEL "anybody\n", "monitoring");
 }
