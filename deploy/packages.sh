@@ -31,7 +31,7 @@ packages_test=(
     libcriterion-dev
     clang-22 libclang-rt-22-dev lld-22
     llvm-22 # function names in sanitizer reports
-    clang-format-22 clang-tidy-22
+    clang-format-22 clang-tidy-22 shellcheck
     nats-server
     redis-server redis-tools   # the reference for Redis clients; redis-cli
     mosquitto                  # the reference for MQTT clients

@@ -82,7 +82,7 @@ static void make_message(const char *operation)
 {
     message_len =
         (size_t)snprintf(message, 64, "%s %d\r\n", operation, PAYLOAD_BYTES) + PAYLOAD_BYTES + 2;
-    memcpy(message + message_len - 2, "\r\n", 2);
+    memcpy(message + message_len - 2, "\r\n", sizeof "\r\n");
 }
 
 static bool pings(struct wire *wire)

@@ -56,6 +56,7 @@ function mqttLogin(node, headers, ...credentials) {
     const flags = credentials.length > 0 ? "\xc2" : "\x02";
     const body = `${mqtt.string("MQTT")}\x04${flags}\0\0${["", ...credentials].map((text) => mqtt.string(text)).join("")}`;
     const packet = Buffer.from(`\x10${String.fromCharCode(body.length)}${body}`, "latin1");
+    // eslint-disable-next-line no-control-regex -- a CONNACK that accepts
     return converse(node, "/mqtt", headers, packet, /^ \x02\0\0/);
 }
 

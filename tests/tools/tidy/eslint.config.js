@@ -1,0 +1,7 @@
+"use strict";
+// ESLint's recommended rules. Tests also contain functions that run in a browser.
+
+const js = require("@eslint/js");
+const globals = require("globals");
+
+module.exports = [js.configs.recommended, { languageOptions: { globals: { ...globals.node, ...globals.browser } } }];
