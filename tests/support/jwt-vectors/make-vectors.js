@@ -328,8 +328,8 @@ async function main() {
     );
     await login("scoped user with subs -1 of its own", user({ subs: -1, tags: ["team:red"] }, scoped, "bob"), AV);
     await login("scoped user named *", user({ tags: ["team:red"] }, scoped, "*"), "ok", {
-        may: ["pub out.anybody"],
-        maynot: ["pub other"],
+        may: ["pub at.eu"],
+        maynot: ["pub out.anybody", "pub other"], // nats-server allows the first
     });
     await login("scoped user whose name is not a token", user({ tags: ["team:red"] }, scoped, "a..b"), "ok", {
         maynot: ["pub out.a"],
