@@ -211,6 +211,21 @@ Test(waiting, long_queues_leave_room_for_a_short_one)
     cr_expect_eq(count_of(heard(reader), "MSG p."), 2);
 }
 
+Test(waiting, full_node_drops_old_messages_but_no_latest_values)
+{
+    begin("slow_subscribers: [ { subject: \"p.*\", keep: latest }, { drop: oldest } ]");
+    stall(reader);
+    publish("log", "1");
+    publish("log", "2");
+    publish("log", "3");
+    publish("p.a", "4");
+    publish("p.b", "5");
+    cr_expect(waiting_drop_spare(reader));
+    cr_expect_not(waiting_drop_spare(reader));
+    cr_expect_str_eq(heard(reader), PONG MSG("log", "3") MSG("p.a", "4") MSG("p.b", "5"));
+    cr_expect_eq(lost(LOSS_DROPPED_OLDEST), 2);
+}
+
 Test(waiting, other_messages_do_not_starve_those_with_a_rule)
 {
     begin(LATEST);
