@@ -370,20 +370,22 @@ static bool may_have_backlog(const struct peer *p)
            p->shard->now_ns < p->heard_ns + CLOCK_NS_PER_SEC;
 }
 
-/* True if an MQTT client should stay open although a write has found the connection reset.
+/* True if a client should stay open although a write has found the connection reset.
  *
- * A device that sends DISCONNECT, and closes its socket with unread messages, causes such a reset. If the node
- * closed the client now, it would miss the DISCONNECT, and wrongly publish the will. So it reads to the end of the
- * input, or until write_deadline.
+ * A client that closes its socket with unread messages causes such a reset. Its own last messages, or an MQTT device's
+ * DISCONNECT, may still be unread, above all while it is held. So the node reads to the end of the input, or until
+ * write_deadline.
  *
- * The exception is a device that has had a message for a queue group (WATCH_NEVER), and cannot be read right now.
- * While it stayed in the group, its share of further messages would be lost. */
-static bool may_have_disconnect(const struct connection *conn)
+ * The exception is a client that waits for its rate limit, because its share of a queue group's messages would be lost
+ * for that long. A device that has had no such message (WATCH_NEVER) still stays, or its will could be wrong. */
+static bool may_have_unread_input(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
 
-    return c != NULL && client_protocols[c->port_kind].has_will && c->is_logged_in &&
-           !c->peer.is_closing && (c->peer.watch != WATCH_NEVER || accepts_input(conn));
+    if (c == nullptr || !c->is_logged_in || c->peer.is_closing)
+        return false;
+    return !c->peer.has_delaying_limit || accepts_input(conn) || peer_is_held(&c->peer) ||
+           (client_protocols[c->port_kind].has_will && c->peer.watch != WATCH_NEVER);
 }
 
 /* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
@@ -410,7 +412,7 @@ static void write_outbox(struct connection *conn)
         if (is_measured)
             end_user_end_work(p);
         if (n < 0) {
-            conn->is_reset = stream_was_reset(&conn->stream, n) && may_have_disconnect(conn);
+            conn->is_reset = stream_was_reset(&conn->stream, n) && may_have_unread_input(conn);
             if (conn->is_reset || may_have_backlog(p)) {
                 keepalive_written(p, 0, true, begun_ns);
                 return;

@@ -45,7 +45,7 @@ struct connection {
     bool was_waiting;           /* the peer waited after its last input, so process <cut> first */
     bool is_in_paused_list : 1; /* in worker->paused */
     bool limits_unsent : 1;     /* see tcp_socket_limit_unsent() */
-    bool is_reset : 1;          /* see may_have_disconnect() in connection.c */
+    bool is_reset : 1;          /* see may_have_unread_input() in connection.c */
     bool was_output_held : 1;   /* its last flush could not write: see peer_await_deliveries() */
     bool is_input_over;         /* the other side has closed, or sent too much after the end */
     struct connection *next_paused;
