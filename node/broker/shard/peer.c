@@ -184,6 +184,7 @@ void peer_set_held(struct peer *p, unsigned by, bool is_held)
 {
     uint64_t bit = UINT64_C(1) << by;
 
+    is_held &= !p->is_stopping;
     set_holders(p, is_held ? p->held_by | bit : p->held_by & ~bit);
     p->shard->step.is_over |= is_held && p->shard->step.sender == p;
 }

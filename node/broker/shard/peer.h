@@ -218,6 +218,7 @@ struct peer {
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_end_user : 1;      /* a copy of user->is_end_user */
     bool has_room_again : 1;   /* its full socket has become writable, and awaits its turn */
+    bool is_stopping : 1;      /* a route to a node that has said so: see peer_set_held() */
     uint8_t watch : 3;         /* enum watch */
     uint64_t in_msgs;
     uint64_t in_bytes;
@@ -475,7 +476,7 @@ static inline bool peer_is_waiting(const struct peer *p)
 void peer_pause(struct peer *p);
 
 /* Begins or ends the hold of shard <by> on a source (pace.h). Repeating a call is harmless. A hold also ends the step,
- * if that processes the input of <p>. */
+ * if that processes the input of <p>. A node that is stopping is not held, since it soon drops what it has not sent. */
 void peer_set_held(struct peer *p, unsigned by, bool is_held);
 
 static inline bool peer_is_held(const struct peer *p)

@@ -323,6 +323,19 @@ Test(pace, rate_of_a_link_is_divided_by_the_slow_copies_down_to_that_of_a_client
     cr_expect_eq(held_ms(&b->route->peer), WAIT_MS);
 }
 
+Test(pace, node_that_is_stopping_is_not_held)
+{
+    struct client *slow = slow_consumer(1, "foo");
+
+    fake_route_say(
+        b, text_of("INFO {\"server_id\":\"%s\",\"stopping\":true}\r\n", b->route->info.server_id));
+    for (int i = 0; i < 4; i++) {
+        route_sends("foo", 900000);
+        cr_assert_not(peer_is_held(&b->route->peer));
+    }
+    cr_expect_not(slow->peer.is_closing);
+}
+
 Test(pace, link_does_not_wait_for_another_link)
 {
     leaf_consumer("foo");
