@@ -1,6 +1,7 @@
 #include "lib/settings/ports.h"
 
 #include "lib/base/ip_network.h"
+#include "lib/base/text.h"
 #include "lib/net/address.h"
 #include "lib/settings/option_field.h"
 
@@ -24,6 +25,20 @@ struct port_protection port_protection_of_cluster(const char *password,
     return (struct port_protection){.login =
                                         password[0] != '\0' ? PORT_LOGIN_REQUIRED : PORT_LOGIN_NONE,
                                     .tls = port_tls_of(tls, allows_non_tls)};
+}
+
+void port_check_trust(struct reading *reading, const char *label, struct port_protection port,
+                      const struct tls_settings *tls)
+{
+    if (port.tls == PORT_TLS_MUTUAL && port.login != PORT_LOGIN_REQUIRED &&
+        !port.checks_certificate_name && !text_is_set(tls->ca_file) &&
+        !text_is_set(tls->pinned_certs)) {
+        reading_report(
+            reading, true, READING_NOWHERE,
+            "the port for %s would admit anybody with a certificate from a public CA; set "
+            "ca_file in its tls block to your own CA, or require a password",
+            label);
+    }
 }
 
 /* --- addresses --- */

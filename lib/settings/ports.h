@@ -49,6 +49,11 @@ static inline bool port_admits_anybody(struct port_protection port)
     return port.login != PORT_LOGIN_REQUIRED && port.tls != PORT_TLS_MUTUAL;
 }
 
+/* Reports an error if the port, which is called <label>, demands nothing but a certificate of any of the system's CAs.
+ * Anybody can get one. */
+void port_check_trust(struct reading *reading, const char *label, struct port_protection port,
+                      const struct tls_settings *tls);
+
 /* Whether <host> is "localhost" or a loopback address. Resolves no names. */
 bool port_host_is_loopback(const char *host);
 

@@ -261,8 +261,13 @@ static void report_unknown_key(struct reading *r, struct bytes block,
                                const struct conf_value *value)
 {
     const struct option *similar = option_similar(r->program, block, value->key);
+    const char *dot = strchr(value->key, '.');
 
-    if (similar == NULL) {
+    if (dot != nullptr && option_by_name(r->program, value->key) != nullptr) {
+        reading_report(r, true, value->key_place,
+                       "unknown field \"%s\"; write %s inside the block %.*s { }", value->key,
+                       dot + 1, (int)(dot - value->key), value->key);
+    } else if (similar == NULL) {
         reading_report(r, true, value->key_place, "unknown field \"%.200s\"",
                        conf_shown_key(value));
     } else {

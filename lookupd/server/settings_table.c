@@ -374,6 +374,9 @@ static void derive(struct reading *reading, struct options *options)
         return;
     if (reading_is_merged(reading))
         check_reload(reading, reading_running(reading), options);
+    port_check_trust(reading, "nodes", node_protection(options), &options->cluster_tls);
+    if (options->http_port != 0)
+        port_check_trust(reading, "HTTP", http_protection(options), &options->tls);
     place_ports(reading, options);
     if (options->users->is_configured && options->http_users->kind == CONF_ARRAY &&
         options->http_users->first == nullptr && !options->http_public_reads) {

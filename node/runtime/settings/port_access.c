@@ -106,6 +106,24 @@ static struct port_protection cluster_protection(const struct options *o)
     return port;
 }
 
+static bool clients_authenticate(const struct options *o)
+{
+    return auth_asks(o->auth) || needs_certificate(o, PORT_NATS);
+}
+
+static void check_trust(struct reading *r, const struct options *o)
+{
+    for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
+        if (port_of(o, kind).port != 0)
+            port_check_trust(r, client_protocols[kind].label, client_protection(o, kind),
+                             port_of(o, kind).tls);
+    }
+    if (o->leafnode_port != 0)
+        port_check_trust(r, "leaf nodes", leaf_protection(o), &o->leafnode_tls);
+    if (options_route_port(o) != 0 && clients_authenticate(o))
+        port_check_trust(r, "other nodes", cluster_protection(o), &o->cluster_tls);
+}
+
 /* --- addresses --- */
 
 /* A port for clients or leaf nodes. */
@@ -188,10 +206,11 @@ static const char *find_remote_option(const struct options *o)
 static void place_cluster_port(struct reading *r, struct options *o)
 {
     /* A route reaches all accounts, so it is more open even than a client port with a no_auth_user. */
-    bool is_too_open = port_admits_anybody(cluster_protection(o)) &&
-                       (auth_asks(o->auth) || needs_certificate(o, PORT_NATS));
+    bool is_too_open = port_admits_anybody(cluster_protection(o)) && clients_authenticate(o);
     bool is_written = port_host_is_written(r, "cluster.host");
     const char *remote = find_remote_option(o);
+    bool dials =
+        o->seeds.count + o->lookupds.count > 0; /* otherwise it cannot tell where the others are */
     struct conf_place place = reading_place(r, "cluster.port", "lookupd");
 
     if (is_too_open && is_written && !port_host_is_loopback(o->cluster_host)) {
@@ -209,9 +228,9 @@ static void place_cluster_port(struct reading *r, struct options *o)
                         "clients must authenticate, but anybody can join at the cluster port",
                         CLUSTER_STEP);
     } else if (is_written || o->cluster_port == 0 || address_is_any(o->host) ||
-               (port_host_is_loopback(o->host) && remote == nullptr)) {
+               (port_host_is_loopback(o->host) && dials && remote == nullptr)) {
         port_follow_host(r, o, "cluster.host");
-    } else if (port_host_is_loopback(o->host)) {
+    } else if (port_host_is_loopback(o->host) && remote != nullptr) {
         reading_report(r, true, place,
                        "cluster.port would listen only on %s, the value of host, but %s names "
                        "another machine; set cluster.host: 0.0.0.0",
@@ -223,6 +242,27 @@ static void place_cluster_port(struct reading *r, struct options *o)
                      "that address",
                      o->host);
     }
+}
+
+/* The leaf port takes the users of clients unless it has its own, but never their TLS settings. */
+static void place_leaf_port(struct reading *r, struct options *o)
+{
+    struct port_protection protection = leaf_protection(o);
+
+    if (o->leaf_auth == nullptr && protection.login == PORT_LOGIN_REQUIRED &&
+        protection.tls != PORT_TLS_MUTUAL && needs_certificate(o, PORT_NATS)) {
+        port_keep_local(
+            r, o, "leafnodes.host",
+            "clients need a certificate, but their passwords are enough at the leafnodes port",
+            "set leafnodes.tls.verify, or leafnodes.authorization, or leafnodes.host: 0.0.0.0");
+        return;
+    }
+    place_user_port(r, o,
+                    (struct user_port){.block = "leafnodes",
+                                       .host = o->leafnode_host,
+                                       .protection = protection,
+                                       .default_user = find_default_user(options_leaf_auth(o),
+                                                                         CONNECTION_LEAFNODE)});
 }
 
 static void place_ports(struct reading *r, struct options *o)
@@ -240,14 +280,8 @@ static void place_ports(struct reading *r, struct options *o)
                                .default_user = default_user_of_port(o, kind),
                                .is_private_by_default = client_protocol_is_module(kind)});
     }
-    if (o->leafnode_port != 0) {
-        place_user_port(r, o,
-                        (struct user_port){.block = "leafnodes",
-                                           .host = o->leafnode_host,
-                                           .protection = leaf_protection(o),
-                                           .default_user = find_default_user(options_leaf_auth(o),
-                                                                             CONNECTION_LEAFNODE)});
-    }
+    if (o->leafnode_port != 0)
+        place_leaf_port(r, o);
     /* A reload that adds lookup daemons opens no port. */
     if (options_route_port(reading_is_merged(r) ? reading_running(r) : o) != 0)
         place_cluster_port(r, o);
@@ -255,9 +289,35 @@ static void place_ports(struct reading *r, struct options *o)
 
 /* --- all checks --- */
 
+/* A template that fails can leave a password empty, and the user's name would then be enough. */
+static void check_passwords_remain(struct reading *r, const struct auth *running,
+                                   const struct auth *merged)
+{
+    for (size_t i = 0; i <= merged->user_count; i++) {
+        const struct user *user = i < merged->user_count ? &merged->users[i] : &merged->sole;
+        const struct user *before;
+
+        if (!text_is_set(user->name) || text_is_set(user->password))
+            continue;
+        before = text_equal(user->name, running->sole.name) ? &running->sole
+                                                            : auth_find_user(running, user->name);
+        if (before != nullptr && text_is_set(before->password) &&
+            auth_accepts_name(merged, user, CONNECTION_STANDARD)) {
+            reading_report(
+                r, true, user->place,
+                "user \"%.200s\" would no longer require a password; if you intend that, restart "
+                "the node instead of reloading it",
+                user->name);
+        }
+    }
+}
+
 static void check_reload(struct reading *r, const struct options *running,
                          const struct options *merged)
 {
+    check_passwords_remain(r, running->auth, merged->auth);
+    if (merged->leaf_auth != nullptr)
+        check_passwords_remain(r, options_leaf_auth(running), merged->leaf_auth);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (port_of(running, kind).port != 0) {
             port_check_reload(r, client_protocols[kind].label, client_protection(running, kind),
@@ -346,6 +406,7 @@ void port_access_check(struct reading *r, struct options *o)
     }
     if (reading_is_merged(r))
         check_reload(r, reading_running(r), o);
+    check_trust(r, o);
     place_ports(r, o);
     warn_of_open_clients(r, o);
     note_restrictions(r, o);

@@ -57,7 +57,7 @@ it("opens every port of a node on its host, unless the port has its own", async 
         "redis mqtt",
     );
     for (const block of ["websocket", "leafnodes", "cluster", "redis", "mqtt"]) {
-        const more = block === "websocket" ? "no_tls: true" : "";
+        const more = { websocket: "no_tls: true", cluster: 'routes: ["nats://127.0.0.1:7001"]' }[block] ?? "";
         const step = new RegExp(`set ${block}.host: 0.0.0.0`);
         await assertCheck(programs.node, `host: 127.0.0.1, ${block} { listen: 7000, ${more} }`, 0, step);
     }
@@ -175,7 +175,10 @@ it("offers no public port without a login beside clients that need a certificate
     const open = `${verifying()} port: @nats, websocket { port: @websocket, no_tls: true }, leafnodes { port: @leaf }
         redis { port: @redis, no_tls: true }, host: 0.0.0.0\n`;
     assert.equal(await publicPorts(t, programs.node, open), "nats");
-    assert.equal(await publicPorts(t, programs.node, open + LOGIN), "nats websocket leaf redis");
+    assert.equal(await publicPorts(t, programs.node, open + LOGIN), "nats websocket redis");
+    const users = `${verifying()} ${LOGIN}`;
+    await assertCheck(programs.node, `${users} leafnodes { port: 7422 }`, 1, /their passwords are enough/);
+    await assertCheck(programs.node, `${users} leafnodes { listen: "0.0.0.0:7422" }`, 0, null);
 
     const step = /set leafnodes.tls.verify, or add users/;
     await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422 }`, 1, step);
@@ -186,6 +189,31 @@ it("offers no public port without a login beside clients that need a certificate
     const guest = "no_auth_user: guest, authorization { users: [ { user: guest, password: x } ] }";
     await assertCheck(programs.node, `${verifying()} ${guest}, leafnodes { listen: "0.0.0.0:7422" }`, 0, null);
 });
+
+it("takes no certificate of the system's CAs as the only login", async () => {
+    const step = /certificate from a public CA; set ca_file/;
+    const any = tlsBlock("verify: true");
+    const http = `http { ${HTTP_USERS} }`;
+    await assertCheck(programs.node, any, 1, step);
+    await assertCheck(programs.node, `${LOGIN} cluster { port: 6222, ${tlsBlock()} }`, 1, step);
+    await assertCheck(programs.node, `leafnodes { port: 7422, ${any} }`, 1, step);
+    await assertCheck(programs.daemon, `${http}, cluster { ${tlsBlock()} }`, 1, step);
+
+    await assertCheck(programs.node, any + LOGIN, 0, null);
+    await assertCheck(programs.node, `${LOGIN} cluster { port: 6222, ${verifying()} }`, 0, null);
+    await assertCheck(programs.node, `${LOGIN} cluster { port: 6222, ${ROUTE_LOGIN}, ${tlsBlock()} }`, 0, null);
+    await assertCheck(programs.node, `cluster { port: 6222, ${tlsBlock()} }`, 0, null);
+});
+
+it("fails -t for a seed whose cluster port follows host to loopback, since others may dial it", async () => {
+    const seed = (more = "") => `host: 127.0.0.1, cluster { port: 6222, ${more} }`;
+    await assertCheck(programs.node, seed(), 1, /other nodes may not reach this one/);
+    await assertCheck(programs.node, seed("host: 127.0.0.1"), 0, null);
+    await assertCheck(programs.node, seed('routes: ["nats://127.0.0.1:6223"]'), 0, null);
+});
+
+it("explains how to write an option that a step names with dots", () =>
+    assertCheck(programs.node, "mqtt.host: 0.0.0.0", 1, /write host inside the block mqtt/));
 
 const modulePorts = (node, more = "") => `redis { listen: "127.0.0.1:${node.redisPort}", ${more} }
     mqtt { listen: "127.0.0.1:${node.mqttPort}", ${more} }`;

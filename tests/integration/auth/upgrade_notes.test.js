@@ -33,7 +33,7 @@ test("a monitoring port gets the steps for dashboards and other machines", () =>
 test("a DNS port that other machines reach gets the step for HAProxy", () => {
     const config = (host) => `host: ${host}\ndns { port: 4163, accounts: ["$G"] }`;
     assert.match(check(config("0.0.0.0"), programs.daemon), /tcp@/);
-    assert.doesNotMatch(check(config("127.0.0.1"), programs.daemon), /note:/);
+    assert.doesNotMatch(check(config("127.0.0.1"), programs.daemon), /tcp@/);
 });
 
 test("a cluster with a password and without TLS gets the step for servers that take no proof", () => {
