@@ -623,8 +623,7 @@ void pressure_note_release(struct pressure_end *end, uint64_t bytes)
     subtract(&end->pressure->block_bytes_peak, bytes);
 }
 
-/* Drops the queued messages of a route, or those that a client's rule lets it drop. Otherwise closes the
- * connection, and may free it. */
+/* Drops the queued messages of a route. Otherwise closes the connection, and may free it. */
 static void evict_connection(struct pressure *pressure, struct connection *conn)
 {
     struct peer *p = conn->peer;
@@ -636,9 +635,6 @@ static void evict_connection(struct pressure *pressure, struct connection *conn)
         route_drop_queued(route_of(p));
         return;
     }
-    if (p != nullptr && client_of(p) != nullptr && client_of(p)->waiting != nullptr &&
-        waiting_drop_spare(client_of(p)))
-        return;
     /* The next sample measures what the kernel has freed. Freed state stays resident, like the memory of a burst. */
     if (atomic_load(&pressure->counts_buffers))
         subtract(&pressure->kernel_bytes, tcp_socket_unsent_bytes(conn->stream.fd));
@@ -749,8 +745,13 @@ static void evict_excess(struct pressure_end *end, struct worker *worker)
     begun_ns = clock_thread_ns();
     count = list_victims(end, worker, rank_min);
     due_ns = next_search_ns(shard, begun_ns);
-    while (evicted < count && needs_victim(end, shard))
-        evict_connection(end->pressure, end->victims[evicted++].conn);
+    while (evicted < count && needs_victim(end, shard)) {
+        struct connection *conn = end->victims[evicted++].conn;
+        struct client *c = conn->peer == nullptr ? nullptr : client_of(conn->peer);
+
+        if (c == nullptr || c->waiting == nullptr || !waiting_drop_spare(c))
+            evict_connection(end->pressure, conn);
+    }
     if (evicted > 0) {
         log_ratelimited(LOG_WARN, "memory.evicted", "connections=%u used=%llu budget=%llu", evicted,
                         (unsigned long long)used, (unsigned long long)end->budget.bytes);

@@ -267,8 +267,8 @@ Test(real_time, slow_reader_loses_the_oldest_messages_and_stays_connected)
     stop();
 }
 
-/* Closing the first client frees enough, although the system does not get the memory back at once. */
-Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
+/* Dropping its messages frees enough, although the system does not get the memory back at once. */
+Test(real_time, lack_of_memory_costs_only_the_messages_of_the_client_for_which_most_waits)
 {
     enum { SUBSCRIPTIONS = 200, ALL = 8000 };
     struct wire greedy, modest;
@@ -288,16 +288,18 @@ Test(real_time, lack_of_memory_closes_only_the_client_for_which_most_waits)
         wire_send_text(&greedy, line);
     }
     receive_all(&greedy);
-    /* The node prefers clients that have been blocked for two seconds, so this one must be blocked first. */
+    /* The node prefers backlogs that have not moved for long, so this one must be blocked first. */
     cr_assert(publish(2, 0, 40, 1000));
     cr_assert(wire_open(&modest, node_port(node), 16384) && wire_expect_info(&modest));
     wire_send_text(&modest, CONNECT "SUB p.0 1\r\n");
     receive_all(&modest);
     cr_assert(publish(1, 1, ALL, 1000));
-    for (int i = 0; monitored("/varz", "\"connections\"") == 3; i++) {
+    for (int i = 0; node_log_count(node, "memory.evicted") == 0; i++) {
         cr_assert_lt(i, 1000);
         cr_assert(publish(2, 0, 40, 1000));
     }
+    cr_expect_gt(monitored("/accstatz", "\"dropped_oldest\""), 0);
+    cr_expect_eq(monitored("/varz", "\"connections\""), 3);
     for (long number = 1; number <= ALL; number++)
         cr_assert_eq(await_price(&modest).number, number);
     wire_close(&greedy);
