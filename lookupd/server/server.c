@@ -163,7 +163,7 @@ static void warn_if_unprotected(const struct options *options)
                   "reason=\"nodes may register without TLS: remove cluster.allow_non_tls when all "
                   "servers have cluster.tls\"");
     }
-    if (options->http_port != 0 && !options->users->is_configured) {
+    if (options->http_port != 0 && !users_are_required(options->users)) {
         log_event(
             LOG_INFO, "http.read_only",
             "reason=\"there are no users, so everybody can read, and nobody can drain nodes: set "

@@ -321,9 +321,9 @@ static struct port_protection node_protection(const struct options *options)
 static struct port_protection http_protection(const struct options *options)
 {
     return (struct port_protection){
-        .login = !options->users->is_configured ? PORT_LOGIN_NONE
-                 : options->http_public_reads   ? PORT_LOGIN_OPTIONAL
-                                                : PORT_LOGIN_REQUIRED,
+        .login = !users_are_required(options->users) ? PORT_LOGIN_NONE
+                 : options->http_public_reads        ? PORT_LOGIN_OPTIONAL
+                                                     : PORT_LOGIN_REQUIRED,
         .tls = options->http_no_tls ? PORT_TLS_NONE : port_tls_of(&options->tls, false)};
 }
 
@@ -378,8 +378,7 @@ static void derive(struct reading *reading, struct options *options)
     if (options->http_port != 0)
         port_check_trust(reading, "HTTP", http_protection(options), &options->tls);
     place_ports(reading, options);
-    if (options->users->is_configured && options->http_users->kind == CONF_ARRAY &&
-        options->http_users->first == nullptr && !options->http_public_reads) {
+    if (options->users->is_empty_list && !options->http_public_reads) {
         reading_report(reading, false, options->http_users->place,
                        "http.users: the list is empty, so nobody can log in; to let everybody "
                        "read, remove the list");

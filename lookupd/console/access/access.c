@@ -38,7 +38,7 @@ static void login_free(struct login *login)
 /* A caller without credentials. */
 static struct api_caller anonymous_caller(const struct access *access)
 {
-    bool has_users = access->users->is_configured;
+    bool has_users = users_are_required(access->users);
 
     return (struct api_caller){.login = LOGIN_NONE,
                                .role = has_users ? access->public_role : ROLE_VIEWER,
@@ -287,7 +287,7 @@ void access_serve(void *arg, const struct http_request *request, struct http_exc
     struct http_credentials credentials = {.kind = HTTP_CREDENTIALS_NONE};
     const struct user *user;
 
-    if (access->users->is_configured && api_needed_role(console, request) > ROLE_NONE &&
+    if (users_are_required(access->users) && api_needed_role(console, request) > ROLE_NONE &&
         !api_is_logged_out(request))
         read_credentials(request, &credentials);
     if (credentials.kind == HTTP_CREDENTIALS_NONE)

@@ -161,7 +161,7 @@ struct users *users_read(const struct conf_value *list, const struct users_liste
         complain(&r, (struct conf_place){0}, "out of memory");
         return NULL;
     }
-    r.users->is_configured = list != nullptr;
+    r.users->is_empty_list = list != nullptr && list->kind == CONF_ARRAY && list->first == nullptr;
     if (list != NULL && list->kind != CONF_ARRAY)
         complain(&r, list->place, "expected an array of users");
     else if (list != NULL)

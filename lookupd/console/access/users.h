@@ -33,8 +33,13 @@ struct user {
 struct users {
     struct user items[USERS_MAX];
     uint32_t count;
-    bool is_configured; /* there is a list; an empty one admits nobody */
+    bool is_empty_list; /* which admits nobody, whereas no list admits everybody */
 };
+
+static inline bool users_are_required(const struct users *users)
+{
+    return users->count > 0 || users->is_empty_list;
+}
 
 /* Receives each error. The text contains no value of the configuration. */
 struct users_listener {
@@ -42,7 +47,7 @@ struct users_listener {
     void *arg;
 };
 
-/* Reads the list "http.users"; NULL is an empty one. Returns NULL if out of memory, which has been reported. After any
+/* Reads the list "http.users"; NULL: there is none. Returns NULL if out of memory, which has been reported. After any
  * other error the result must not be used either, only freed. */
 struct users *users_read(const struct conf_value *list, const struct users_listener *listener);
 
