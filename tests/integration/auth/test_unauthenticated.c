@@ -208,7 +208,7 @@ Test(unauthenticated, ten_thousand_silent_connections_cost_little)
               "some were closed before the last connected");
     kib = node_resident_kib(node) - kib;
     fprintf(stderr, "%d silent sockets: %.2f KiB each; the slowest answer beside them took %d ms\n",
-            SILENT, (double)kib / SILENT, (int)slowest_ms);
+            SILENT, (double)kib / (double)SILENT, (int)slowest_ms);
     cr_expect_lt(kib, SILENT_KIB_MAX * SILENT);
     cr_expect(is_in_time(slowest_ms, ANSWER_MAX_MS));
     shorten_timeouts();

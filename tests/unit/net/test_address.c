@@ -90,15 +90,15 @@ Test(address, rejects_a_nul_byte_in_the_host)
     cr_expect_not(address_parse(bytes_of("a\0b", 3), 4222, &address, &error));
 }
 
-static struct address_ip convert_ipv6(const char *ip, uint16_t port, unsigned scope)
+static const struct address_ip *convert_ipv6(const char *ip, uint16_t port, unsigned scope)
 {
     struct sockaddr_in6 in6 = {
         .sin6_family = AF_INET6, .sin6_port = htons(port), .sin6_scope_id = scope};
-    struct address_ip name;
+    static struct address_ip name;
 
     cr_assert_eq(inet_pton(AF_INET6, ip, &in6.sin6_addr), 1);
     address_of_socket((struct sockaddr *)&in6, &name);
-    return name;
+    return &name;
 }
 
 Test(address, converts_an_ipv4_socket_address)
@@ -114,7 +114,7 @@ Test(address, converts_an_ipv4_socket_address)
 
 Test(address, converts_an_ipv6_socket_address)
 {
-    struct address_ip name = convert_ipv6("2001:db8::1", 4222, 0);
+    struct address_ip name = *convert_ipv6("2001:db8::1", 4222, 0);
 
     cr_expect_str_eq(name.ip, "2001:db8::1");
     cr_expect_eq(name.port, 4222);
@@ -122,7 +122,7 @@ Test(address, converts_an_ipv6_socket_address)
 
 Test(address, ipv4_peer_of_a_dual_stack_socket_has_its_ipv4_address)
 {
-    cr_expect_str_eq(convert_ipv6("::ffff:10.0.0.7", 1, 0).ip, "10.0.0.7");
+    cr_expect_str_eq(convert_ipv6("::ffff:10.0.0.7", 1, 0)->ip, "10.0.0.7");
 }
 
 Test(address, link_local_address_contains_its_interface)
@@ -131,18 +131,19 @@ Test(address, link_local_address_contains_its_interface)
 
     if (loopback == 0)
         cr_skip_test("no interface is called lo");
-    cr_expect_str_eq(convert_ipv6("fe80::1", 1, loopback).ip, "fe80::1%lo");
+    cr_expect_str_eq(convert_ipv6("fe80::1", 1, loopback)->ip, "fe80::1%lo");
 }
 
 /* Converts <ip> to a socket address and back. The result is empty if <ip> is not an IP address. */
-static struct address_ip convert_twice(const char *ip, uint16_t port)
+static const struct address_ip *convert_twice(const char *ip, uint16_t port)
 {
     struct sockaddr_storage storage;
-    struct address_ip name = {.ip = ""};
+    static struct address_ip name;
 
+    name = (struct address_ip){.ip = ""};
     if (address_to_socket(ip, port, &storage) > 0)
         address_of_socket((struct sockaddr *)&storage, &name);
-    return name;
+    return &name;
 }
 
 Test(address, converting_to_a_socket_address_and_back_changes_nothing)
@@ -150,10 +151,10 @@ Test(address, converting_to_a_socket_address_and_back_changes_nothing)
     static const char *const ips[] = {"10.0.0.7", "255.255.255.255", "::1", "2001:db8::1", "::"};
 
     for (size_t i = 0; i < sizeof ips / sizeof *ips; i++) {
-        cr_expect_str_eq(convert_twice(ips[i], 4222).ip, ips[i]);
-        cr_expect_eq(convert_twice(ips[i], 4222).port, 4222);
+        cr_expect_str_eq(convert_twice(ips[i], 4222)->ip, ips[i]);
+        cr_expect_eq(convert_twice(ips[i], 4222)->port, 4222);
     }
-    cr_expect_str_eq(convert_twice("2001:DB8:0:0:0:0:0:1", 1).ip, "2001:db8::1");
+    cr_expect_str_eq(convert_twice("2001:DB8:0:0:0:0:0:1", 1)->ip, "2001:db8::1");
 }
 
 Test(address, socket_address_has_the_length_of_its_family)
@@ -170,9 +171,9 @@ Test(address, socket_address_keeps_the_interface)
 {
     if (if_nametoindex("lo") == 0)
         cr_skip_test("no interface is called lo");
-    cr_expect_str_eq(convert_twice("fe80::1%lo", 1).ip, "fe80::1%lo");
-    cr_expect_str_empty(convert_twice("fe80::1%no-such-one", 1).ip);
-    cr_expect_str_empty(convert_twice("fe80::1%", 1).ip);
+    cr_expect_str_eq(convert_twice("fe80::1%lo", 1)->ip, "fe80::1%lo");
+    cr_expect_str_empty(convert_twice("fe80::1%no-such-one", 1)->ip);
+    cr_expect_str_empty(convert_twice("fe80::1%", 1)->ip);
 }
 
 Test(address, text_that_is_not_an_ip_has_no_socket_address)
@@ -189,7 +190,7 @@ Test(address, text_that_is_not_an_ip_has_no_socket_address)
                                         "0000000000:000000000:000000000:0000000000000001"};
 
     for (size_t i = 0; i < sizeof hosts / sizeof *hosts; i++)
-        cr_expect_str_empty(convert_twice(hosts[i], 1).ip, "%s", hosts[i]);
+        cr_expect_str_empty(convert_twice(hosts[i], 1)->ip, "%s", hosts[i]);
 }
 
 Test(address, ipv6_has_brackets_in_a_url)

@@ -197,7 +197,9 @@ Test(settings_cluster, unknown_field_in_a_block_is_reported_with_its_place)
                          "n.conf:1:27: unknown field \"bogus\""));
     cr_expect(
         is_refused("cluster { server_name: x }", "n.conf:1:11: unknown field \"server_name\""));
-    cr_expect(is_refused("cluster.name: x", "n.conf:1:1: unknown field \"cluster.name\""));
+    cr_expect(is_refused(
+        "cluster.name: x",
+        "n.conf:1:1: unknown field \"cluster.name\"; write name inside the block cluster { }"));
     cr_expect(is_refused("no_advertise: true", "n.conf:1:1: unknown field \"no_advertise\""));
     cr_expect_not_null(config("cluster { N: east, name: $N }"), "%s", err_text);
     cr_expect_str_eq(settings->options->cluster_name, "east");

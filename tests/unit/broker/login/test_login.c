@@ -1,6 +1,7 @@
 /* A slow check can answer with a user that no configuration lists, as a token or a service would. */
 #include "node/broker/login/login.h"
 
+#include "node/config/authority.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 
@@ -41,6 +42,14 @@ static void note_freed(struct user_owner *owner)
     is_freed = true;
 }
 
+static enum status keep_user(struct shard *shard, const struct user *user,
+                             const struct user **current)
+{
+    (void)shard;
+    *current = user_ref(user);
+    return STATUS_OK;
+}
+
 /* <p> has just connected, and publishes with <message>. */
 static void use_issued_user(struct peer *p, const char *message)
 {
@@ -52,25 +61,29 @@ static void use_issued_user(struct peer *p, const char *message)
                           .nkey = "",
                           .account = "SHOP"};
     struct client *eve = join_as(0, "eve");
+    struct auth *auth = (struct auth *)(uintptr_t)p->shard->options->auth;
 
     say(eve, "SUB news 1\r\n");
     peer_says(p, bytes_of_str(CONNECT));
+    auth->authority = &(const struct authority){.renew = keep_user};
     login_answer(p->shard, check.cid, STATUS_OK, &issued, NULL);
+    auth->authority = nullptr;
     user_unref(&issued);
-    configure(USERS);
     peer_says(p, bytes_of_str(message));
     cr_expect_str_eq(heard(eve), "MSG news 1 1\r\n1\r\n");
     cr_expect_not(is_freed);
+    configure(USERS); /* it has no authority */
+    cr_expect(p->is_closing);
     fixture_part(p);
     cr_expect(is_freed);
 }
 
-Test(login, issued_user_outlives_a_reload_and_ends_with_its_client)
+Test(login, issued_user_of_a_client_ends_with_its_issuer)
 {
     use_issued_user(&join_saying(0, NULL)->peer, "PUB news 1\r\n1\r\n");
 }
 
-Test(login, issued_user_outlives_a_reload_and_ends_with_its_leaf_node)
+Test(login, issued_user_of_a_leaf_node_ends_with_its_issuer)
 {
     use_issued_user(&fake_leaf_connects()->peer, "LMSG news 1\r\n1\r\n");
 }
