@@ -82,13 +82,13 @@ static void measure(unsigned leafs)
         sim_client_subscribe(c, subject, NULL);
         sim_run_seconds(sim, 0.1);
     }
-    subscribed = bytes_since(sim, &before) / REPEATS;
+    subscribed = bytes_since(sim, &before) / (double)REPEATS;
     for (unsigned i = 0; i < REPEATS; i++)
         sim_oracle_publish(c, "news", NULL, MESSAGE_BYTES);
-    to_all = bytes_since(sim, &before) / REPEATS;
+    to_all = bytes_since(sim, &before) / (double)REPEATS;
     for (unsigned i = 0; i < REPEATS; i++)
         sim_oracle_publish(c, "site0004.sensor1", NULL, MESSAGE_BYTES);
-    to_one = bytes_since(sim, &before) / REPEATS;
+    to_one = bytes_since(sim, &before) / (double)REPEATS;
     printf("%u leaf nodes: %.0f bytes when one joins, %.0f for a new subject, %.0f for a message "
            "of 100 bytes to all, %.0f to "
            "one\n",

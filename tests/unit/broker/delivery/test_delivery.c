@@ -445,7 +445,7 @@ Test(delivery, queue_group_shares_messages_evenly)
     enum { MEMBERS = 8, MESSAGES = 8000 };
     struct client *member[MEMBERS];
     struct client *from = join(0);
-    double share = (double)MESSAGES / MEMBERS;
+    double share = (double)MESSAGES / (double)MEMBERS;
     double chi_square = 0;
     const char *said = "";
 

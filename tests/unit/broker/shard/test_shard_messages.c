@@ -284,7 +284,7 @@ Test(shard_messages_of_three, queue_group_over_shards_delivers_each_message_once
     struct client *member[MEMBERS];
     struct client *from = join(0);
     bool is_got[MESSAGES] = {0};
-    double share = (double)MESSAGES / MEMBERS;
+    double share = (double)MESSAGES / (double)MEMBERS;
     double chi_square = 0;
     unsigned total = 0;
 
