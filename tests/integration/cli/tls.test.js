@@ -75,6 +75,7 @@ function stoppingTlsServer(next) {
         secure.on("error", () => {});
         secure.on("data", (data) => {
             text += data;
+            if (text.includes('"verbose":true') && /^(CONNECT|PUB) /m.test(data)) secure.write("+OK\r\n");
             if (data.includes("PING")) secure.write("PONG\r\n");
             if (!/SUB[^]*PING/.test(text)) return;
             isGone = true;

@@ -41,8 +41,10 @@ Test(lookupd_secrets, options_with_secrets_are_marked)
 
 Test(lookupd_secrets, reload_shows_no_secret)
 {
-    cr_assert_not_null(config("cluster { authorization { user: u, password: xyzzyq } }"));
-    cr_assert_not_null(reload("cluster { authorization { user: u, password: zyqxzy } }"));
+    cr_assert_not_null(
+        config("host: 127.0.0.1, cluster { authorization { user: u, password: xyzzyq } }"));
+    cr_assert_not_null(
+        reload("host: 127.0.0.1, cluster { authorization { user: u, password: zyqxzy } }"));
     cr_expect_str_eq(reload_text, "cluster.authorization.password: \"***\" -> \"***\"\n");
     cr_expect_null(reload("cluster { authorization { password: 31415926535897932384626 } }"));
     cr_expect_null(strstr(reload_text, "3141"), "%s", reload_text);
