@@ -253,6 +253,7 @@ void listener_suspend(struct listener *listener)
         getsockname(listener->fds[i], (struct sockaddr *)&address, &len);
         shutdown(listener->fds[i], SHUT_RD);
         /* Linux has just released the port if it chose it. Otherwise this fails, and does no harm. */
+        /* NOLINTNEXTLINE(bugprone-unused-return-value) */
         (void)bind(listener->fds[i], (struct sockaddr *)&address, len);
         /* With SO_REUSEADDR, another socket could take the port while this one does not listen. */
         setsockopt(listener->fds[i], SOL_SOCKET, SO_REUSEADDR, &(int){0}, sizeof(int));

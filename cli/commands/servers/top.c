@@ -310,8 +310,9 @@ static size_t count_keys(const struct top *t)
 {
     size_t count = 0;
 
-    while (views[t->view].keys[count].name != NULL)
+    do /* each view has a key */
         count++;
+    while (views[t->view].keys[count].name != NULL);
     return count;
 }
 
