@@ -207,6 +207,7 @@ natter_test_with_nats_server(work_queues/cluster)
 # --- Memory. A sanitizer needs memory of its own, and replaces the allocator that the node queries.
 
 natter_test_run(memory/bursts LABELS slow ARGS --jobs 1)
+natter_test_unsanitized(memory/machine)
 natter_test_unsanitized(memory/shared_backlog SHARDS 1 LABELS slow)
 natter_test_unsanitized(memory/full_node SHARDS auto LABELS slow)
 natter_test_unsanitized(memory/fanout VARIANT quick ARGS "--test-name-pattern=node to 1,200|faster subscribers")

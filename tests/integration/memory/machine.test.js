@@ -11,9 +11,8 @@ const { condition, join, pub, say, times } = require("../../support/js/memory.js
 const MIB = 2 ** 20;
 const UNSHARE = ["--mount", "--map-root-user"];
 const skip =
-    (Boolean(process.env.NATTER_SANITIZED) && "sanitizers need more memory") ||
-    (spawnSync("unshare", [...UNSHARE, "mount", "--bind", "/dev/null", "/proc/meminfo"]).status !== 0 &&
-        "this machine does not allow mount namespaces");
+    spawnSync("unshare", [...UNSHARE, "mount", "--bind", "/dev/null", "/proc/meminfo"]).status !== 0 &&
+    "this machine does not allow mount namespaces";
 
 const setMachineMib = (mib) => fs.writeFileSync(file("meminfo"), `MemTotal: ${mib * 1024} kB\n`, { flag: "r+" });
 
