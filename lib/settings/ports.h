@@ -28,7 +28,7 @@ enum port_tls : uint8_t {
     PORT_TLS_MUTUAL /* the other side must present a certificate */
 };
 
-/* What a port demands of those who connect. Higher values demand more. */
+/* The requirements of a port. Higher values demand more. */
 struct port_protection {
     enum port_login login;
     enum port_tls tls;

@@ -13,7 +13,7 @@
 
 static endpoint_fn healthz_write, livez_write, readyz_write, startupz_write, index_write;
 
-/* What an endpoint reveals. */
+/* The kind of an endpoint's content. */
 enum endpoint_content : uint8_t {
     SHOWS_HEALTH, /* probes and metrics */
     SHOWS_NODE,

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* What both proofs of a handshake cover. */
+/* The input of both proofs of a handshake. */
 struct handshake {
     const char *challenge;
     const char *accepting_id;

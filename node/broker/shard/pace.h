@@ -37,7 +37,7 @@ struct source;
 /* A receiver with no more pending bytes is never behind. Under memory pressure, one with more always is. */
 constexpr size_t PACE_BACKLOG_BYTES_MIN = 64 << 10;
 
-/* What a source waits for. */
+/* The receivers that hold a source. */
 struct pace_receivers {
     struct flow *flow;    /* of the client that is furthest behind; nullptr: no client is */
     uint64_t slowest_cid; /* the furthest behind of those that may be slow; 0: none */

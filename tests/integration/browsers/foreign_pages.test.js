@@ -1,5 +1,5 @@
 "use strict";
-// What a site can do in Chromium at a node on its visitor's machine. All host names lead to 127.0.0.1, as after DNS
+// A foreign site in Chromium uses a node on its visitor's machine. All host names lead to 127.0.0.1, as after DNS
 // rebinding.
 
 const assert = require("node:assert/strict");
