@@ -78,7 +78,7 @@ struct protocol {
     /* Its clients send a message again after a reconnect. So the broker does not close one for a message that is too
      * large, and leaves the answer to the module. */
     bool repeats_messages;
-    /* Its clients can leave a will, so the node still reads a client to which it cannot write. */
+    /* Its clients can leave a will, so one that waits for a rate limit is still read after a failed write. */
     bool has_will;
 
     const struct message_format *format;

@@ -291,7 +291,7 @@ static void place_ports(struct reading *r, struct options *o)
 
 /* A template that fails can leave a password empty, and the user's name would then be enough. */
 static void check_passwords_remain(struct reading *r, const struct auth *running,
-                                   const struct auth *merged)
+                                   const struct auth *merged, enum connection_type type)
 {
     for (size_t i = 0; i <= merged->user_count; i++) {
         const struct user *user = i < merged->user_count ? &merged->users[i] : &merged->sole;
@@ -302,7 +302,7 @@ static void check_passwords_remain(struct reading *r, const struct auth *running
         before = text_equal(user->name, running->sole.name) ? &running->sole
                                                             : auth_find_user(running, user->name);
         if (before != nullptr && text_is_set(before->password) &&
-            auth_accepts_name(merged, user, CONNECTION_STANDARD)) {
+            auth_accepts_name(merged, user, type)) {
             reading_report(
                 r, true, user->place,
                 "user \"%.200s\" would no longer require a password; if you intend that, restart "
@@ -315,13 +315,19 @@ static void check_passwords_remain(struct reading *r, const struct auth *running
 static void check_reload(struct reading *r, const struct options *running,
                          const struct options *merged)
 {
-    check_passwords_remain(r, running->auth, merged->auth);
     if (merged->leaf_auth != nullptr)
-        check_passwords_remain(r, options_leaf_auth(running), merged->leaf_auth);
+        check_passwords_remain(r, options_leaf_auth(running), merged->leaf_auth,
+                               CONNECTION_LEAFNODE);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
-        if (port_of(running, kind).port != 0) {
-            port_check_reload(r, client_protocols[kind].label, client_protection(running, kind),
-                              client_protection(merged, kind));
+        const struct auth *auth = client_protocol_auth(kind, merged);
+
+        if (port_of(running, kind).port == 0)
+            continue;
+        port_check_reload(r, client_protocols[kind].label, client_protection(running, kind),
+                          client_protection(merged, kind));
+        if (kind == PORT_NATS || auth != merged->auth) {
+            check_passwords_remain(r, client_protocol_auth(kind, running), auth,
+                                   client_protocols[kind].connection_type);
         }
     }
     if (running->leafnode_port != 0) {

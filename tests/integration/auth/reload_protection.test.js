@@ -64,6 +64,11 @@ describe("a node", () => {
         ["the users of leaf nodes", ...inBlock("leafnodes", ROUTE_LOGIN)],
         ["the TLS of leaf nodes", ...inBlock("leafnodes", tlsBlock)],
         ["the user of MQTT", ...inBlock("mqtt", ROUTE_LOGIN)],
+        [
+            "the password of MQTT's user",
+            () => `mqtt { port: -1, ${ROUTE_LOGIN} }`,
+            () => "mqtt { port: -1, authorization { user: route } }",
+        ],
         ["the TLS of Redis", ...inBlock("redis", tlsBlock)],
     ]);
 
