@@ -1,6 +1,6 @@
 # The broker and its modules call each other through tables, so they form one library. tests/tools/tidy/run checks which
 # directory may include which.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS config/*.c broker/*.c monitor/*.c)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS config/*.c auth/*.c broker/*.c monitor/*.c)
 add_library(natter_broker STATIC modules.c ${sources})
 target_link_libraries(natter_broker
     PUBLIC natter_flags natter_nats natter_jwt natter_login natter_settings natter_websocket

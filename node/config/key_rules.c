@@ -1,7 +1,7 @@
 #include "node/config/key_rules.h"
 
 #include "lib/nats/subject.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/nats/subject.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 
 #include <stdio.h>
 #include <strings.h>

@@ -4,8 +4,8 @@
 #include "lib/nats/server_info.h"
 #include "lib/nats/version.h"
 #include "lib/net/http/origin.h"
+#include "node/auth/auth.h"
 #include "node/broker/shard/broker.h"
-#include "node/config/auth.h"
 #include "node/monitor/handlers.h"
 
 #include <assert.h>

@@ -1,8 +1,8 @@
 #include "node/monitor/put_terms.h"
 
 #include "lib/base/conf.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/account.h"
-#include "node/config/auth.h"
 #include "node/config/imports.h"
 #include "node/config/options.h"
 

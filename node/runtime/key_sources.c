@@ -3,10 +3,10 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/net/http/get.h"
+#include "node/auth/auth.h"
+#include "node/auth/token_keys.h"
+#include "node/auth/tokens.h"
 #include "node/broker/login/login.h"
-#include "node/config/auth.h"
-#include "node/config/token_keys.h"
-#include "node/config/tokens.h"
 #include "node/runtime/loop/worker.h"
 
 #include <stdio.h>

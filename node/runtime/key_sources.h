@@ -1,4 +1,4 @@
-/* key_sources: keeps the keys of authorization.tokens current (node/config/token_keys.h).
+/* key_sources: keeps the keys of authorization.tokens current (node/auth/token_keys.h).
  *
  * It reads a file again when the file changes. It fetches a URL at the start, after a reload, at intervals, and when no
  * key verifies a token. After a failure the last good keys stay. docs/guides/tokens.md has the times. If a key has been

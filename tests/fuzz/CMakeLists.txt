@@ -15,7 +15,7 @@ endfunction()
 
 natter_fuzz(conf natter_base)
 natter_fuzz(hcl natter_base natter::jansson)
-target_sources(fuzz_hcl PRIVATE ${CMAKE_SOURCE_DIR}/cli/commands/messages/hcl.c)
+target_sources(fuzz_hcl PRIVATE ${CMAKE_SOURCE_DIR}/cli/commands/services/hcl.c)
 natter_fuzz(certificate natter_broker)
 natter_fuzz(auth natter_broker)
 natter_fuzz(callout natter_broker)

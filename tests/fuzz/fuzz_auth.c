@@ -6,7 +6,7 @@
 #include "lib/base/conf.h"
 #include "lib/nats/connect.h"
 #include "lib/nats/subject.h"
-#include "node/config/credentials.h"
+#include "node/auth/credentials.h"
 #include "node/features/operator/operator_state.h"
 
 #include <assert.h>

@@ -3,8 +3,8 @@
  * Line 1 is the name of one more user, perhaps a distinguished name. The rest is the certificate in DER. Its names must
  * stay within the limits, and the user that is found must match one of them. */
 #include "lib/base/conf.h"
-#include "node/config/certificate.h"
-#include "node/config/credentials.h"
+#include "node/auth/certificate.h"
+#include "node/auth/credentials.h"
 
 #include <assert.h>
 #include <stdio.h>

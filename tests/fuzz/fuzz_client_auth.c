@@ -11,9 +11,9 @@
  * No client may be admitted without a valid user, and until then it may receive only INFO and -ERR. All memory must be
  * freed at the end. */
 #include "lib/base/conf.h"
+#include "node/auth/credentials.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/session/turn.h"
-#include "node/config/credentials.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/fixture.h"
 

@@ -1,5 +1,5 @@
 /* fuzz_hcl: any bytes as an HCL file. They must give an object, or an error with its line, and leak nothing. */
-#include "cli/commands/messages/hcl.h"
+#include "cli/commands/services/hcl.h"
 
 #include <assert.h>
 

@@ -9,7 +9,7 @@
  * To try more seeds: NATTER_SIM_SEEDS=1000 build/release/bin/test_sim_leafnodes */
 #include "tests/sim/sim.h"
 
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/config/permissions.h"
 
 #include <criterion/criterion.h>

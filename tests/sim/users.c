@@ -1,7 +1,7 @@
 #include "tests/sim/users.h"
 
 #include "lib/base/conf.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -76,7 +76,9 @@ target_link_libraries(test_tls_trust PRIVATE natter::mbedtls natter::libcrypto n
 target_link_options(test_tls_trust PRIVATE LINKER:--wrap=time)
 natter_unit_tests(websocket natter_out_of_memory natter_websocket natter::zlib)
 natter_unit_tests(settings natter_settings)
-natter_unit_tests(config natter_out_of_memory natter_broker natter::sodium)
+foreach(folder config auth)
+    natter_unit_tests(${folder} natter_out_of_memory natter_broker natter::sodium)
+endforeach()
 add_subdirectory(broker) # natter_broker_fixture
 natter_unit_tests(broker natter_broker_fixture natter_out_of_memory natter_broker)
 target_compile_definitions(test_lost PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR}")

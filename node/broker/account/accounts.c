@@ -1,8 +1,8 @@
 #include "node/broker/account/accounts.h"
 
 #include "lib/nats/subject.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
-#include "node/config/auth.h"
 #include "node/config/imports.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* login: what a module with an authority (node/config/authority.h) may ask of the broker.
+/* login: what a module with an authority (node/auth/authority.h) may ask of the broker.
  *
  * The broker keeps the rules that all logins share: timeouts, failed logins, limits, and the check after a reload.
  *
@@ -7,8 +7,8 @@
 #define NATTER_NODE_BROKER_API_LOGIN_H
 
 #include "lib/nats/connect.h"
+#include "node/auth/authority.h"
 #include "node/broker/api/feature.h"
-#include "node/config/authority.h"
 
 /* --- logins of clients and leaf nodes --------------------------------------------------------- */
 

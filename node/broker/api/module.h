@@ -122,7 +122,7 @@ struct module {
     void (*on_pong)(struct client *client);
 
     const struct store_callbacks *store; /* keeps messages: see store.h */
-    const struct authority *authority;   /* decides about logins: see node/config/authority.h */
+    const struct authority *authority;   /* decides about logins: see node/auth/authority.h */
 
     /* --- other nodes; the home shard --- */
 

@@ -17,9 +17,9 @@
 
 #include "lib/nats/loss.h"
 #include "lib/nats/parser.h"
+#include "node/auth/user.h"
 #include "node/broker/api/feature.h"
 #include "node/broker/api/format.h"
-#include "node/config/user.h"
 
 struct http_request;
 

@@ -13,7 +13,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 
 /* --- shards ----------------------------------------------------------------------------------- */
 

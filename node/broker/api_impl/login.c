@@ -9,13 +9,13 @@
  *   accounts_renew()   visits each shard, which checks its connections in these accounts against the new options. */
 #include "node/broker/api/login.h"
 
+#include "node/auth/certificate.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/certificate.h"
 
 #include <stdlib.h>
 

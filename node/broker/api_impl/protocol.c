@@ -17,6 +17,7 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
+#include "node/auth/tokens.h"
 #include "node/broker/api/history.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client_auth.h"
@@ -33,7 +34,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/config/permissions.h"
-#include "node/config/tokens.h"
 
 #include <ctype.h>
 #include <stdio.h>

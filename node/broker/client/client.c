@@ -2,6 +2,8 @@
 
 #include "lib/nats/route_url.h"
 #include "lib/nats/subject.h"
+#include "node/auth/certificate.h"
+#include "node/auth/tokens.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client_auth.h"
@@ -16,9 +18,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/certificate.h"
 #include "node/config/imports.h"
-#include "node/config/tokens.h"
 
 #include <assert.h>
 #include <stdio.h>

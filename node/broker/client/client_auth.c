@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -10,7 +11,6 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 
 #include <stdlib.h>
 

@@ -9,8 +9,8 @@
 #define NATTER_NODE_BROKER_CLIENT_CLIENT_PROTOCOL_H
 
 #include "lib/nats/server_info.h"
+#include "node/auth/auth.h"
 #include "node/broker/api/protocol.h"
-#include "node/config/auth.h"
 #include "node/config/options.h"
 
 #include <stddef.h>

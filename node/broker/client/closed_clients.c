@@ -1,10 +1,10 @@
 #include "node/broker/client/closed_clients.h"
 
 #include "lib/base/text.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/waiting.h"
-#include "node/config/auth.h"
 
 #include <assert.h>
 #include <stddef.h>

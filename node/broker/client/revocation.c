@@ -2,10 +2,10 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "node/auth/tokens.h"
 #include "node/broker/api/store.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/tokens.h"
 
 static uint32_t bucket_of(struct bytes subject)
 {

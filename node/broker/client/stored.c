@@ -22,13 +22,13 @@
 
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
+#include "node/auth/tokens.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
-#include "node/config/tokens.h"
 
 #include <stdio.h>
 

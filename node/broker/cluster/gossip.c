@@ -4,6 +4,7 @@
 #include "node/broker/cluster/key_sharing.h"
 
 #include "lib/base/log.h"
+#include "node/auth/auth.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/cluster_name.h"
@@ -12,7 +13,6 @@
 #include "node/broker/cluster/route.h"
 #include "node/broker/link/link_interest.h"
 #include "node/broker/shard/broker.h"
-#include "node/config/auth.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 #include "node/broker/cluster/key_sharing.h"
 
 #include "lib/base/log.h"
+#include "node/auth/auth.h"
+#include "node/auth/token_keys.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
-#include "node/config/token_keys.h"
 
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
 #include "node/broker/cluster/route_cert_auth.h"
 
+#include "node/auth/certificate.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/certificate.h"
 #include "node/config/options.h"
 
 bool route_cert_auth_is_needed(const struct options *options)

@@ -1,10 +1,10 @@
 #include "node/broker/cluster/route_permissions.h"
 
 #include "lib/nats/subject.h"
+#include "node/auth/auth.h"
 #include "node/broker/cluster/route.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 
 bool route_permissions_restrict(const struct shard *shard)
 {

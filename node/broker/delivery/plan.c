@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/nats/subject.h"
+#include "node/auth/authority.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
@@ -15,7 +16,6 @@
 #include "node/broker/delivery/system_service.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/authority.h"
 #include "node/config/permissions.h"
 #include "node/config/slow_rules.h"
 

@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
+#include "node/auth/authority.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -23,7 +24,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
-#include "node/config/authority.h"
 
 #include <assert.h>
 #include <stdlib.h>

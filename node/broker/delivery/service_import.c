@@ -7,6 +7,7 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/request_info.h"
 #include "lib/nats/subject.h"
+#include "node/auth/authority.h"
 #include "node/broker/api/history.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client.h"
@@ -20,7 +21,6 @@
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/authority.h"
 #include "node/config/permissions.h"
 
 #include <stdlib.h>

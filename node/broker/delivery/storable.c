@@ -3,11 +3,11 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
+#include "node/auth/authority.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/link/link.h"
 #include "node/broker/shard/broker.h"
-#include "node/config/authority.h"
 
 #include <assert.h>
 

@@ -4,6 +4,7 @@
 #include "lib/nats/route_url.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
+#include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
@@ -12,7 +13,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 
 #include <assert.h>
 #include <sodium.h>

@@ -2,10 +2,10 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "node/auth/auth.h"
+#include "node/auth/tokens.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
-#include "node/config/tokens.h"
 
 #define CPU_SHARE 10                         /* an end user gets a tenth */
 #define BUSY_USED_NS (CLOCK_NS_PER_SEC / 10) /* a tenth of a burst */

@@ -1,4 +1,4 @@
-/* end_user_limits: keeps one end user (node/config/tokens.h) from slowing down the node.
+/* end_user_limits: keeps one end user (node/auth/tokens.h) from slowing down the node.
  *
  * All connections of an end user to a node share four token buckets, each with a burst of one second:
  *

@@ -6,6 +6,9 @@
 #include "node/broker/account/stream_import.h"
 
 #include "lib/nats/connect.h"
+#include "node/auth/authority.h"
+#include "node/auth/certificate.h"
+#include "node/auth/credentials.h"
 #include "node/broker/api/store.h"
 #include "node/broker/api/task.h"
 #include "node/broker/login/end_user_limits.h"
@@ -13,9 +16,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/authority.h"
-#include "node/config/certificate.h"
-#include "node/config/credentials.h"
 
 #include <stdlib.h>
 

@@ -14,7 +14,7 @@
  * A hub that this node has dialled does not log in. Its login stays without a user, and serves the account's rate
  * limit.
  *
- * Ownership  Has a reference to its user (node/config/user.h), so a reload never frees the user of a connection.
+ * Ownership  Has a reference to its user (node/auth/user.h), so a reload never frees the user of a connection.
  * Threads    The peer's shard. Any shard may read <user> and <permissions> of a peer with subscriptions, while it has
  *            locked an account with one of them. */
 #ifndef NATTER_NODE_BROKER_LOGIN_LOGIN_H
@@ -22,9 +22,9 @@
 
 #include "lib/base/log.h"
 #include "lib/nats/request_info.h"
+#include "node/auth/user.h"
 #include "node/broker/api/login.h"
 #include "node/broker/shard/peer.h"
-#include "node/config/user.h"
 
 struct certificate;
 struct paid_message;

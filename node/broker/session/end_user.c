@@ -6,11 +6,11 @@
 #include "lib/nats/headers.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
+#include "node/auth/tokens.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/permissions.h"
-#include "node/config/tokens.h"
 
 bool end_user_may_use(const struct user *user, struct bytes name)
 {

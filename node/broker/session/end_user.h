@@ -1,4 +1,4 @@
-/* end_user: the rules for the messages of a client that has logged in with a token (node/config/tokens.h).
+/* end_user: the rules for the messages of a client that has logged in with a token (node/auth/tokens.h).
  *
  * Backends receive these messages, and must be able to trust their reply subjects and the headers of the node.
  *

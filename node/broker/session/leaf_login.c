@@ -1,10 +1,10 @@
 #include "node/broker/session/leaf_login.h"
 
+#include "node/auth/auth.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 #include "node/broker/shard/broker.h"
 
 #include "lib/base/random.h"
+#include "node/auth/auth.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -20,7 +20,7 @@
  * The handlers of lines and link events mostly set flags. exchange_maintain() turns these into lines. */
 #include "node/features/values/exchange.h"
 
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/features/values/confirm.h"
 #include "node/features/values/store_client.h"
 

@@ -13,7 +13,7 @@
  * A new store cannot know who was revoked before the node started, so it treats that start as a revocation of all
  * users. With the store of another node, it also takes over that node's earlier time. The time therefore only moves
  * if all nodes restart together. */
-#include "node/config/tokens.h"
+#include "node/auth/tokens.h"
 #include "node/features/values/store.h"
 
 #define REVOCATIONS_BYTES_MAX (UINT64_C(64) << 20) /* of one account: about 280,000 */

@@ -6,7 +6,7 @@
  * setting it. */
 #include "lib/base/metrics.h"
 #include "lib/json/doc.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/features/values/confirm.h"
 #include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"

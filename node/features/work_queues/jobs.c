@@ -13,7 +13,7 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>

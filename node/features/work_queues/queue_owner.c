@@ -32,8 +32,8 @@
 #include "lib/base/minmax.h"
 #include "lib/base/rendezvous.h"
 #include "lib/nats/subject.h"
+#include "node/auth/auth.h"
 #include "node/broker/api/store.h"
-#include "node/config/auth.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>

@@ -9,8 +9,8 @@
  * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
  * run on the home shard. */
 #include "lib/base/list.h"
+#include "node/auth/auth.h"
 #include "node/broker/api/protocol.h"
-#include "node/config/auth.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>

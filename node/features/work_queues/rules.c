@@ -4,9 +4,9 @@
 #include "lib/base/log.h"
 #include "lib/nats/subject.h"
 #include "node/broker/api/intake.h"
-#include "node/config/auth_read.h"
 #include "node/config/imports.h"
 #include "node/config/key_rules.h"
+#include "node/config/read/auth_read.h"
 
 #include <stdlib.h>
 

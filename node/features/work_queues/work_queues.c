@@ -12,7 +12,7 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/settings/program.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/features/work_queues/queue.h"
 
 #include <stdio.h>

@@ -2,10 +2,10 @@
 
 #include "lib/base/log.h"
 #include "lib/nats/server_request.h"
+#include "node/auth/auth.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/auth.h"
 #include "node/monitor/handlers.h"
 #include "node/monitor/put_subscriptions.h"
 #include "node/monitor/system_account/system_account.h"

@@ -1,12 +1,12 @@
 #include "node/monitor/system_account/client_events.h"
 
 #include "lib/json/put.h"
+#include "node/auth/auth.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
-#include "node/config/auth.h"
 #include "node/config/permissions.h"
 #include "node/monitor/system_account/system_account.h"
 

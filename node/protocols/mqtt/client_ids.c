@@ -1,8 +1,8 @@
 #include "node/protocols/mqtt/client_ids.h"
 
 #include "lib/base/minmax.h"
+#include "node/auth/tokens.h"
 #include "node/broker/api/protocol.h"
-#include "node/config/tokens.h"
 
 #include <sodium.h>
 #include <stdio.h>

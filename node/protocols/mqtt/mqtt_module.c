@@ -7,7 +7,7 @@
 #include "lib/settings/settings.h"
 #include "lib/settings/shared_options.h"
 #include "lib/websocket/websocket_upgrade.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 #include "node/protocols/mqtt/mqtt_client.h"
 #include "node/protocols/mqtt/mqtt_topics.h"
 

@@ -22,9 +22,9 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/minmax.h"
+#include "node/auth/tokens.h"
 #include "node/broker/api/history.h"
 #include "node/config/last_value_option.h"
-#include "node/config/tokens.h"
 #include "node/protocols/mqtt/mqtt_topics.h"
 
 #include <stdlib.h>

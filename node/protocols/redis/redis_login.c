@@ -8,7 +8,7 @@
  *            at most. */
 #include "node/protocols/redis/redis_client.h"
 
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 
 #define FAILED_LOGINS_MAX 3
 #define DEFAULT_USER "default"

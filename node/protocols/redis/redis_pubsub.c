@@ -18,9 +18,9 @@
 #include "node/protocols/redis/redis_client.h"
 
 #include "lib/nats/subject.h"
+#include "node/auth/user.h"
 #include "node/broker/api/store.h"
 #include "node/config/permissions.h"
-#include "node/config/user.h"
 #include "node/protocols/redis/redis_names.h"
 #include "node/protocols/redis/subscriber_count.h"
 

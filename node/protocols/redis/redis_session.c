@@ -6,8 +6,8 @@
  * Threads    The client's shard. */
 #include "node/protocols/redis/redis_client.h"
 
-#include "node/config/auth.h"
-#include "node/config/user.h"
+#include "node/auth/auth.h"
+#include "node/auth/user.h"
 #include "node/protocols/redis/redis_names.h"
 
 #include <stdlib.h>

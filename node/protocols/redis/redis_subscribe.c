@@ -12,7 +12,7 @@
 #include "node/protocols/redis/redis_client.h"
 
 #include "lib/base/minmax.h"
-#include "node/config/user.h"
+#include "node/auth/user.h"
 #include "node/protocols/redis/redis_names.h"
 
 #include <stdlib.h>

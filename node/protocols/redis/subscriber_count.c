@@ -1,7 +1,7 @@
 #include "node/protocols/redis/subscriber_count.h"
 
 #include "lib/base/list.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/protocols/redis/redis_client.h"
 
 #include <stdio.h>

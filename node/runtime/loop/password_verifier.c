@@ -2,11 +2,11 @@
 
 #include "lib/base/secret.h"
 #include "lib/net/address.h"
+#include "node/auth/credentials.h"
+#include "node/auth/token_keys.h"
 #include "node/broker/api/task.h"
 #include "node/broker/login/login.h"
 #include "node/broker/shard/broker.h"
-#include "node/config/credentials.h"
-#include "node/config/token_keys.h"
 #include "node/runtime/loop/worker.h"
 
 #include <stddef.h>

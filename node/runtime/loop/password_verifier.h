@@ -4,7 +4,7 @@
  * the worker that asked. If the client disconnects while its check waits, the check is cancelled. A password that has
  * fitted its hash before is accepted without a new check.
  *
- * Tokens with public keys (node/config/tokens.h) have a second thread and queue of the same kind. One bcrypt check
+ * Tokens with public keys (node/auth/tokens.h) have a second thread and queue of the same kind. One bcrypt check
  * takes as long as a thousand signatures, so in one queue each would hold up the other. Slow tasks use the second
  * thread, too (task_work() in api/task.h). Those that may wait for a disk have a third thread.
  *

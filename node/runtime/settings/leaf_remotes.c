@@ -9,9 +9,9 @@
 #include "lib/settings/settings.h"
 #include "lib/settings/settings_url.h"
 #include "lib/settings/settings_value.h"
-#include "node/config/auth.h"
-#include "node/config/auth_read.h"
+#include "node/auth/auth.h"
 #include "node/config/options.h"
+#include "node/config/read/auth_read.h"
 #include "node/runtime/settings/leaf_key.h"
 
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "lib/base/text.h"
 #include "lib/net/address.h"
 #include "lib/settings/ports.h"
+#include "node/auth/authority.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/config/authority.h"
 
 #define LABEL "  %-16s"
 

@@ -13,7 +13,7 @@
 struct options;
 struct reading;
 
-/* Returns the connection types (node/config/user.h) to which tls.verify_and_map does not apply. */
+/* Returns the connection types (node/auth/user.h) to which tls.verify_and_map does not apply. */
 unsigned port_access_unmapped_types(const struct options *options);
 
 /* Chooses the address of each port that has none of its own. Reports ports that are more open than the NATS port, or

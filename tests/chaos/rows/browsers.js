@@ -37,7 +37,7 @@ const nodesOf = (...some) => some.flatMap(({ connection }) => connection.nodesIn
 
 // Returns a browser, with the members that it shows as <online>.
 async function openBrowser(row, site, user, reader, firstTokenSeconds) {
-    const { connect } = await import("../../../node/protocols/http/js_client/natter.js");
+    const { connect } = await import("../../../lib/js/natter.js");
     const { connection } = reader;
     const browser = { user, connection, online: new Set() };
     const onstate = (state) => {

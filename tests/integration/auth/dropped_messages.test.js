@@ -30,7 +30,7 @@ const CONFIG = ({ mqttPort, redisPort }) => `
     }`;
 
 const BROKEN = `broken.${"x".repeat(3500)}`; // the mapping makes it too long
-const CLIENT = fs.readFileSync(require.resolve("../../../node/protocols/http/js_client/natter.js"), "utf8");
+const CLIENT = fs.readFileSync(require.resolve("../../../lib/js/natter.js"), "utf8");
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
 
 async function post(node, user, path, body) {

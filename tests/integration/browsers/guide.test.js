@@ -334,7 +334,7 @@ test("the types of the JavaScript client pass strict TypeScript, also with the p
     fs.writeFileSync(
         `${folder}/page.mts`,
         `import WebSocket from 'ws';
-        import { connect, streamAnswer, watchAnswer } from '${__dirname}/../../../node/protocols/http/js_client/natter.js';
+        import { connect, streamAnswer, watchAnswer } from '${__dirname}/../../../lib/js/natter.js';
         const whole: string = await streamAnswer(connect({ user: 'a', pass: 'b' }), 'a', ['b']);
         watchAnswer(connect(), 'a', (text, state) => state === 'done' && text.trim())();
         connect({ WebSocket, token: ({ subjects }) => subjects.join() }).subscribe('a', { after: new Headers().get('Nats-Event-Id') }, (message) => JSON.parse(message.data));`,

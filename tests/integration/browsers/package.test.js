@@ -35,7 +35,7 @@ const APPLICATION = {
 };
 
 before(() => {
-    const source = `${__dirname}/../../../node/protocols/http/js_client`;
+    const source = `${__dirname}/../../../lib/js`;
     const archive = execFileSync("npm", ["pack", "--silent", "--offline", "--cache", "cache", source], {
         cwd: root,
         encoding: "utf8",

@@ -23,7 +23,7 @@ const { SECRET, blocks, sign, withoutImports } = require("./guide");
 
 const PAGES = Number(process.env.NATTER_PAGES ?? 50);
 const AsyncFunction = (async () => {}).constructor;
-const importClient = () => import(`${ROOT}/node/protocols/http/js_client/natter.js`);
+const importClient = () => import(`${ROOT}/lib/js/natter.js`);
 
 // It logs in with the cookie, and shows the answer whose subject is in the fragment of its URL.
 const PAGE = `<link rel="icon" href="data:,"><output></output><main></main><a>next</a>

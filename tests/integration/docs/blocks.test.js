@@ -50,7 +50,7 @@ const BLOCKS = {
 };
 
 // These parsers do not name unknown keys, so the test takes the keys from their source.
-const FROM_SOURCE = { jetstream: "node/config/jetstream_read.c", "tls.certs": "lib/net/tls/settings.c" };
+const FROM_SOURCE = { jetstream: "node/config/read/jetstream_read.c", "tls.certs": "lib/net/tls/settings.c" };
 
 // Each section's <keys>, and its <names>: the keys without aliases and unsupported ones.
 const sections = new Map(

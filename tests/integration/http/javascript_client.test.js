@@ -14,7 +14,7 @@ const ws = require("ws");
 const { clusterBlock, dial, pause, startNode, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
-const SOURCE = fs.readFileSync(require.resolve("../../../node/protocols/http/js_client/natter.js"), "utf8");
+const SOURCE = fs.readFileSync(require.resolve("../../../lib/js/natter.js"), "utf8");
 const CONFIG = `
     accounts {
         WEB { users: [ { user: web, password: x } ]

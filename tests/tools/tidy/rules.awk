@@ -31,7 +31,7 @@ function begin_file()
     sub(/\.[ch]$/, "", stem)
     is_header = file ~ /\.h$/
     is_test = folder ~ /^tests(\/|$)/
-    is_pure = folder ~ /^(lib\/nats|node\/config|node\/broker|lookupd\/(registry|http))(\/|$)/
+    is_pure = folder ~ /^(lib\/nats|node\/config|node\/auth|node\/broker|lookupd\/(registry|http))(\/|$)/
     is_pure = is_pure || file ~ /^lookupd\/(discovery\/directory\/(directory|instance|reports)|[a-z]+\/api)/
     in_comment = 0
     in_log_call = 0
@@ -112,6 +112,8 @@ BEGIN {
     settings = layer("lib/settings", settings)
 
     broker = layer("node/config", nats " lib/jwt lib/login")
+    broker = layer("node/auth", broker)
+    broker = layer("node/config/read", broker)
     broker = layer("node/broker/api", broker)
     for_modules = broker " " settings " lib/websocket"
     operator = layer("node/features/operator/claims", for_modules)
@@ -156,6 +158,7 @@ BEGIN {
     cli = layer("cli/client", cli " lib/jwt")
     cli = layer("cli/query", cli)
     layer("cli/commands/messages", cli)
+    layer("cli/commands/services", cli)
     layer("cli/commands/bench", cli " cli/load")
     layer("cli/commands/cluster", cli)
     layer("cli/commands/servers", cli)
@@ -166,7 +169,7 @@ BEGIN {
 # The runtime reads the configuration. The broker may only use the resulting data.
 function is_plain_data(from, target)
 {
-    return from ~ /^node\/(config|broker)(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/(tls|http)\/settings)\.h$/
+    return from ~ /^node\/(config|auth|broker)(\/|$)/ && target ~ /^lib\/(settings\/seeds|net\/(tls|http)\/settings)\.h$/
 }
 
 function check_own_include(line,    target)
@@ -289,7 +292,7 @@ FNR == 1 {
     code = code_of($0)
     check_calls(code)
     check_log_format($0, code)
-    if (folder ~ /^(lib\/nats|node|lookupd)(\/|$)/ && folder != "node/config")
+    if (folder ~ /^(lib\/nats|node|lookupd)(\/|$)/ && folder !~ /^node\/(config|auth)(\/|$)/)
         check_cut_text($0, code)
 }
 

@@ -1,8 +1,8 @@
 #include "tests/unit/broker/fake_leaf.h"
 
 #include "lib/base/clock.h"
+#include "node/auth/auth.h"
 #include "node/broker/client/client_protocol.h"
-#include "node/config/auth.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <assert.h>

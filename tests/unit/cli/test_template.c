@@ -1,4 +1,4 @@
-#include "cli/commands/messages/shell_command.h"
+#include "cli/base/shell_command.h"
 #include "cli/commands/messages/template.h"
 
 #include <criterion/criterion.h>

@@ -1,5 +1,5 @@
 /* The "authorization" and "accounts" blocks of the configuration. */
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"

@@ -1,6 +1,6 @@
 /* Reading "mappings" blocks. */
-#include "node/config/auth_read.h"
 #include "node/config/mappings.h"
+#include "node/config/read/auth_read.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* The settings of natter-node: configuration file, flags and reload. */
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 
 #include <signal.h>

@@ -1,5 +1,5 @@
 /* The cluster options of natter-node. */
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 
 #include "lib/settings/settings_url.h"

@@ -1,5 +1,5 @@
 /* The options for leaf nodes and hubs. */
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 
 TestSuite(settings_leafnodes, .init = begin, .fini = settings_fixture_fini);

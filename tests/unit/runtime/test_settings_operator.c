@@ -1,6 +1,6 @@
 /* The options of operator mode: what they give, what is refused beside them, and what a reload may change. */
 #include "lib/base/clock.h"
-#include "node/config/credentials.h"
+#include "node/auth/credentials.h"
 #include "node/features/operator/claims/operator.h"
 #include "node/features/work_queues/rules.h"
 #include "tests/unit/runtime/settings_case.h"

@@ -1,6 +1,6 @@
 #include "lib/base/clock.h"
 #include "lib/net/tls/library.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "tests/unit/runtime/settings_case.h"
 #include "tests/unit/support/tls_keys.h"
 

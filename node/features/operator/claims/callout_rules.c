@@ -1,7 +1,7 @@
 #include "node/features/operator/claims/callout_rules.h"
 
 #include "lib/base/array.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 #include "node/features/operator/claims/nats_jwt.h"
 #include "node/features/operator/claims/operator.h"
 

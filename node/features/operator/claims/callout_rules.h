@@ -9,7 +9,7 @@
 #define NATTER_NODE_FEATURES_OPERATOR_CLAIMS_CALLOUT_RULES_H
 
 #include "lib/json/read.h"
-#include "node/config/authority.h"
+#include "node/auth/authority.h"
 
 struct callout_rules {
     const char *account; /* of the service */

@@ -4,7 +4,7 @@
 #include "lib/base/system_file.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/version.h"
-#include "node/config/auth_read.h"
+#include "node/config/read/auth_read.h"
 #include "node/features/operator/claims/user_rights.h"
 
 #include <errno.h>

@@ -11,7 +11,7 @@
 
 #include "lib/json/read.h"
 #include "lib/net/tls/settings.h"
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 
 extern const unsigned operator_slot;
 

@@ -1,8 +1,8 @@
 #include "node/features/operator/claims/user_claims.h"
 
 #include "lib/base/clock.h"
-#include "node/config/authority.h"
-#include "node/config/credentials.h"
+#include "node/auth/authority.h"
+#include "node/auth/credentials.h"
 #include "node/features/operator/claims/operator.h"
 #include "node/features/operator/claims/user_rights.h"
 

@@ -10,7 +10,7 @@
 #ifndef NATTER_NODE_FEATURES_OPERATOR_CLAIMS_USER_RIGHTS_H
 #define NATTER_NODE_FEATURES_OPERATOR_CLAIMS_USER_RIGHTS_H
 
-#include "node/config/templates.h"
+#include "node/auth/templates.h"
 #include "node/features/operator/claims/user_claims.h"
 
 #define USER_RIGHTS_BYTES_MAX ((size_t)256 << 10) /* of all entries of a user's permissions */

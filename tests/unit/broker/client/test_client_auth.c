@@ -4,9 +4,9 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/login/password.h"
+#include "node/auth/credentials.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
-#include "node/config/credentials.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>

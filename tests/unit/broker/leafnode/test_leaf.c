@@ -1,7 +1,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
+#include "node/auth/credentials.h"
 #include "node/broker/session/turn.h"
-#include "node/config/credentials.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"

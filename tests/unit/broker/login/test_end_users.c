@@ -1,5 +1,5 @@
 /* A user with a token cannot harm the others in its account, and the defences leave legitimate traffic alone. */
-#include "node/config/tokens.h"
+#include "node/auth/tokens.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/login/token_users.h"
 

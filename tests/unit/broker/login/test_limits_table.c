@@ -6,9 +6,9 @@
  *
  * A new kind of connection must add its column: this file does not compile until the switches at its end name the
  * column, and the test fails until each row has a cell for it. */
+#include "node/auth/credentials.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/route.h"
-#include "node/config/credentials.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_operator.h"

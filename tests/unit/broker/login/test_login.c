@@ -1,7 +1,7 @@
 /* A slow check can answer with a user that no configuration lists, as a token or a service would. */
 #include "node/broker/login/login.h"
 
-#include "node/config/authority.h"
+#include "node/auth/authority.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 

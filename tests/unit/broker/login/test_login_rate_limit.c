@@ -2,7 +2,7 @@
  * themselves. */
 #include "node/broker/login/login_rate_limit.h"
 
-#include "node/config/auth.h"
+#include "node/auth/auth.h"
 #include "node/config/rate_limit.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/support/out_of_memory.h"

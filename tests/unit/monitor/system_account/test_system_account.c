@@ -1,7 +1,7 @@
 #include "node/monitor/system_account/system_account.h"
 
+#include "node/auth/auth.h"
 #include "node/broker/cluster/membership.h"
-#include "node/config/auth.h"
 #include "tests/unit/broker/beside_b.h"
 
 #include <criterion/criterion.h>

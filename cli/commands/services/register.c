@@ -1,0 +1,388 @@
+/* natter register: a sidecar that registers a non-NATS application as a service instance. */
+#include "cli/base/interrupt.h"
+#include "cli/base/report.h"
+#include "cli/base/supervisor.h"
+#include "cli/client/micro_service.h"
+#include "cli/commands/services/consul_files.h"
+#include "cli/commands/services/sidecar_pool.h"
+#include "cli/commands/services/standby.h"
+#include "cli/query/daemon.h"
+#include "lib/base/clock.h"
+#include "lib/json/read.h"
+
+#include <assert.h>
+#include <signal.h>
+#include <unistd.h>
+
+#define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
+#define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* without any connection, before it starts over */
+/* A lookup daemon lists an instance only after it has asked it, about 0.2 s after the registration. */
+#define LISTING_NS CLOCK_NS_PER_SEC
+
+struct register_options {
+    struct command_common common;
+    const char *name;
+    struct args_list program;
+    const char *address;
+    uint32_t port; /* 0: none */
+    struct args_list tags;
+    struct args_list meta;
+    const char *version;
+    const char *description;
+    bool checks_tcp;
+    struct health_check check;
+    int64_t stop_delay_ms;
+    uint32_t connections;
+    const char *config_dir;
+    bool validates;
+};
+static_assert(offsetof(struct register_options, common) == 0, "common comes first");
+
+struct registration {
+    const struct register_options *options;
+    const char *label; /* of the instance, in messages */
+    struct micro_service_options service;
+    struct health_check checks[HEALTH_CHECKS_MAX];
+    size_t check_count;
+};
+
+/* --- staying registered ----------------------------------------------------------------------- */
+
+/* Reports and returns true if the server has refused $SRV.PING.NAME.ID. Other refusals are reported once:
+ * a user may be denied other subjects, or the answers, and is still registered. */
+static bool is_refused(const struct registration *r, struct connection *c, bool *has_warned)
+{
+    const char *name = r->service.name;
+    const char *text = NULL;
+
+    if (connection_is_lost() || natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
+        return false;
+    if (strstr(text, "\"$SRV.PING.") != NULL && strstr(text, micro_service_id()) != NULL) {
+        report_error(
+            "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
+            name);
+        return true;
+    }
+    if (!*has_warned)
+        report_error("some requests about %s will get no reply: %s", name, text);
+    *has_warned = true;
+    return false;
+}
+
+/* Returns true when the connection has ended, and false if the server refuses the instance. */
+static bool serve(const struct registration *r, struct connection *c)
+{
+    bool has_warned = false;
+    uint64_t connected_ns = clock_now_ns();
+    uint64_t take_over_ns; /* UINT64_MAX: never, or it is done */
+    natsStatus s = micro_service_start(c, &r->service);
+
+    if (s != NATS_OK) {
+        connection_failed(c, s, "register");
+        return true;
+    }
+    natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
+    if (is_refused(r, c, &has_warned))
+        return false;
+    report_notice("registered %s as instance %s", r->label, micro_service_id());
+    micro_service_refresh(c);
+    standby_start(c, r->options->connections - 1);
+    take_over_ns = r->options->config_dir != NULL ? clock_now_ns() + LISTING_NS : UINT64_MAX;
+    while (!connection_has_ended()) {
+        nats_Sleep(INTERRUPT_POLL_MS);
+        micro_service_refresh(c);
+        if (is_refused(r, c, &has_warned))
+            return false;
+        if (clock_now_ns() >= take_over_ns && !connection_is_lost()) {
+            sidecar_pool_take_over();
+            take_over_ns = UINT64_MAX;
+        }
+        /* libnats does not ask a lookup daemon. Starting over does, but ends the standbys. */
+        if (!connection_is_lost() || standby_is_connected())
+            connected_ns = clock_now_ns();
+        else if (clock_now_ns() > connected_ns + RECONNECT_NS && c->options.lookupd != NULL)
+            natsConnection_Close(c->nats);
+    }
+    return true;
+}
+
+/* The end of the process closes the connection at once, even if a check or libnats is blocked. */
+static void leave(int number)
+{
+    (void)number;
+    _exit(COMMAND_DONE);
+}
+
+/* <arg> is a struct registration. Returns only after an error that another attempt would not cure. */
+static enum command_status stay_registered(const void *arg)
+{
+    const struct registration *r = arg;
+    char name[100];
+    bool is_allowed = true;
+
+    snprintf(name, sizeof name, "natter register %s", r->service.name);
+    signal(SIGINT, leave);
+    signal(SIGTERM, leave);
+    curl_global_init(CURL_GLOBAL_DEFAULT);
+    if (!health_checks_start(r->label, r->checks, r->check_count,
+                             r->options->program.count > 0 ? START_MS : 0))
+        return COMMAND_FAILED;
+    if (r->options->config_dir != NULL && health_checks_fail())
+        sidecar_pool_take_over(); /* the service must not stay listed with its old checks */
+    while (is_allowed) {
+        struct connection c;
+        enum command_status status;
+
+        report_skip_repeats(true);
+        status = daemon_connect_to_node(&c, &r->options->common, name, CONNECTION_TO_REGISTER, 0);
+        if (status == COMMAND_USAGE)
+            return status;
+        if (status == COMMAND_DONE) {
+            report_skip_repeats(false);
+            is_allowed = serve(r, &c);
+            standby_stop();
+            connection_close(&c);
+        }
+        if (is_allowed)
+            nats_Sleep(CONNECTION_RECONNECT_WAIT_MS);
+    }
+    return COMMAND_FAILED;
+}
+
+/* Static, because other threads use it until the process ends. */
+static struct registration *make_registration(const struct register_options *o, const char *label,
+                                              const char *name, json_t *metadata)
+{
+    static struct registration r;
+
+    r.options = o;
+    r.label = label;
+    r.service = (struct micro_service_options){
+        .name = name, .description = o->description, .version = o->version, .metadata = metadata};
+    return &r;
+}
+
+/* --- --config-dir ----------------------------------------------------------------------------- */
+
+static json_t *read_directory(const void *options)
+{
+    const struct register_options *o = options;
+    json_t *services = consul_files_read(o->config_dir, o->address);
+    size_t count = json_object_size(services);
+
+    if (services != NULL)
+        report_notice("%s has %zu service%s", o->config_dir, count, REPORT_PLURAL(count));
+    return services;
+}
+
+static enum command_status register_from_file(const char *id, const json_t *service,
+                                              const void *options)
+{
+    struct registration *r = make_registration(options, id, json_read_text(service, "name"),
+                                               json_object_get(service, "metadata"));
+    const json_t *checks = json_object_get(service, "checks");
+
+    r->check_count = json_array_size(checks);
+    for (size_t i = 0; i < r->check_count; i++) {
+        if (!consul_files_get_check(json_array_get(checks, i), &r->checks[i]))
+            return report_failure(COMMAND_FAILED, "out of memory");
+        r->checks[i].ca_file = r->options->check.ca_file;
+    }
+    return stay_registered(r);
+}
+
+static enum command_status register_directory(const struct register_options *o)
+{
+    json_auto_t *services = NULL;
+
+    if (!o->validates)
+        return sidecar_pool_run(
+            &(struct sidecar_pool_options){read_directory, register_from_file, o});
+    services = read_directory(o);
+    return services != NULL ? COMMAND_DONE : COMMAND_USAGE;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+static int count_checks(const struct register_options *o)
+{
+    return o->checks_tcp + (o->check.url != NULL) + (o->check.command != NULL);
+}
+
+/* Whether there is an argument for which the files of --config-dir have a field. */
+static bool describes_service(const struct register_options *o)
+{
+    const struct register_options *defaults = command_register.defaults;
+
+    return o->name != NULL || o->port != 0 || o->tags.count > 0 || o->meta.count > 0 ||
+           count_checks(o) > 0 || o->check.failures != defaults->check.failures ||
+           o->check.interval_ms != defaults->check.interval_ms ||
+           o->check.timeout_ms != defaults->check.timeout_ms;
+}
+
+static bool check_options(const struct register_options *o)
+{
+    json_auto_t *texts = json_pack("[s, s]", o->version, o->description);
+
+    for (size_t i = 0; i < o->tags.count; i++) {
+        if (*o->tags.items[i] == '\0' || strchr(o->tags.items[i], MICRO_TAG_SEPARATOR) != NULL)
+            return report_error("--tag takes one tag without a line break; repeat it for more");
+    }
+    for (size_t i = 0; i < o->meta.count; i++) {
+        if (*o->meta.items[i] == '=' || strchr(o->meta.items[i], '=') == NULL)
+            return report_error("--meta takes KEY=VALUE, not '%.60s'", o->meta.items[i]);
+    }
+    if (o->address != NULL && !micro_service_is_host(o->address)) {
+        report_error("--address takes only a host name or an IP address that clients can connect "
+                     "to, such as 10.0.0.7 or fd00::7, not '%.60s'; use --port for the port",
+                     o->address);
+        return false;
+    }
+    if (o->config_dir != NULL && describes_service(o)) {
+        report_error("with --config-dir, the files describe the services; remove NAME, COMMAND, "
+                     "--port, --tag, --meta and the options of checks");
+        return false;
+    }
+    if (o->config_dir == NULL && o->validates)
+        report_error("--validate needs --config-dir");
+    else if (o->config_dir == NULL && o->name == NULL)
+        report_error("NAME is missing; see 'natter register --help'");
+    else if (texts == NULL)
+        report_error("--version and --description take text in UTF-8");
+    else if (count_checks(o) > 1)
+        report_error("use only one of --check-tcp, --check-http and --check");
+    else if (o->connections > 1 + STANDBY_MAX)
+        report_error("--connections takes a number from 1 to %d", 1 + STANDBY_MAX);
+    else if (o->checks_tcp && o->port == 0)
+        report_error("--check-tcp needs --port");
+    else if (o->check.url != NULL && !health_check_is_target(o->check.url))
+        report_error("--check-http takes %s", HEALTH_CHECK_URL_RULES);
+    else if (o->check.ca_file != NULL && access(o->check.ca_file, R_OK) != 0)
+        report_error("--check-ca: cannot read %s", o->check.ca_file);
+    else
+        return o->config_dir != NULL || micro_service_check_name("NAME", o->name);
+    return false;
+}
+
+/* Returns NULL after reporting an error. */
+static json_t *make_metadata(const struct register_options *o)
+{
+    json_auto_t *metadata = json_object();
+    json_auto_t *tags = json_array();
+    int failed = 0;
+
+    for (size_t i = 0; i < o->meta.count; i++) {
+        const char *item = o->meta.items[i];
+        size_t len = strcspn(item, "=");
+
+        failed |= json_object_setn_new(metadata, item, len, json_string(item + len + 1));
+    }
+    for (size_t i = 0; i < o->tags.count; i++)
+        failed |= json_array_append_new(tags, json_string(o->tags.items[i]));
+    if (failed != 0)
+        report_error("--tag and --meta take text in UTF-8");
+    else if (!micro_service_add_metadata(metadata, o->address, o->port, tags))
+        report_error("%s", MICRO_SERVICE_METADATA_RULES);
+    else
+        return json_incref(metadata);
+    return NULL;
+}
+
+static enum command_status run_register(const void *options)
+{
+    const struct register_options *o = options;
+    const char *host = o->address != NULL ? o->address : "localhost";
+    struct registration *r;
+    char tcp[300];
+
+    if (!check_options(o))
+        return COMMAND_USAGE;
+    if (o->config_dir != NULL)
+        return register_directory(o);
+    r = make_registration(o, o->name, o->name, make_metadata(o));
+    if (r->service.metadata == NULL)
+        return COMMAND_USAGE;
+    snprintf(tcp, sizeof tcp, strchr(host, ':') != NULL ? "[%.255s]:%u" : "%.255s:%u", host,
+             o->port);
+    r->checks[0] = o->check;
+    r->checks[0].tcp = o->checks_tcp ? tcp : NULL;
+    r->check_count = (size_t)count_checks(o);
+    /* Returning would free what the thread of the check still uses. */
+    if (o->program.count == 0)
+        _exit((int)stay_registered(r));
+    _exit(supervisor_run(&(struct supervisor_options){.program = &o->program,
+                                                      .stop_delay_ms = o->stop_delay_ms,
+                                                      .assist = stay_registered,
+                                                      .arg = r}));
+}
+
+#define FIELD(name) offsetof(struct register_options, name)
+
+static const struct args_option instance_options[] = {
+    {'p', "port", "PORT", ARGS_PORT, 1, FIELD(port), "the port on which the program listens"},
+    {0, "address", "HOST", ARGS_TEXT, 0, FIELD(address),
+     "its address, if that is not the one from which\nnatter connects"},
+    {0, "tag", "TAG", ARGS_LIST, 0, FIELD(tags), "add a tag; may be repeated"},
+    {0, "meta", "KEY=VALUE", ARGS_LIST, 0, FIELD(meta), "add metadata; may be repeated"},
+    {0, "version", "VERSION", ARGS_TEXT, 0, FIELD(version), "the program's version"},
+    {0, "description", "TEXT", ARGS_TEXT, 0, FIELD(description), "description of the service"},
+    {0, "stop-delay", "DURATION", ARGS_DURATION, 0, FIELD(stop_delay_ms),
+     "delay before signalling COMMAND"},
+    {0, "connections", "N", ARGS_NUMBER, 1, FIELD(connections), "stay connected to up to N nodes"},
+    {0, "config-dir", "DIR", ARGS_TEXT, 0, FIELD(config_dir),
+     "register the services of Consul's JSON\nand HCL files in DIR, in place of NAME"},
+    {0, "validate", NULL, ARGS_FLAG, 0, FIELD(validates), "only check those files"},
+};
+
+static const struct args_option check_rows[] = {
+    {0, "check-tcp", NULL, ARGS_FLAG, 0, FIELD(checks_tcp),
+     "--port at --address or localhost must\naccept a connection"},
+    {0, "check-http", "URL", ARGS_TEXT, 0, FIELD(check.url),
+     "a GET must get a status of 200 to 299,\nafter any redirects"},
+    {0, "check-ca", "FILE", ARGS_TEXT, 0, FIELD(check.ca_file), "CA certificates for --check-http"},
+    {0, "check", "COMMAND", ARGS_TEXT, 0, FIELD(check.command), "this shell command must succeed"},
+    {0, "check-failures", "N", ARGS_NUMBER, 1, FIELD(check.failures),
+     "consecutive failures until failing"},
+    {0, "check-interval", "DURATION", ARGS_DURATION, 0, FIELD(check.interval_ms),
+     "interval between checks"},
+    {0, "check-timeout", "DURATION", ARGS_DURATION, 0, FIELD(check.timeout_ms),
+     "timeout for each check"},
+};
+
+static const struct args_group instance_group = ARGS_GROUP("Options", instance_options);
+static const struct args_group check_group = ARGS_GROUP("Health check", check_rows);
+
+const struct command command_register = {
+    .name = "register",
+    .summary = "register any application as a service instance",
+    .details = "Runs as a sidecar that keeps an instance of the service NAME registered. Lookup\n"
+               "daemons then serve its address and health; see 'natter service'. The sidecar\n"
+               "retries while no server is reachable. It is an ordinary NATS microservice, and\n"
+               "exits with status 1 if its user may not register NAME.\n"
+               "\n"
+               "After --, it runs COMMAND, forwards signals, and exits with COMMAND's status.\n"
+               "COMMAND runs even if registering fails, and is killed if natter is killed. On\n"
+               "SIGTERM or Ctrl-C the instance is deregistered first, and COMMAND gets the\n"
+               "signal after --stop-delay, so that load balancers have stopped sending requests.\n"
+               "\n"
+               "With --config-dir, it runs one sidecar for each service, and SIGHUP rereads the\n"
+               "files. --address then applies to the services that have none.\n",
+    .examples = "  natter register postgres --port 5432 --tag primary --check-tcp\n"
+                "  natter register redis --port 6379 --check 'redis-cli ping'\n"
+                "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"
+                "      -- python3 -m http.server 8080\n"
+                "  natter register --config-dir /etc/consul.d\n",
+    .groups = {&instance_group, &check_group, &command_connection_group, &command_discovery_group,
+               &command_common_group},
+    .operands = {{"NAME", false, FIELD(name), "the service: letters, digits, '-' and '_'"},
+                 {"-- COMMAND...", false, FIELD(program), "a program and its arguments"}},
+    .defaults =
+        &(const struct register_options){
+            .version = "0.0.0",
+            .description = "",
+            .connections = 1 + STANDBY_MAX,
+            .check = {.failures = 1, .interval_ms = 1000, .timeout_ms = 5000},
+            .stop_delay_ms = 3000},
+    .options_bytes = sizeof(struct register_options),
+    .run = run_register,
+};

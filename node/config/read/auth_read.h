@@ -1,0 +1,173 @@
+/* auth_read: reads the configuration blocks that struct auth is built from. Internal to node/config.
+ *
+ * auth_build() in auth.c calls these functions. auth_read.c has the shared helpers, and reads users and accounts.
+ * The other *_read.c files read one option each.
+ *
+ * Threads    One thread at a time. */
+#ifndef NATTER_NODE_CONFIG_READ_AUTH_READ_H
+#define NATTER_NODE_CONFIG_READ_AUTH_READ_H
+
+#include "node/auth/auth.h"
+
+struct auth_reading {
+    const struct auth_listener *listener;
+    struct auth *auth;
+    const char *user; /* the single user of "authorization" or of the command line */
+    const char *password;
+    struct conf_place place;          /* of the single user, for error messages */
+    const struct conf_value *callout; /* the block auth_callout, for the authority; or NULL */
+    uint32_t user_cap;
+    uint32_t account_cap;
+    bool is_in_cluster;
+    struct respeller respeller;
+    bool is_in_tokens; /* it is reading authorization.tokens */
+    bool has_users;    /* the configuration has a list of users, maybe an empty one */
+    unsigned errors;
+};
+
+/* Reports an error. The text may quote names of users and accounts, subjects and known keys, but no
+ * other value: it may be a password in the wrong place. */
+__attribute__((format(printf, 3, 4))) void
+auth_report(struct auth_reading *r, struct conf_place place, const char *format, ...);
+
+/* Reports a warning. */
+__attribute__((format(printf, 3, 4))) void
+auth_warn(struct auth_reading *r, struct conf_place place, const char *format, ...);
+
+/* Reports a rule that has the syntax of another protocol, such as "secret/#", with the right spelling. <report> is
+ * auth_warn() for options that nats-server has, too, and otherwise auth_report(). */
+typedef void auth_report_fn(struct auth_reading *r, struct conf_place place, const char *format,
+                            ...);
+void auth_check_spelling(struct auth_reading *r, struct conf_place place, const char *text,
+                         auth_report_fn *report);
+
+/* Reports a value of the wrong type: "<what>: expected <expected>, but got ...". */
+void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,
+                const char *expected);
+
+/* Whether the value's key is one of <names>, which are separated by spaces. Ignores case. */
+bool auth_is_key(const struct conf_value *value, const char *names);
+
+/* Reports an unknown key, unless the value is only used as a variable. Suggests one of <keys>, which are the keys of
+ * the block without their aliases. A test compares them, and the keys that are read, with docs/reference/blocks.md. */
+void auth_error_at_key(struct auth_reading *r, const struct conf_value *value, const char *keys);
+
+/* The same, but lists the <keys> if none of them is similar. Separate them with commas. */
+void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *keys);
+
+#define ACCOUNT_KEYS                                                                               \
+    "users default_permissions limits exports imports mappings unrouted last_value "               \
+    "slow_subscribers queue_groups work_queues confirm_subscriptions jetstream"
+#define RATE_LIMIT_KEYS                                                                            \
+    "max_messages_per_second max_bytes_per_second max_messages_burst max_bytes_burst over_limit"
+
+/* Reports a security feature of nats-server that natter does not support, unless its value is
+ * false. <instead> tells the user what to do. */
+void auth_error_missing(struct auth_reading *r, const struct conf_value *value,
+                        const char *instead);
+
+/* Warns that natter ignores a key of nats-server, unless its value is false. */
+void auth_ignore(struct auth_reading *r, const struct conf_value *value);
+
+/* Whether a value switches something on. A block does, unless it contains "enabled: false". */
+bool auth_is_on(const struct conf_value *value);
+
+/* Whether <value> is a map. If not, it calls auth_error(). */
+bool auth_expect_map(struct auth_reading *r, const struct conf_value *value, const char *what,
+                     const char *expected);
+
+/* Return the first member of a map, or of an array. For other values they report an error about <what>, and return
+ * NULL. */
+const struct conf_value *auth_first_field(struct auth_reading *r, const struct conf_value *map,
+                                          const char *what);
+const struct conf_value *auth_first_item(struct auth_reading *r, const struct conf_value *array,
+                                         const char *what);
+
+/* Returns zeroed memory that r->auth owns, or NULL after reporting that memory is out. */
+void *auth_allocate(struct auth_reading *r, size_t size);
+
+/* Returns a copy that r->auth owns. Returns <text> itself if it is NULL, or after reporting that memory is out. */
+const char *auth_keep(struct auth_reading *r, const char *text);
+
+/* Returns such a copy of the text of a value, or NULL after reporting an error. */
+const char *auth_text(struct auth_reading *r, const struct conf_value *value, const char *what);
+
+/* Read a text, a limit (a number, or -1), and one member of a user. An error leaves the result unchanged. */
+void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out);
+void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out);
+void auth_read_user_field(struct auth_reading *r, const struct conf_value *value,
+                          struct user *user);
+
+/* Read true or false, and a number from 1 to <max>. They return false or 0 after reporting an error. */
+bool auth_read_flag(struct auth_reading *r, const struct conf_value *value);
+int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max);
+
+/* Returns a duration or a number of seconds in nanoseconds, or -1 if the value is neither. It reports nothing. */
+int64_t auth_duration_ns(const struct conf_value *value);
+
+/* Adds the entries of authorization.tokens to r->auth, or reports errors. */
+void tokens_read(struct auth_reading *r, const struct conf_value *list);
+
+/* Sets r->auth->system_account to one of the configured accounts, or reports an error. */
+void auth_choose_system_account(struct auth_reading *r, const struct auth_sources *sources);
+
+/* Frees the end users of <first> and of the issuers that follow it. */
+void tokens_free(struct token_issuer *first);
+
+/* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the
+ * block's own user, password and token, because the command line has some. */
+void auth_read_authorization(struct auth_reading *r, const struct conf_value *block,
+                             bool has_flags);
+void auth_read_accounts(struct auth_reading *r, const struct conf_value *block);
+
+/* The same for users of leaf nodes: a single one, or a list of users with an account of their own. */
+void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources *sources);
+
+/* Adds the global account, which has no block of its own. <limits> may be NULL. */
+void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,
+                      const struct conf_value *limits);
+
+/* Adds an account without limits. The pointer is valid only until the next account is added, because the array
+ * grows. Returns NULL after reporting an error. */
+struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
+                                      struct conf_place place);
+
+/* Lets accounts use the streams of nats-servers in the same cluster: those with "jetstream: enabled", or the global
+ * account if there are no others. Also reads default_js_domain. Call it when all accounts have been read, and the
+ * system account is known. */
+void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sources);
+
+/* Reads the rate limit of a "limits" block; r->auth owns it. Returns NULL if there is none, or after reporting an
+ * error. Ignores keys for which rate_limit_is_key() is false, and values that are no map. */
+struct rate_limit *rate_limit_read(struct auth_reading *r, const struct conf_value *block);
+bool rate_limit_is_key(const struct conf_value *value);
+
+/* Adds the entries of a "mappings" or "unrouted" block to *mappings, which it creates if necessary. */
+void mappings_read(struct auth_reading *r, const struct conf_value *block,
+                   struct mappings **mappings);
+
+/* Adds the entries of "last_value" to <option>, or reports errors. */
+void last_value_read(struct auth_reading *r, const struct conf_value *list,
+                     struct last_value_option *option);
+
+/* Reads a duration, a number of seconds, or -1. Leaves *out_ns unchanged after reporting an error. */
+void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns);
+
+/* Whether this build has a module that stores messages. The broker defines this function. */
+bool auth_can_store(void);
+
+/* Lets the module with the value's key read it, or reports an unknown key. <account> has its <key_rules> already. The
+ * broker defines this function, since it has the list of modules. */
+void auth_read_module_option(struct auth_reading *r, const struct conf_value *value,
+                             struct auth_account *account);
+
+/* Reports a password or token that is a damaged hash. */
+void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);
+
+/* Warns of a user without a password. nats-server also accepts these users, so the name alone is enough to log in. */
+void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place);
+
+/* Reads permissions, which r->auth owns. Returns NULL after reporting an error. */
+const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block);
+
+#endif

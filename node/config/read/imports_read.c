@@ -1,0 +1,426 @@
+/* Reads "exports" and "imports" of the accounts: see imports.h.
+ *
+ * imports_read() makes three passes, because an account may import from one that comes later in the file. It
+ * collects all exports, then matches each import with an export, and finally follows the chains of imports to find
+ * cycles. Only the imports are kept. */
+#include "lib/base/array.h"
+#include "lib/nats/subject.h"
+#include "node/config/imports.h"
+#include "node/config/read/auth_read.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#define POSITION_ADVICE                                                                            \
+    "export a separate subject to each account, and name the account in \"accounts\""
+
+struct reading {
+    struct auth_reading *r;
+    struct table accounts; /* struct auth_account by name */
+    struct export *exports;
+    uint32_t count;
+    uint32_t cap;
+    /* A field about responses in the current export; NULL: none. */
+    const struct conf_value *response;
+};
+
+/* --- accounts -------------------------------------------------------------------------------- */
+
+static bool has_name(const void *item, const void *key)
+{
+    return strcmp(((const struct auth_account *)item)->name, key) == 0;
+}
+
+static struct auth_account *find_account(const struct reading *reading, const char *name)
+{
+    return table_find(&reading->accounts, bytes_hash(bytes_of_str(name)), has_name, name);
+}
+
+static void index_accounts(struct reading *reading)
+{
+    struct auth *auth = reading->r->auth;
+
+    for (size_t i = 0; i < auth->account_count; i++) {
+        struct auth_account *account = &auth->accounts[i];
+
+        if (find_account(reading, account->name) == NULL &&
+            !table_add(&reading->accounts, bytes_hash(bytes_of_str(account->name)), account))
+            auth_report(reading->r, (struct conf_place){0}, "out of memory");
+    }
+}
+
+/* The global and the system account always exist. They export nothing, but other accounts can name them. */
+static bool check_account(const struct reading *reading, const struct conf_value *value,
+                          const char *name, enum import_kind kind, const char *what)
+{
+    if (find_account(reading, name) != NULL || strcmp(name, AUTH_GLOBAL_ACCOUNT) == 0 ||
+        strcmp(name, AUTH_SYSTEM_ACCOUNT) == 0)
+        return true;
+    auth_report(reading->r, value->place, "\"%.100s\" account not defined for %s %s", name,
+                import_kind_name(kind), what);
+    return false;
+}
+
+/* --- fields of exports and imports ----------------------------------------------------------- */
+
+static const char *read_subject(struct reading *reading, const struct conf_value *value)
+{
+    const char *text = auth_text(reading->r, value, value->key);
+
+    if (text != NULL && subject_check_subscription(bytes_of_str(text)) != STATUS_OK) {
+        auth_report(reading->r, value->place, "%.100s: \"%.200s\" is not a valid subject",
+                    value->key, text);
+        return NULL;
+    }
+    if (text != NULL)
+        auth_check_spelling(reading->r, value->place, text, auth_warn);
+    return text;
+}
+
+/* An entry is either a stream or a service; a second one is an error. */
+static void read_kind(struct reading *reading, const struct conf_value *value,
+                      const struct conf_value **before, enum import_kind *kind)
+{
+    *kind = auth_is_key(value, "stream") ? IMPORT_STREAM : IMPORT_SERVICE;
+    if (*before != NULL) {
+        auth_report(reading->r, value->place, "Detected %s but already saw a %s",
+                    import_kind_name(*kind),
+                    import_kind_name(*kind == IMPORT_STREAM ? IMPORT_SERVICE : IMPORT_STREAM));
+    }
+    *before = value;
+}
+
+/* --- exports --------------------------------------------------------------------------------- */
+
+static void read_response(struct reading *reading, const struct conf_value *value,
+                          struct export *export)
+{
+    const char *text = auth_text(reading->r, value, value->key);
+
+    reading->response = value;
+    if (text == NULL)
+        return;
+    if (strcasecmp(text, "stream") == 0 || strcasecmp(text, "chunk") == 0 ||
+        strcasecmp(text, "chunked") == 0)
+        export->response = RESPONSE_STREAM;
+    else if (strcasecmp(text, "single") != 0 && strcasecmp(text, "singleton") != 0)
+        auth_report(reading->r, value->place,
+                    "Unknown response type: expected single, stream or chunked");
+}
+
+static void read_threshold(struct reading *reading, const struct conf_value *value,
+                           struct export *export)
+{
+    int64_t ns;
+
+    reading->response = value;
+    if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
+        ns <= 0)
+        auth_error(reading->r, value, value->key, "how long to wait, such as \"2m\"");
+    else
+        export->threshold_ns = ns;
+}
+
+static void read_allowed_accounts(struct reading *reading, const struct conf_value *value,
+                                  struct export *export)
+{
+    export->restriction = value;
+    for (const struct conf_value *name = auth_first_item(reading->r, value, "accounts");
+         name != NULL; name = name->next) {
+        const char *text = auth_text(reading->r, name, "accounts");
+
+        if (text != NULL)
+            check_account(reading, name, text, export->kind, "export");
+    }
+}
+
+static void read_export(struct reading *reading, const char *account, const struct conf_value *map)
+{
+    struct export export = {.account = account};
+    const struct conf_value *named = NULL;
+
+    reading->response = NULL;
+    if (!auth_expect_map(reading->r, map, "exports", "a map for each"))
+        return;
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "stream service")) {
+            read_kind(reading, value, &named, &export.kind);
+            export.subject = read_subject(reading, value);
+        }
+    }
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "response response_type"))
+            read_response(reading, value, &export);
+        else if (auth_is_key(value, "threshold response_threshold response_max_time response_time"))
+            read_threshold(reading, value, &export);
+        else if (auth_is_key(value, "accounts"))
+            read_allowed_accounts(reading, value, &export);
+        else if (auth_is_key(value, "account_token_position"))
+            auth_error_missing(reading->r, value, POSITION_ADVICE);
+        else if (auth_is_key(value, "allow_trace"))
+            export.allows_trace = auth_read_flag(reading->r, value);
+        else if (auth_is_key(value, "latency"))
+            auth_ignore(reading->r, value);
+        else if (!auth_is_key(value, "stream service")) {
+            auth_error_at_key(
+                reading->r, value,
+                "stream service accounts response_type response_threshold allow_trace");
+        }
+    }
+    if (named == NULL) {
+        auth_report(reading->r, map->place, "exports: expected a stream or a service");
+    } else if (export.kind == IMPORT_STREAM && reading->response != NULL) {
+        auth_report(reading->r, reading->response->place,
+                    "Detected response directive on non-service");
+    } else if (export.kind == IMPORT_STREAM && export.allows_trace) {
+        auth_report(reading->r, map->place, "Detected allow_trace directive on non-service");
+    } else if (!array_grow(&reading->exports, &reading->cap, reading->count + 1, sizeof export)) {
+        auth_report(reading->r, map->place, "out of memory");
+    } else if (export.subject != NULL) {
+        if (export.restriction != nullptr && reading->r->errors == 0 &&
+            (export.admitted = admitted_accounts_new(export.restriction)) == nullptr)
+            auth_report(reading->r, map->place, "out of memory");
+        reading->exports[reading->count++] = export;
+    }
+}
+
+/* --- imports --------------------------------------------------------------------------------- */
+
+static void read_source(struct reading *reading, const struct conf_value *map,
+                        struct wanted_import *entry)
+{
+    unsigned errors = reading->r->errors;
+
+    if (!auth_expect_map(reading->r, map, map->key, "a map with an account and a subject"))
+        return;
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "account"))
+            entry->account = auth_text(reading->r, value, "account");
+        else if (auth_is_key(value, "subject"))
+            entry->subject = read_subject(reading, value);
+        else
+            auth_error_at_key(reading->r, value, "account subject");
+    }
+    if (errors == reading->r->errors && (entry->account == NULL || entry->subject == NULL))
+        auth_report(reading->r, map->place, "Expect an account name and a subject");
+}
+
+/* Returns an error text if the entry's fields contradict each other, or NULL. */
+static const char *find_contradiction(const struct wanted_import *entry)
+{
+    if (entry->kind == IMPORT_SERVICE && entry->subject != NULL &&
+        subject_is_revocation(bytes_of_str(entry->subject)))
+        return "imports: only the backends of an account itself can revoke its tokens";
+    if (entry->kind == IMPORT_SERVICE && entry->allows_trace)
+        return "Detected allow_trace directive on a non-stream";
+    if (entry->prefix == NULL)
+        return NULL;
+    if (entry->kind == IMPORT_SERVICE)
+        return "a service import cannot have a 'prefix'; use 'to'";
+    if (entry->to != NULL)
+        return "Stream import can not have a 'prefix' and a 'to' property";
+    if (subject_has_wildcard(bytes_of_str(entry->prefix)))
+        return "stream import prefix can not contain wildcard tokens";
+    return NULL;
+}
+
+static void read_entry(struct reading *reading, const struct conf_value *map,
+                       struct wanted_import *entry)
+{
+    const struct conf_value *named = NULL;
+    const struct conf_value *value = map->first;
+    const char *why;
+
+    for (; value != NULL; value = value->next) {
+        if (auth_is_key(value, "stream service")) {
+            read_kind(reading, value, &named, &entry->kind);
+            read_source(reading, value, entry);
+        } else if (auth_is_key(value, "prefix")) {
+            entry->prefix = auth_text(reading->r, value, "prefix");
+        } else if (auth_is_key(value, "to")) {
+            entry->to = read_subject(reading, value);
+        } else if (auth_is_key(value, "share")) {
+            entry->shares = auth_read_flag(reading->r, value);
+        } else if (auth_is_key(value, "allow_trace")) {
+            entry->allows_trace = auth_read_flag(reading->r, value);
+        } else {
+            auth_error_at_key(reading->r, value, "stream service prefix to share allow_trace");
+        }
+    }
+    why = named == NULL ? "imports: expected a stream or a service" : find_contradiction(entry);
+    if (why != NULL)
+        auth_report(reading->r, map->place, "%s", why);
+}
+
+static bool lists_importer(const struct export *export, const void *name)
+{
+    const struct conf_value *names = export->restriction;
+
+    for (const struct conf_value *value = names->first; value != NULL; value = value->next) {
+        if (value->text != NULL && strcmp(value->text, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The messages of an imported stream are delivered live, so the importer's rule would never store them. */
+static void check_last_values(struct reading *reading, struct conf_place place,
+                              const struct auth_account *account)
+{
+    const struct last_value_option *option = &account->last_value;
+    const struct import_list *streams = &account->imports->of[IMPORT_STREAM];
+    const struct import *import = &streams->items[streams->count - 1];
+
+    for (size_t i = 0; i < option->rule_count; i++) {
+        if (!subject_overlap(bytes_of_str(option->rules[i].pattern),
+                             subject_transform_source(import->outward)))
+            continue;
+        auth_report(reading->r, place,
+                    "last_value: \"%.60s\" of %.40s matches an imported stream, whose messages are "
+                    "not stored. Narrow it, or let %.40s publish through a service import",
+                    option->rules[i].pattern, account->name, import->account);
+    }
+}
+
+/* Returns <export> as the import needs it. No chain passes an importer that exports nothing. It gets no list of
+ * admitted accounts, so a reload that changes this list does not rebuild its subscriptions. */
+static struct export export_for(const struct reading *reading, const struct wanted_import *entry,
+                                struct export export)
+{
+    for (uint32_t i = 0; export.admitted != nullptr && i < reading->count; i++) {
+        if (reading->exports[i].kind == entry->kind &&
+            strcmp(reading->exports[i].account, entry->importer) == 0)
+            return export;
+    }
+    export.admitted = nullptr;
+    return export;
+}
+
+static void add_import(struct reading *reading, struct conf_place place,
+                       const struct wanted_import *entry, struct auth_account *account)
+{
+    const struct export *export =
+        exports_find(reading->exports, reading->count, entry, lists_importer, account->name);
+    const char *kind = import_kind_name(entry->kind);
+    struct export used =
+        export == nullptr ? (struct export){} : export_for(reading, entry, *export);
+    struct transform_error refusal;
+
+    if (export == NULL) {
+        auth_report(reading->r, place,
+                    "Error adding %s import \"%.100s\": %s import not authorized", kind,
+                    entry->subject, kind);
+    } else if (!imports_add(&account->imports, entry, &used, &refusal)) {
+        auth_report(reading->r, place, "Error adding %s import \"%.100s\": %s", kind,
+                    entry->subject, refusal.text);
+    } else if (entry->kind == IMPORT_STREAM) {
+        check_last_values(reading, place, account);
+    }
+}
+
+static void read_import(struct reading *reading, const struct conf_value *map,
+                        struct auth_account *account)
+{
+    struct wanted_import entry = {.importer = account->name};
+    unsigned errors = reading->r->errors;
+
+    if (!auth_expect_map(reading->r, map, "imports", "a map for each"))
+        return;
+    read_entry(reading, map, &entry);
+    if (errors == reading->r->errors && entry.account != NULL &&
+        check_account(reading, map, entry.account, entry.kind, "import"))
+        add_import(reading, map->place, &entry, account);
+}
+
+/* --- import chains --------------------------------------------------------------------------- */
+
+/* Follows the imports that match <pattern>, and the imports of their accounts, until the walk is cut. Sets *<closed> to
+ * an import whose private export has ended a chain. */
+static void follow_imports(const struct reading *reading, struct import_walk *walk,
+                           enum import_kind kind, struct bytes pattern,
+                           const struct import **closed)
+{
+    const struct auth_account *account = find_account(reading, walk->accounts[walk->hops]);
+    size_t count = account == NULL ? 0 : import_walk_count(walk, account->imports, kind);
+    char text[TRANSFORM_RESULT_MAX];
+    struct bytes there;
+
+    for (size_t i = 0; i < count && !walk->is_cut; i++) {
+        const struct import *import = &account->imports->of[kind].items[i];
+
+        if (!import_reaches(import, pattern, text, &there))
+            continue;
+        if (!import_walk_is_admitted(walk, import)) {
+            *closed = import;
+        } else if (import_walk_enter(walk, account->imports, import, there)) {
+            follow_imports(reading, walk, kind, there, closed);
+            import_walk_leave(walk);
+        }
+    }
+}
+
+static void check_import_chains(struct reading *reading, const char *account,
+                                struct conf_place place)
+{
+    for (enum import_kind kind = IMPORT_STREAM; kind <= IMPORT_SERVICE; kind++) {
+        struct import_walk walk = import_walk_from(account);
+        const struct import *closed = nullptr;
+
+        follow_imports(reading, &walk, kind, bytes_of_str(">"), &closed);
+        if (closed != nullptr) {
+            auth_warn(
+                reading->r, place,
+                "%.40s does not reach the private %s \"%.*s\" of %.40s through the account in "
+                "between. If it should, add %.40s to \"accounts\" of that export",
+                account, import_kind_name(kind),
+                BYTES_ARG(subject_transform_source(closed->inward)), closed->account, account);
+        }
+        if (walk.is_cut) {
+            auth_report(reading->r, place,
+                        "%s: a %s import forms a cycle, or a chain of more than %d accounts, or "
+                        "more than %d chains",
+                        account, import_kind_name(kind), IMPORT_HOPS_MAX, IMPORT_CHAINS_MAX);
+        }
+    }
+}
+
+/* --- all accounts ---------------------------------------------------------------------------- */
+
+/* Returns the first entry of an account's "exports" or "imports", or NULL. */
+static const struct conf_value *first_entry(struct reading *reading,
+                                            const struct conf_value *account, const char *key)
+{
+    const struct conf_value *list = account->kind == CONF_MAP ? conf_find(account, key) : NULL;
+
+    return list == NULL ? NULL : auth_first_item(reading->r, list, key);
+}
+
+void imports_read(struct auth_reading *r, const struct conf_value *accounts)
+{
+    struct reading reading = {.r = r};
+    const struct conf_value *block;
+
+    if (accounts->kind != CONF_MAP)
+        return;
+    index_accounts(&reading);
+    for (block = accounts->first; block != NULL; block = block->next) {
+        const struct conf_value *map =
+            block->used_as_variable ? NULL : first_entry(&reading, block, "exports");
+
+        for (; map != NULL; map = map->next)
+            read_export(&reading, block->key, map);
+    }
+    for (block = accounts->first; block != NULL; block = block->next) {
+        struct auth_account *account = find_account(&reading, block->key);
+        const struct conf_value *map = first_entry(&reading, block, "imports");
+
+        for (; account != NULL && map != NULL; map = map->next)
+            read_import(&reading, map, account);
+    }
+    for (block = accounts->first; block != NULL && r->errors == 0; block = block->next)
+        check_import_chains(&reading, block->key, block->key_place);
+    table_fini(&reading.accounts);
+    for (uint32_t i = 0; i < reading.count; i++)
+        admitted_accounts_unref(reading.exports[i].admitted);
+    free(reading.exports);
+}

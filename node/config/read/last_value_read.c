@@ -1,0 +1,124 @@
+/* Reads the option last_value: see last_value_option.h. An entry is a subject, or a block with a subject and limits:
+ *
+ *     last_value: [ "prices.>", { subject: "chat.*", history: 100 }, { subject: "online.*", presence: true } ]
+ *
+ * The node stores the newest message of each matching subject for later subscribers, or the newest <keep> messages.
+ * With presence, a value is removed <grace> after its publisher has gone. */
+#include "lib/base/array.h"
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/config/read/auth_read.h"
+
+#define AGE_SECONDS_MAX (INT64_C(10) * 365 * 24 * 3600)
+
+void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+{
+    int64_t ns = auth_duration_ns(value);
+
+    if (ns == 0 || (conf_is_text(value) && strcmp(value->text, "-1") == 0)) {
+        *out_ns = -1;
+    } else if (ns > 0 && ns <= AGE_SECONDS_MAX * (int64_t)CLOCK_NS_PER_SEC) {
+        *out_ns = ns;
+    } else {
+        auth_report(r, value->place,
+                    "%.100s: expected a duration of up to ten years, such as 30s, 1m or "
+                    "24h, or 0 for no limit",
+                    value->key);
+    }
+}
+
+static void read_grace(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+{
+    last_value_read_age(r, value, out_ns);
+    if (*out_ns < 0)
+        auth_report(r, value->place, "grace: expected a duration above 0, such as 5s");
+}
+
+/* Returns NULL after reporting an error. */
+static const char *read_pattern(struct auth_reading *r, const struct conf_value *value)
+{
+    const char *text = auth_text(r, value, "last_value");
+    struct bytes pattern;
+
+    if (text == NULL)
+        return NULL;
+    auth_check_spelling(r, value->place, text, auth_report);
+    pattern = bytes_of_str(text);
+    if (pattern.len > 0 && pattern.len <= LAST_VALUE_SUBJECT_MAX && bytes_is_word(pattern) &&
+        subject_check_subscription(pattern) == STATUS_OK)
+        return text;
+    auth_report(r, value->place,
+                "last_value: expected a subject of up to %d bytes, such as \"prices.>\"",
+                LAST_VALUE_SUBJECT_MAX);
+    return NULL;
+}
+
+static void read_rule(struct auth_reading *r, const struct conf_value *entry,
+                      struct last_value_option *option)
+{
+    struct last_value_rule rule = {.max_age_ns = -1,
+                                   .history_max = 1,
+                                   .max_count = -1,
+                                   .max_bytes = -1,
+                                   .grace_ns = LAST_VALUE_GRACE_DEFAULT_NS};
+    const struct conf_value *subject = entry;
+
+    if (entry->kind == CONF_MAP) {
+        subject = conf_find(entry, "subject");
+        for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
+            if (auth_is_key(value, "max_age"))
+                last_value_read_age(r, value, &rule.max_age_ns);
+            else if (auth_is_key(value, "history"))
+                rule.history_max = (uint32_t)auth_read_count(r, value, LAST_VALUE_HISTORY_MAX);
+            else if (auth_is_key(value, "presence"))
+                rule.is_presence = auth_read_flag(r, value);
+            else if (auth_is_key(value, "max_messages"))
+                auth_read_limit(r, value, &rule.max_count);
+            else if (auth_is_key(value, "max_bytes"))
+                auth_read_limit(r, value, &rule.max_bytes);
+            else if (auth_is_key(value, "max_bytes_per_end_user"))
+                auth_read_limit(r, value, &rule.max_bytes_per_end_user);
+            else if (auth_is_key(value, "grace"))
+                read_grace(r, value, &rule.grace_ns);
+            else if (!auth_is_key(value, "subject")) {
+                auth_error_at_key(r, value,
+                                  "subject history presence grace max_age max_messages max_bytes "
+                                  "max_bytes_per_end_user");
+            }
+        }
+    }
+    if (subject == NULL) {
+        auth_report(r, entry->place, "last_value: this entry has no subject");
+        return;
+    }
+    if (rule.history_max > 1 && rule.is_presence) /* the history would bring ended values back */
+        auth_report(r, entry->place, "last_value: an entry can have either history or presence");
+    rule.pattern = read_pattern(r, subject);
+    if (rule.pattern == NULL)
+        return;
+    if (subject_is_revocation(bytes_of_str(rule.pattern)))
+        auth_report(r, entry->place, "last_value: this subject is reserved for revocations");
+    if (array_grow(&option->rules, &option->rule_cap, option->rule_count + 1, sizeof rule))
+        option->rules[option->rule_count++] = rule;
+    else
+        auth_report(r, entry->place, "out of memory");
+}
+
+void last_value_read(struct auth_reading *r, const struct conf_value *list,
+                     struct last_value_option *option)
+{
+    if (!auth_can_store()) {
+        auth_report(r, list->key_place,
+                    "last_value: this natter-node was built without that module; build it with "
+                    "-DNATTER_WITH_VALUES=ON");
+        return;
+    }
+    CONF_EACH (entry, list) {
+        if (option->rule_count == LAST_VALUE_RULES_MAX) {
+            auth_report(r, entry->place, "last_value: there are more than %d entries",
+                        LAST_VALUE_RULES_MAX);
+            return;
+        }
+        read_rule(r, entry, option);
+    }
+}

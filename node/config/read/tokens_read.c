@@ -1,0 +1,258 @@
+/* Reads authorization.tokens. Each entry becomes a struct token_issuer (tokens.h):
+ *
+ *     tokens: [ { issuer: "https://id.example.com", audience: shop, jwks_url: "https://id.example.com/keys",
+ *                 require: { role: customer }, permissions: { subscribe: "user.{{sub}}.>" } } ]
+ *
+ * The order matters: a token belongs to the first entry whose issuer, audience and required claims fit. issuer->user
+ * is the prototype of the users that log in through the entry. token_keys.c reads the options for keys. */
+#include "lib/base/text.h"
+#include "lib/nats/subject.h"
+#include "node/auth/templates.h"
+#include "node/auth/token_keys.h"
+#include "node/config/read/auth_read.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
+
+static void read_end_user_limits(struct auth_reading *r, const struct conf_value *block,
+                                 struct token_issuer *issuer)
+{
+    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
+         value = value->next) {
+        if (auth_is_key(value, "max_connections max_conn"))
+            auth_read_limit(r, value, &issuer->limits.connections);
+        else if (auth_is_key(value, "max_subscriptions max_subs"))
+            auth_read_limit(r, value, &issuer->limits.subscriptions);
+        else if (auth_is_key(value, "max_payload max_pay"))
+            auth_read_limit(r, value, &issuer->limits.payload_bytes);
+        else if (auth_is_key(value, "max_subject"))
+            auth_read_limit(r, value, &issuer->limits.subject_bytes);
+        else if (auth_is_key(value, "max_deliveries_per_second"))
+            auth_read_limit(r, value, &issuer->limits.deliveries_per_second);
+        else if (!rate_limit_is_key(value)) {
+            auth_error_at_key(r, value,
+                              "max_connections max_subscriptions max_payload max_subject "
+                              "max_deliveries_per_second " RATE_LIMIT_KEYS);
+        }
+        issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
+        issuer->user.has_default_byte_rate &= !auth_is_key(value, "max_bytes_per_second");
+    }
+    issuer->user.rate_limit = rate_limit_read(r, block);
+}
+
+/* An empty list or a repeated key would silently require less than it seems to. */
+static void read_required_claims(struct auth_reading *r, const struct conf_value *block,
+                                 struct token_issuer *issuer)
+{
+    for (const struct conf_value *claim = auth_first_field(r, block, "require"); claim != NULL;
+         claim = claim->next) {
+        if (claim->replaced != NULL || (claim->kind == CONF_ARRAY && claim->first == NULL))
+            auth_report(r, claim->place, "require: expected each claim once, with its values");
+        CONF_EACH (value, claim) {
+            struct required_claim *required = auth_allocate(r, sizeof *required);
+            const char *text = value->kind != CONF_BOOL ? value->text
+                               : value->boolean         ? "true"
+                                                        : "false";
+
+            if (!text_is_set(text)) {
+                auth_error(r, value, "require", "a non-empty string, an integer, true or false");
+            } else if (required != NULL) {
+                *required = (struct required_claim){issuer->required, auth_keep(r, claim->key),
+                                                    auth_keep(r, text)};
+                issuer->required = required;
+            }
+        }
+    }
+}
+
+static void read_issuer_field(struct auth_reading *r, const struct conf_value *value,
+                              struct token_issuer *issuer)
+{
+    if (auth_is_key(value, "issuer"))
+        auth_read_text(r, value, &issuer->issuer);
+    else if (auth_is_key(value, "audience"))
+        auth_read_text(r, value, &issuer->audience);
+    else if (auth_is_key(value, "require"))
+        read_required_claims(r, value, issuer);
+    else if (auth_is_key(value, "name_claim"))
+        auth_read_text(r, value, &issuer->name_claim);
+    else if (auth_is_key(value, "account"))
+        auth_read_text(r, value, &issuer->user.account);
+    else if (auth_is_key(value, "permissions_claim"))
+        auth_read_text(r, value, &issuer->permissions_claim);
+    else if (auth_is_key(value, "backends"))
+        issuer->user.is_end_user = !auth_read_flag(r, value);
+    else if (auth_is_key(value, "sender_header"))
+        issuer->user.names_sender = auth_read_flag(r, value);
+    else if (auth_is_key(value, "check_only_at_login"))
+        issuer->checks_only_at_login = auth_read_flag(r, value);
+    else if (auth_is_key(value, "revocable"))
+        issuer->is_revocable = auth_read_flag(r, value);
+    else if (auth_is_key(value, "limits"))
+        read_end_user_limits(r, value, issuer);
+    else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
+                                "confirm_subscriptions"))
+        auth_read_user_field(r, value, &issuer->user);
+    else if (!token_keys_is_key(value)) {
+        auth_error_at_key(
+            r, value,
+            "issuer audience require name_claim account permissions permissions_claim backends "
+            "sender_header check_only_at_login revocable limits allowed_connection_types "
+            "slow_subscribers confirm_subscriptions secret_file key_file jwks_file jwks_url "
+            "jwks_ca_file jwks_allow_http kubernetes");
+    }
+}
+
+static bool has_end_users(const struct token_issuer *issuer)
+{
+    unsigned types = issuer->user.connection_types;
+
+    return issuer->user.is_end_user && (types == 0 || (types & ~LEAF_TYPES) != 0);
+}
+
+static void check_revocable(struct auth_reading *r, const struct token_issuer *issuer)
+{
+    const struct user *user = &issuer->user;
+
+    if (issuer->is_revocable && (!user->is_end_user || (user->connection_types & LEAF_TYPES) != 0))
+        auth_report(r, user->place, "tokens: revocable does not work for backends or leaf nodes");
+    if (issuer->is_revocable && !auth_can_store())
+        auth_report(r, user->place, "tokens: revocable needs a build with -DNATTER_WITH_VALUES=ON");
+    /* Otherwise a revocation would succeed, but spare the user's tokens of the other entry. */
+    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next) {
+        if (other->is_revocable != issuer->is_revocable && has_end_users(other) &&
+            has_end_users(issuer) && text_equal(other->user.account, user->account) &&
+            (other->issuer == NULL || issuer->issuer == NULL ||
+             text_equal(other->issuer, issuer->issuer))) {
+            auth_report(r, user->place,
+                        "tokens: the end users of one issuer and account must all be revocable, or "
+                        "none of them");
+        }
+    }
+}
+
+static void check_issuer(struct auth_reading *r, const struct token_issuer *issuer)
+{
+    const struct permissions *templates = issuer->user.permissions;
+    const struct permission_entry *invalid =
+        templates == NULL ? NULL : templates_find_invalid(templates);
+    struct conf_place place = issuer->user.place;
+
+    if (templates == NULL && issuer->permissions_claim == NULL)
+        auth_report(r, place, "tokens: expected permissions or permissions_claim");
+    if (invalid != NULL) {
+        auth_report(r, place,
+                    "tokens: \"%.200s\": expected at most one {{claim}} between two dots, without "
+                    "spaces or other braces",
+                    invalid->subject.data);
+    }
+    if (issuer->user.names_sender && (issuer->user.connection_types & LEAF_TYPES) != 0)
+        auth_report(r, place,
+                    "tokens: sender_header does not work for leaf nodes; give them another entry");
+    if (issuer->checks_only_at_login && issuer->user.is_end_user)
+        auth_report(r, place, "tokens: check_only_at_login needs backends: true");
+    if (issuer->limits.deliveries_per_second == 0)
+        auth_report(r, place, "max_deliveries_per_second: expected at least 1, or -1 for no limit");
+    if (issuer->limits.deliveries_per_second > 0 && !issuer->user.is_end_user)
+        auth_report(r, place, "tokens: max_deliveries_per_second does not apply to backends");
+    /* A provider signs tokens for other applications with the same keys. */
+    if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
+        (issuer->issuer == NULL || issuer->audience == NULL))
+        auth_report(r, place, "tokens: keys of a provider need an issuer and an audience");
+}
+
+/* Two issuers can both have a user "ann", and those must not share an inbox. So only the first origin in an account
+ * gets "_INBOX._user.", and the others add a hash of theirs. Entries with allow_responses list their own inboxes. */
+static void choose_inboxes(struct auth_reading *r, struct token_issuer *issuer)
+{
+    const struct user *user = &issuer->user;
+    const struct token_issuer *first = r->auth->issuers;
+    uint8_t hash[crypto_hash_sha256_BYTES];
+    char text[32] = USER_INBOX ".";
+
+    if (user->origin == NULL || (user->connection_types & ~LEAF_TYPES) == 0 ||
+        (user->permissions != NULL && user->permissions->has_responses))
+        return;
+    while (first != NULL &&
+           (first->inboxes == NULL || !text_equal(first->user.account, user->account)))
+        first = first->next;
+    if (first != NULL && !text_equal(first->user.origin, user->origin)) {
+        crypto_hash_sha256(hash, (const uint8_t *)user->origin, strlen(user->origin));
+        snprintf(text, sizeof text, USER_INBOX "-%02x%02x%02x%02x.", hash[0], hash[1], hash[2],
+                 hash[3]);
+    }
+    issuer->inboxes = auth_keep(r, text);
+}
+
+static void read_issuer(struct auth_reading *r, const struct conf_value *map)
+{
+    struct token_issuer **end = &r->auth->issuers;
+    struct token_issuer *issuer = auth_allocate(r, sizeof *issuer);
+    char origin[1024];
+
+    if (issuer == NULL)
+        return;
+    *issuer = (struct token_issuer){.name_claim = "sub",
+                                    .limits = {TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
+                                               TOKEN_LIMIT_DEFAULT, TOKEN_LIMIT_DEFAULT,
+                                               TOKEN_LIMIT_DEFAULT},
+                                    .user = {.owner = &r->auth->owner,
+                                             .kind = AUTH_JWT,
+                                             .is_issued = true,
+                                             .is_end_user = true,
+                                             .has_default_rate = true,
+                                             .has_default_byte_rate = true,
+                                             .name = "",
+                                             .password = "",
+                                             .nkey = "",
+                                             .account = AUTH_GLOBAL_ACCOUNT,
+                                             .place = map->place}};
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
+        read_issuer_field(r, value, issuer);
+    issuer->keys = token_keys_read(r, map);
+    if (issuer->issuer == NULL && issuer->keys != NULL)
+        issuer->issuer = issuer->keys->issuer;
+    /* The origin tells users with equal names apart: "ali" of one issuer is not "ali" of another. */
+    snprintf(origin, sizeof origin, "token%s %s %s",
+             text_equal(issuer->name_claim, "sub") ? "" : issuer->name_claim,
+             text_or_empty(issuer->issuer), text_or_empty(issuer->audience));
+    issuer->user.origin = auth_keep(r, origin);
+    check_issuer(r, issuer);
+    check_revocable(r, issuer);
+    if (issuer->user.connection_types == 0)
+        issuer->user.connection_types = ~LEAF_TYPES;
+    for (; *end != NULL; end = &(*end)->next) {
+        if (tokens_is_same_issuer(*end, issuer) ||
+            ((*end)->required == NULL && text_equal((*end)->issuer, issuer->issuer) &&
+             text_equal((*end)->audience, issuer->audience)))
+            auth_report(r, map->place, "tokens: an earlier entry already matches these tokens");
+        issuer->previous = *end;
+    }
+    choose_inboxes(r, issuer);
+    *end = issuer;
+}
+
+void tokens_read(struct auth_reading *r, const struct conf_value *list)
+{
+    r->is_in_tokens = true;
+    for (const struct conf_value *map = auth_first_item(r, list, "tokens"); map != NULL;
+         map = map->next) {
+        if (auth_expect_map(r, map, "tokens", "a map for each issuer"))
+            read_issuer(r, map);
+    }
+    r->is_in_tokens = false;
+}
+
+void tokens_free(struct token_issuer *first)
+{
+    for (; first != NULL; first = first->next) {
+        void *end_user;
+
+        for (uint32_t at = 0; (end_user = table_next(&first->end_users.by_name, &at)) != NULL;)
+            free(end_user);
+        table_fini(&first->end_users.by_name);
+    }
+}
