@@ -201,6 +201,8 @@ static void copy_items(struct table *to, const struct table *from)
 /* Allocates the arrays of <t>, and what a large table needs besides. */
 static bool allocate(struct table *t)
 {
+    static _Atomic uint32_t large_tables;
+
     t->items = calloc(t->capacity, sizeof(void *) + sizeof(uint32_t));
     if (t->items == NULL || t->capacity < GRADUAL_CAPACITY || t->moves != NULL)
         return t->items != NULL;
@@ -209,7 +211,7 @@ static bool allocate(struct table *t)
         free(t->items);
         return false;
     }
-    t->moves->order = (uint32_t)((uintptr_t)t->moves >> 4) * UINT32_C(0x85ebca6b);
+    t->moves->order = ++large_tables * UINT32_C(0x85ebca6b);
     return true;
 }
 

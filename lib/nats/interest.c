@@ -14,6 +14,7 @@ struct interest_node {
     struct interest_entry *beyond; /* entries whose pattern ends with '>' after this label */
     uint32_t child_count;          /* <star>, and the others, which are in <edges> */
     uint32_t hash;                 /* of the parent and the first token, in <edges> */
+    uint32_t salt;                 /* stands for this node in its children's <hash> */
     uint32_t label_len;
     char label[]; /* "orders.*.paid" */
 };
@@ -25,9 +26,7 @@ struct edge {
 
 static uint32_t edge_hash(const struct edge *edge)
 {
-    uint64_t parent = (uint64_t)(uintptr_t)edge->parent;
-
-    return bytes_hash(edge->token) ^ (uint32_t)((parent * UINT64_C(0x9e3779b97f4a7c15)) >> 32);
+    return bytes_hash(edge->token) ^ edge->parent->salt;
 }
 
 /* Removes and returns the first token. There are more tokens while rest->data is not NULL. */
@@ -127,11 +126,13 @@ static struct interest_node *node_child(const struct interest *in, const struct 
     return table_find(&in->edges, edge_hash(&edge), edge_is, &edge);
 }
 
-static struct interest_node *node_new(struct bytes label)
+/* The salt is a serial number rather than the address, so that walks have the same order in each simulation. */
+static struct interest_node *node_new(struct interest *in, struct bytes label)
 {
     struct interest_node *node = calloc(1, sizeof *node + label.len);
 
     if (node != NULL) {
+        node->salt = ++in->nodes_made * UINT32_C(0x85ebca6b);
         node->label_len = (uint32_t)label.len;
         memcpy(node->label, label.data, label.len);
     }
@@ -141,7 +142,7 @@ static struct interest_node *node_new(struct bytes label)
 static struct interest_node *node_add_child(struct interest *in, struct interest_node *node,
                                             struct bytes label)
 {
-    struct interest_node *child = node_new(label);
+    struct interest_node *child = node_new(in, label);
     struct edge edge = {.parent = node, .token = first_token(label)};
 
     if (child == NULL)
@@ -162,14 +163,15 @@ static struct interest_node *node_add_child(struct interest *in, struct interest
  * NULL when memory is out; then nothing has changed. */
 static struct interest_node *node_split(struct interest *in, struct interest_node *node, size_t at)
 {
-    struct interest_node *upper = node_new(bytes_of(node->label, at - 1));
+    struct interest_node *upper = node_new(in, bytes_of(node->label, at - 1));
     struct interest_node *parent = node->parent;
     struct edge edge = {.parent = upper, .token = first_token(bytes_after(label_of(node), at))};
-    uint32_t hash = edge_hash(&edge);
     bool is_star = subject_is_star(edge.token);
+    uint32_t hash;
 
     if (upper == NULL)
         return NULL;
+    hash = edge_hash(&edge);
     if (!is_star && !table_add(&in->edges, hash, node)) {
         free(upper);
         return NULL;

@@ -64,6 +64,7 @@ struct interest {
     struct table literals; /* rings of entries, by whole pattern */
     struct table edges;    /* tree nodes, by parent and token */
     struct interest_node *root;
+    uint32_t nodes_made; /* so far; may wrap around */
     uint64_t entry_count;
     uint64_t added_count;           /* entries added so far, including removed ones */
     _Atomic uint64_t *changes;      /* INTEREST_COUNTERS of them; NULL until interest_split() */

@@ -10,6 +10,7 @@ foreach(function malloc calloc realloc strdup)
     target_link_options(natter_sim INTERFACE LINKER:--wrap=${function})
     target_compile_definitions(natter_sim PRIVATE ${function}=__real_${function})
 endforeach()
+target_link_options(natter_sim INTERFACE LINKER:--wrap=getpid) # see trace.c
 add_library(natter_sim_main OBJECT main.c figure.c leaf_figure.c lookupd_figure.c)
 target_link_libraries(natter_sim_main PRIVATE natter_broker natter_lookupd_console natter_lookupd_discovery)
 set(natter_sim_parts natter_sim_main natter_sim natter_broker natter_lookupd_console natter_lookupd_discovery)
@@ -88,6 +89,8 @@ natter_add_test(sim/keys LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --keys --fixed --part 0/${parts})
 natter_add_test(sim/holds LABELS sim
     COMMAND $<TARGET_FILE:natter-sim> --holds --fixed --part 0/${parts})
+natter_add_test(sim/repeatable LABELS sim
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/expect_repeatable $<TARGET_FILE:natter-sim> 3 6 9)
 
 # The fixed seeds must find each deliberate bug. Sanitizers would add nothing here.
 if(NOT NATTER_SANITIZE)

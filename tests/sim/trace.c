@@ -80,3 +80,10 @@ void sim_fail(const char *format, ...)
     va_end(args);
     abort();
 }
+
+/* Each log line begins with the process id, which would make two traces of one seed differ. */
+int __wrap_getpid(void);
+int __wrap_getpid(void)
+{
+    return 1;
+}
