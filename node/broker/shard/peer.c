@@ -131,7 +131,8 @@ size_t peer_max_pending(const struct peer *p)
 
 bool peer_has_stopped(const struct peer *p)
 {
-    return p->blocked_ns != 0 && p->shard->now_ns >= p->blocked_ns + 2 * CLOCK_NS_PER_SEC;
+    return p->blocked_ns != 0 && !p->has_room_again &&
+           p->shard->now_ns >= p->blocked_ns + 2 * CLOCK_NS_PER_SEC;
 }
 
 void peer_wait(struct peer *p, enum wait_reason reason)

@@ -498,6 +498,37 @@ Test(pace, bytes_of_held_sources_do_not_count_towards_max_pending)
     }
 }
 
+/* Sends messages at the rate that a route keeps, without serving any subscriber. */
+static void route_streams(const char *subject, int megabytes)
+{
+    for (int i = 0; i < megabytes; i++) {
+        route_sends(subject, MB);
+        pass_late(0.16);
+    }
+}
+
+Test(pace, messages_that_arrive_while_the_node_is_late_do_not_count_towards_max_pending)
+{
+    struct client *c = consumer(1, "foo");
+
+    route_streams("foo", 20);
+    cr_assert_not(c->peer.is_closing);
+    cr_expect_geq(c->peer.outbox.pending, 20 * MB);
+
+    take(c, 1); /* from now on, the subscriber is at fault */
+    route_streams("foo", 4);
+    cr_expect_eq(c->peer.status, STATUS_SLOW_PENDING);
+}
+
+Test(pace, subscriber_whose_socket_has_room_again_has_not_stopped)
+{
+    struct client *c = slow_consumer(1, "foo");
+
+    c->peer.has_room_again = true;
+    route_streams("foo", 20); /* over three seconds */
+    cr_expect_not(c->peer.is_closing);
+}
+
 Test(pace, subscriber_below_the_guaranteed_rate_is_closed)
 {
     struct client *slow = slow_consumer(1, "foo");
