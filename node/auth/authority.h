@@ -13,6 +13,7 @@
 
 struct account;
 struct auth_reading;
+struct auth_sources;
 struct doc;
 struct peer;
 struct shard;

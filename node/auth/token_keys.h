@@ -8,12 +8,9 @@
 #ifndef NATTER_NODE_AUTH_TOKEN_KEYS_H
 #define NATTER_NODE_AUTH_TOKEN_KEYS_H
 
-#include "lib/base/conf.h"
 #include "lib/jwt/jwt_keys.h"
 
 #include <stdatomic.h>
-
-struct auth_reading;
 
 struct token_keys {
     struct token_keys *next;
@@ -30,13 +27,6 @@ struct token_keys {
     atomic_bool has_fetch_failed;      /* the last one */
     _Atomic uint64_t fetched_ns;       /* when the last finished fetch began; set after its keys */
 };
-
-/* Whether token_keys_read() reads this member of an entry: secret_file, key_file, jwks_file, jwks_url and so on. */
-bool token_keys_is_key(const struct conf_value *value);
-
-/* Reads these members of <entry>, and ignores the others. Returns NULL after reporting an error. Consecutive
- * entries with the same "kubernetes" and "jwks_ca_file" share their keys. */
-struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry);
 
 /* Frees the current keys of <first> and of those that follow it. Accepts NULL. */
 void token_keys_free(struct token_keys *first);

@@ -640,3 +640,14 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
     jwt_fini(&jwt);
     return t == NULL ? NULL : &t->user;
 }
+
+void tokens_free(struct token_issuer *first)
+{
+    for (; first != NULL; first = first->next) {
+        void *end_user;
+
+        for (uint32_t at = 0; (end_user = table_next(&first->end_users.by_name, &at)) != NULL;)
+            free(end_user);
+        table_fini(&first->end_users.by_name);
+    }
+}

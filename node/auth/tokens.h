@@ -157,4 +157,7 @@ const char *tokens_pod_of(const struct user *user);
 /* Whether both have the same <issuer>, <audience> and <required>. */
 bool tokens_is_same_issuer(const struct token_issuer *a, const struct token_issuer *b);
 
+/* Frees the end users of <first> and of the issuers that follow it. */
+void tokens_free(struct token_issuer *first);
+
 #endif

@@ -44,7 +44,6 @@
 #define IMPORT_VISITS_MIN 64
 
 struct conf_value;
-struct auth_reading;
 
 enum import_kind { IMPORT_STREAM, IMPORT_SERVICE };
 
@@ -191,9 +190,5 @@ static inline void import_walk_leave(struct import_walk *walk)
 
 /* How long to wait for a response if the export does not say it. */
 #define IMPORT_THRESHOLD_NS ((int64_t)(120 * CLOCK_NS_PER_SEC))
-
-/* Reads the "exports" and "imports" of all accounts into r->auth, and reports imports without a
- * matching export. Internal to node/config. */
-void imports_read(struct auth_reading *r, const struct conf_value *accounts);
 
 #endif

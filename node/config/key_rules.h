@@ -19,9 +19,6 @@
 #define KEY_RULES_MAX 256  /* of one account */
 #define KEY_HEADER_MAX 128 /* bytes in the name of a header */
 
-struct auth_reading;
-struct conf_value;
-
 /* Exactly one of the last three members is set. */
 struct key_rule {
     struct bytes pattern;
@@ -35,9 +32,6 @@ struct key_rules {
     uint32_t count;
     struct key_rule items[];
 };
-
-/* Reads a list of rules, or a single one, and reports errors. Replaces *out by rules that r->auth owns. */
-void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out);
 
 /* Returns the first rule for <group> that overlaps <subject>, which may be a pattern; or NULL. <rules> may be NULL. */
 const struct key_rule *key_rules_find(const struct key_rules *rules, struct bytes subject,

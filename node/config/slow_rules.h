@@ -18,9 +18,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct auth_reading;
-struct conf_value;
-
 #define SLOW_RULES_MAX 64
 #define SLOW_RULE_PENDING_DEFAULT ((size_t)8 << 20)
 #define SLOW_RULE_TEXT_SIZE 160
@@ -66,9 +63,5 @@ bool slow_rules_overlap(const struct slow_rules *rules, struct bytes pattern);
 
 /* Returns a number that changes when the rules or their order change. */
 uint64_t slow_rules_digest(const struct slow_rules *rules);
-
-/* Reads a list, which r->auth then owns. NULL if it is empty, or after reporting an error. Internal to node/config. */
-const struct slow_rule_list *slow_rules_read(struct auth_reading *r,
-                                             const struct conf_value *value);
 
 #endif

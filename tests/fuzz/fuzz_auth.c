@@ -7,6 +7,7 @@
 #include "lib/nats/connect.h"
 #include "lib/nats/subject.h"
 #include "node/auth/credentials.h"
+#include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
 
 #include <assert.h>

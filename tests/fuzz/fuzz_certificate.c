@@ -5,6 +5,7 @@
 #include "lib/base/conf.h"
 #include "node/auth/certificate.h"
 #include "node/auth/credentials.h"
+#include "node/config/read/auth_build.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -14,6 +14,7 @@
 #include "node/auth/credentials.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/session/turn.h"
+#include "node/config/read/auth_build.h"
 #include "tests/fuzz/play.h"
 #include "tests/unit/broker/fixture.h"
 

@@ -18,10 +18,10 @@
  * No client may receive SECRET_TEXT. No subscriber may see FORBIDDEN or FORBIDDEN_ANSWER as the subject of a message,
  * whatever its subject was on the wire. */
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
 #include "node/broker/api_impl/protocol.h"
 #include "node/broker/client/client.h"
 #include "node/broker/session/leaf_session.h"
+#include "node/config/read/auth_build.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/fuzz/mqtt_script.h"
 #include "tests/fuzz/play.h"

@@ -4,6 +4,7 @@
  * each is the name of its signer. "@" and a name stand for a public key, and "@T" for the activation token. The whole
  * input is also read as a token. No user may log in unless a trusted key has signed its account. */
 #include "lib/base/clock.h"
+#include "node/config/read/auth_build.h"
 #include "node/features/operator/claims/linked_account.h"
 #include "node/features/operator/claims/operator.h"
 #include "node/features/operator/claims/user_claims.h"

@@ -1,7 +1,7 @@
 #include "tests/sim/hold_workload.h"
 
-#include "node/auth/auth.h"
 #include "node/broker/shard/peer.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/allocations.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/pick.h"

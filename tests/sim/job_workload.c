@@ -1,7 +1,7 @@
 #include "tests/sim/job_workload.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/job_oracle.h"
 #include "tests/sim/pick.h"

@@ -1,7 +1,7 @@
 #include "tests/sim/key_workload.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/pick.h"
 #include "tests/sim/sim.h"

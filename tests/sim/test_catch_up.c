@@ -1,8 +1,8 @@
 /* Readers change nodes while clients at all nodes publish. A reader gets each message once unless it was told of a
  * gap, and is not told of one in ordinary cases. */
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
 #include "node/broker/api/history.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/sim.h"
 
 #include <criterion/criterion.h>

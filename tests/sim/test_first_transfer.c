@@ -1,6 +1,6 @@
 /* A starting node becomes ready only when it has the stored messages, but never waits for data that no node has. */
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/stores.h"
 

@@ -5,7 +5,7 @@
 #include "tests/sim/sim.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 #include "tests/sim/stores.h"
 
 #include <criterion/criterion.h>

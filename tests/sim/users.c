@@ -1,7 +1,7 @@
 #include "tests/sim/users.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 
 #include <assert.h>
 #include <stdio.h>

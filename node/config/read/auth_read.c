@@ -7,6 +7,8 @@
 #include "lib/login/password.h"
 #include "node/config/key_rules.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <strings.h>
 
 #define TIMEOUT_MAX_SECONDS (365 * 24 * 3600.0)
@@ -14,7 +16,56 @@
 
 #define PROXY_ADVICE "remove it, and let a firewall admit only the proxy to the port"
 
+/* --- errors and warnings --------------------------------------------------------------------- */
+
+typedef void message_fn(void *arg, struct conf_place place, const char *text);
+
+static void send_message(const struct auth_reading *r, message_fn *receive, struct conf_place place,
+                         const char *format, va_list args)
+{
+    char text[512];
+
+    vsnprintf(text, sizeof text, format, args);
+    if (receive != NULL)
+        receive(r->listener->arg, place, text);
+}
+
+void auth_report(struct auth_reading *r, struct conf_place place, const char *format, ...)
+{
+    va_list args;
+
+    r->errors++;
+    va_start(args, format);
+    send_message(r, r->listener->complain, place, format, args);
+    va_end(args);
+}
+
+void auth_warn(struct auth_reading *r, struct conf_place place, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    send_message(r, r->listener->warn, place, format, args);
+    va_end(args);
+}
+
 /* --- helpers for all blocks ------------------------------------------------------------------ */
+
+void *auth_allocate(struct auth_reading *r, size_t size)
+{
+    void *memory = auth_add_memory(r->auth, size);
+
+    if (memory == NULL)
+        auth_report(r, (struct conf_place){0}, "out of memory");
+    return memory;
+}
+
+const char *auth_keep(struct auth_reading *r, const char *text)
+{
+    char *copy = text == NULL ? NULL : auth_allocate(r, strlen(text) + 1);
+
+    return copy == NULL ? text : memcpy(copy, text, strlen(text) + 1);
+}
 
 void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,
                 const char *expected)
@@ -159,24 +210,6 @@ static void read_permissions(struct auth_reading *r, const struct conf_value *va
 }
 
 /* --- a user ---------------------------------------------------------------------------------- */
-
-unsigned user_connection_type(const char *name)
-{
-    static const struct {
-        const char *name;
-        enum connection_type type;
-    } types[] = {{"STANDARD", CONNECTION_STANDARD}, {"WEBSOCKET", CONNECTION_WEBSOCKET},
-                 {"LEAFNODE", CONNECTION_LEAFNODE}, {"LEAFNODE_WS", CONNECTION_LEAFNODE_WEBSOCKET},
-                 {"MQTT", CONNECTION_MQTT},         {"MQTT_WS", CONNECTION_MQTT_WEBSOCKET},
-                 {"IN_PROCESS", CONNECTION_OTHER},  {"HTTP", CONNECTION_HTTP},
-                 {"REDIS", CONNECTION_REDIS}};
-
-    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        if (strcasecmp(types[i].name, name) == 0)
-            return types[i].type;
-    }
-    return 0;
-}
 
 static void read_connection_types(struct auth_reading *r, const struct conf_value *list,
                                   struct user *user)
@@ -482,18 +515,6 @@ static struct auth_account *add_named_account(struct auth_reading *r, const char
         return auth_add_account(r, name, place);
     }
     return NULL;
-}
-
-struct auth_account auth_account_without_limits(const char *name)
-{
-    return (struct auth_account){.name = name,
-                                 .max_connections = -1,
-                                 .max_subscriptions = -1,
-                                 .max_payload = -1,
-                                 .max_leafnodes = -1,
-                                 .last_value = {.max_count = LAST_VALUE_COUNT_DEFAULT,
-                                                .max_bytes = LAST_VALUE_BYTES_DEFAULT,
-                                                .max_age_ns = -1}};
 }
 
 /* See auth_read_jetstream(). */

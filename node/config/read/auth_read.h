@@ -1,13 +1,13 @@
-/* auth_read: reads the configuration blocks that struct auth is built from. Internal to node/config.
+/* auth_read: reads the configuration blocks that struct auth is built from.
  *
- * auth_build() in auth.c calls these functions. auth_read.c has the shared helpers, and reads users and accounts.
+ * auth_build() in auth_build.c calls these functions. auth_read.c has the shared helpers, and reads users and accounts.
  * The other *_read.c files read one option each.
  *
  * Threads    One thread at a time. */
 #ifndef NATTER_NODE_CONFIG_READ_AUTH_READ_H
 #define NATTER_NODE_CONFIG_READ_AUTH_READ_H
 
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 
 struct auth_reading {
     const struct auth_listener *listener;
@@ -111,9 +111,6 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list);
 /* Sets r->auth->system_account to one of the configured accounts, or reports an error. */
 void auth_choose_system_account(struct auth_reading *r, const struct auth_sources *sources);
 
-/* Frees the end users of <first> and of the issuers that follow it. */
-void tokens_free(struct token_issuer *first);
-
 /* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the
  * block's own user, password and token, because the command line has some. */
 void auth_read_authorization(struct auth_reading *r, const struct conf_value *block,
@@ -166,6 +163,24 @@ void auth_check_hash(struct auth_reading *r, struct conf_place place, const char
 
 /* Warns of a user without a password. nats-server also accepts these users, so the name alone is enough to log in. */
 void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place);
+
+/* Whether token_keys_read() reads this member of an entry: secret_file, key_file, jwks_file, jwks_url and so on. */
+bool token_keys_is_key(const struct conf_value *value);
+
+/* Reads these members of <entry>, and ignores the others. Returns NULL after reporting an error. Consecutive
+ * entries with the same "kubernetes" and "jwks_ca_file" share their keys. */
+struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry);
+
+/* Reads a list of rules, or a single one, and reports errors. Replaces *out by rules that r->auth owns. */
+void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out);
+
+/* Reads slow_subscribers, which r->auth then owns. NULL if it is empty, or after reporting an error. */
+const struct slow_rule_list *slow_rules_read(struct auth_reading *r,
+                                             const struct conf_value *value);
+
+/* Reads the "exports" and "imports" of all accounts into r->auth, and reports imports without a
+ * matching export. */
+void imports_read(struct auth_reading *r, const struct conf_value *accounts);
 
 /* Reads permissions, which r->auth owns. Returns NULL after reporting an error. */
 const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block);

@@ -3,36 +3,12 @@
  *     permissions { publish: "orders.>", subscribe: { allow: ["jobs.> workers"], deny: "jobs.secret" } }
  *
  * cluster.permissions has the same form, with "import" for publish and "export" for subscribe. */
-#include "lib/base/array.h"
-#include "lib/base/clock.h"
 #include "lib/nats/subject.h"
 #include "node/config/read/auth_read.h"
 
 #include <stdlib.h>
 
-#define EXPIRES_DEFAULT_NS ((int64_t)(120 * CLOCK_NS_PER_SEC))
-
 /* --- subject lists --------------------------------------------------------------------------- */
-
-bool permission_list_add(struct permission_list *list, const struct permission_entry *entry)
-{
-    if (!array_grow(&list->entries, &list->cap, list->count + 1, sizeof *list->entries))
-        return false;
-    list->entries[list->count++] = *entry;
-    return true;
-}
-
-bool permission_entry_parse(struct permission_entry *entry, struct bytes text, bool may_have_queue)
-{
-    struct bytes more;
-
-    bytes_take_word(&text, &entry->subject);
-    bytes_take_word(&text, &entry->queue);
-    return subject_check_subscription(entry->subject) == STATUS_OK &&
-           !bytes_take_word(&text, &more) &&
-           (entry->queue.len == 0 ||
-            (may_have_queue && subject_check_subscription(entry->queue) == STATUS_OK));
-}
 
 static void read_entry(struct auth_reading *r, const struct conf_value *value,
                        struct permission_list *list, bool may_have_queue)
@@ -79,14 +55,6 @@ static void read_allow_and_deny(struct auth_reading *r, const struct conf_value 
 }
 
 /* --- responses ------------------------------------------------------------------------------- */
-
-void permissions_allow_responses(struct permissions *p, int64_t max, int64_t expires_ns)
-{
-    p->has_responses = true;
-    p->responses_max = max == 0 ? 1 : max < 0 ? -1 : max;
-    p->responses_expires_ns = expires_ns == 0 ? EXPIRES_DEFAULT_NS : expires_ns;
-    p->answers_only = p->publish_allow.count == 0;
-}
 
 static void read_responses(struct auth_reading *r, const struct conf_value *value,
                            struct permissions *p)

@@ -4,7 +4,7 @@
  *                 require: { role: customer }, permissions: { subscribe: "user.{{sub}}.>" } } ]
  *
  * The order matters: a token belongs to the first entry whose issuer, audience and required claims fit. issuer->user
- * is the prototype of the users that log in through the entry. token_keys.c reads the options for keys. */
+ * is the prototype of the users that log in through the entry. token_keys_read.c reads its keys. */
 #include "lib/base/text.h"
 #include "lib/nats/subject.h"
 #include "node/auth/templates.h"
@@ -13,7 +13,6 @@
 
 #include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
 
@@ -244,15 +243,4 @@ void tokens_read(struct auth_reading *r, const struct conf_value *list)
             read_issuer(r, map);
     }
     r->is_in_tokens = false;
-}
-
-void tokens_free(struct token_issuer *first)
-{
-    for (; first != NULL; first = first->next) {
-        void *end_user;
-
-        for (uint32_t at = 0; (end_user = table_next(&first->end_users.by_name, &at)) != NULL;)
-            free(end_user);
-        table_fini(&first->end_users.by_name);
-    }
 }

@@ -22,6 +22,7 @@
 #include "node/broker/api/module.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/config/options.h"
+#include "node/config/read/auth_build.h"
 #include "node/runtime/settings/leaf_remotes.h"
 #include "node/runtime/settings/port_access.h"
 

@@ -1,8 +1,8 @@
 #include "tests/unit/broker/auth_cases.h"
 
 #include "lib/base/conf.h"
-#include "node/auth/auth.h"
 #include "node/broker/session/turn.h"
+#include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
 
 #include <assert.h>

@@ -4,7 +4,7 @@
 #ifndef NATTER_TESTS_UNIT_CONFIG_AUTH_CASE_H
 #define NATTER_TESTS_UNIT_CONFIG_AUTH_CASE_H
 
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
 
 #include <criterion/criterion.h>

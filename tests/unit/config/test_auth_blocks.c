@@ -1,8 +1,8 @@
 /* The "authorization" and "accounts" blocks of the configuration. */
-#include "node/auth/auth.h"
 
 #include "lib/base/buffer.h"
 #include "lib/base/clock.h"
+#include "node/config/read/auth_build.h"
 #include "tests/unit/config/auth_case.h"
 
 TestSuite(auth, .fini = end);

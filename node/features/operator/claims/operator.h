@@ -11,7 +11,7 @@
 
 #include "lib/json/read.h"
 #include "lib/net/tls/settings.h"
-#include "node/auth/auth.h"
+#include "node/config/read/auth_build.h"
 
 extern const unsigned operator_slot;
 

@@ -7,6 +7,7 @@
 #include "node/auth/credentials.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/turn.h"
+#include "node/config/read/auth_build.h"
 #include "tests/unit/broker/fixture.h"
 
 #include <criterion/criterion.h>

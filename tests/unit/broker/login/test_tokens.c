@@ -1,6 +1,6 @@
 /* End users who log in with a token: what they may do, and what they cannot learn of each other. */
-#include "node/auth/auth.h"
 #include "node/broker/login/end_user_limits.h"
+#include "node/config/read/auth_build.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"

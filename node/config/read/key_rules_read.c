@@ -1,0 +1,92 @@
+/* Reads the option queue_groups: see key_rules.h. */
+#include "lib/nats/subject.h"
+#include "node/config/key_rules.h"
+#include "node/config/read/auth_read.h"
+
+#include <stdio.h>
+
+/* Returns an empty text after reporting an error. */
+static struct bytes read_word(struct auth_reading *r, const struct conf_value *value)
+{
+    const char *text = auth_text(r, value, value->key);
+
+    if (text != NULL && text[0] != '\0' && bytes_is_word(bytes_of_str(text)))
+        return bytes_of_str(text);
+    if (text != NULL)
+        auth_report(r, value->place, "%s: expected a string without spaces", value->key);
+    return bytes_of("", 0);
+}
+
+static struct bytes read_header(struct auth_reading *r, const struct conf_value *value)
+{
+    struct bytes name = read_word(r, value);
+    char line[KEY_HEADER_MAX + sizeof "\n:"];
+
+    if (name.len > KEY_HEADER_MAX || memchr(name.data, ':', name.len) != NULL)
+        auth_report(r, value->place, "key_header: expected a name of up to %d bytes, without ':'",
+                    KEY_HEADER_MAX);
+    snprintf(line, sizeof line, "\n%.*s:", BYTES_ARG(name));
+    return bytes_of_str(auth_keep(r, line));
+}
+
+static void read_field(struct auth_reading *r, const struct conf_value *value,
+                       struct key_rule *rule)
+{
+    if (auth_is_key(value, "subject"))
+        rule->pattern = read_word(r, value);
+    else if (auth_is_key(value, "group"))
+        rule->group = read_word(r, value);
+    else if (auth_is_key(value, "key_header"))
+        rule->header = read_header(r, value);
+    else if (auth_is_key(value, "key_token"))
+        rule->token = (uint32_t)auth_read_count(r, value, UINT16_MAX);
+    else if (auth_is_key(value, "single_active"))
+        rule->is_single_active = auth_read_flag(r, value);
+    else
+        auth_error_at_field(r, value, "subject, group, key_token, key_header, single_active");
+}
+
+/* Returns what is wrong with a rule, or NULL. */
+static const char *find_error(const struct key_rule *rule)
+{
+    if (rule->pattern.len == 0 || rule->group.len == 0)
+        return "an entry needs a subject and a group";
+    if (subject_check_subscription(rule->pattern) != STATUS_OK)
+        return "expected a subject such as \"orders.>\"";
+    if ((rule->token > 0) + (rule->header.len > 0) + rule->is_single_active != 1)
+        return "an entry needs exactly one of key_token, key_header and single_active";
+    if (rule->token > subject_token_count(rule->pattern) &&
+        rule->pattern.data[rule->pattern.len - 1] != '>')
+        return "the subject has fewer tokens than key_token says; the first token is 1";
+    return NULL;
+}
+
+void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out)
+{
+    struct key_rules *rules;
+    size_t count = 0;
+
+    CONF_EACH (entry, list)
+        count++;
+    if (count > KEY_RULES_MAX)
+        auth_report(r, list->place, "queue_groups: there are more than %d entries", KEY_RULES_MAX);
+    if (count == 0 || count > KEY_RULES_MAX)
+        return;
+    *out = rules = auth_allocate(r, sizeof *rules + count * sizeof rules->items[0]);
+    if (rules == NULL)
+        return;
+    CONF_EACH (entry, list) {
+        struct key_rule rule = {0};
+        unsigned errors = r->errors;
+
+        for (const struct conf_value *value = entry->kind == CONF_MAP ? entry->first : NULL;
+             value != NULL; value = value->next)
+            read_field(r, value, &rule);
+        if (rule.pattern.len > 0)
+            auth_check_spelling(r, entry->place, rule.pattern.data, auth_report);
+        if (r->errors == errors && find_error(&rule) != NULL)
+            auth_report(r, entry->place, "queue_groups: %s", find_error(&rule));
+        if (r->errors == errors)
+            rules->items[rules->count++] = rule;
+    }
+}

@@ -1,0 +1,141 @@
+/* Reads the option slow_subscribers: see slow_rules.h. */
+#include "lib/base/clock.h"
+#include "lib/nats/subject.h"
+#include "node/config/read/auth_read.h"
+#include "node/config/slow_rules.h"
+
+#include <stdio.h>
+#include <strings.h>
+
+#define EVERY_NS_MIN ((int64_t)CLOCK_NS_PER_MS)
+#define EVERY_NS_MAX ((int64_t)(3600 * CLOCK_NS_PER_SEC))
+#define PENDING_BYTES_MIN 1024
+
+static void read_subject(struct auth_reading *r, const struct conf_value *value,
+                         struct slow_rule *rule)
+{
+    const char *text = auth_text(r, value, "slow_subscribers: subject");
+
+    if (text == NULL)
+        return;
+    auth_check_spelling(r, value->place, text, auth_report);
+    rule->subject = bytes_of_str(text);
+    if (!bytes_is_word(rule->subject) || subject_check_subscription(rule->subject) != STATUS_OK)
+        auth_report(r, value->place, "slow_subscribers: \"%.200s\" is not a valid subject", text);
+}
+
+static void expect_word(struct auth_reading *r, const struct conf_value *value, const char *word)
+{
+    if (!conf_is_text(value) || strcasecmp(value->text, word) != 0)
+        auth_report(r, value->place, "slow_subscribers: expected \"%.20s: %s\"", value->key, word);
+}
+
+/* Parses the text as it was written, because the configuration language takes 1m for a million. */
+static void read_every(struct auth_reading *r, const struct conf_value *value,
+                       struct slow_rule *rule)
+{
+    int64_t ns = 0;
+
+    if (!conf_is_text(value) || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
+        (ns != 0 && ns < EVERY_NS_MIN) || ns > EVERY_NS_MAX) {
+        auth_report(r, value->place,
+                    "slow_subscribers: every: expected a time from 1ms to 1h, such as 100ms");
+        return;
+    }
+    rule->every_ns = (uint64_t)ns;
+}
+
+static void read_pending(struct auth_reading *r, const struct conf_value *value,
+                         struct slow_rule *rule)
+{
+    if (value->kind != CONF_INTEGER || value->integer < PENDING_BYTES_MIN) {
+        auth_report(r, value->place,
+                    "slow_subscribers: max_pending: expected a size of at least 1kb, such as 4mb");
+        return;
+    }
+    rule->pending_max = (size_t)value->integer;
+}
+
+/* Returns whether the field names an action. */
+static bool read_field(struct auth_reading *r, const struct conf_value *value,
+                       struct slow_rule *rule)
+{
+    if (auth_is_key(value, "keep")) {
+        expect_word(r, value, "latest");
+        rule->action = SLOW_KEEP_LATEST;
+    } else if (auth_is_key(value, "drop")) {
+        expect_word(r, value, "oldest");
+        rule->action = SLOW_DROP_OLDEST;
+    } else if (auth_is_key(value, "disconnect")) {
+        expect_word(r, value, "true");
+    } else if (auth_is_key(value, "subject")) {
+        read_subject(r, value, rule);
+    } else if (auth_is_key(value, "every")) {
+        read_every(r, value, rule);
+    } else if (auth_is_key(value, "max_pending")) {
+        read_pending(r, value, rule);
+    } else {
+        auth_error_at_key(r, value, "subject keep drop disconnect every max_pending");
+    }
+    return auth_is_key(value, "keep drop disconnect");
+}
+
+/* Sets the rule's <id> and <text>. */
+static void describe(struct slow_rule *rule, const struct conf_value *map)
+{
+    const struct conf_value *every = rule->every_ns == 0 ? NULL : conf_find(map, "every");
+    const uint64_t numbers[] = {rule->action, rule->every_ns, rule->pending_max};
+    uint64_t seed = bytes_digest(bytes_of((const char *)numbers, sizeof numbers), 0);
+
+    rule->id = bytes_digest(rule->subject, seed) | 1;
+    snprintf(rule->text, sizeof rule->text, "%.100s: %s%s%.20s", rule->subject.data,
+             rule->action == SLOW_KEEP_LATEST ? "keep latest" : "drop oldest",
+             every == NULL ? "" : ", every ", every == NULL ? "" : every->text);
+}
+
+static void read_rule(struct auth_reading *r, const struct conf_value *map, struct slow_rule *rule)
+{
+    unsigned actions = 0;
+
+    *rule =
+        (struct slow_rule){.subject = bytes_of_str(">"), .pending_max = SLOW_RULE_PENDING_DEFAULT};
+    if (!auth_expect_map(r, map, "slow_subscribers",
+                         "a rule such as { subject: \"prices.>\", keep: latest }"))
+        return;
+    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
+        actions += read_field(r, value, rule);
+    if (actions != 1) {
+        auth_report(r, map->place,
+                    "slow_subscribers: a rule needs one of \"keep: latest\", \"drop: oldest\" and "
+                    "\"disconnect: true\"");
+    } else if (rule->every_ns != 0 && rule->action != SLOW_KEEP_LATEST) {
+        auth_report(r, map->place, "slow_subscribers: every needs \"keep: latest\"");
+    } else if (rule->action == SLOW_DISCONNECT && conf_find(map, "max_pending") != NULL) {
+        auth_report(r, map->place,
+                    "slow_subscribers: the node's own max_pending decides when to disconnect; "
+                    "remove max_pending from this rule");
+    } else {
+        describe(rule, map);
+    }
+}
+
+const struct slow_rule_list *slow_rules_read(struct auth_reading *r, const struct conf_value *value)
+{
+    struct slow_rule_list *list;
+    size_t count = 0;
+
+    CONF_EACH (map, value)
+        count++;
+    if (count == 0)
+        return NULL;
+    if (count > SLOW_RULES_MAX) {
+        auth_report(r, value->place, "slow_subscribers: expected at most %d rules", SLOW_RULES_MAX);
+        return NULL;
+    }
+    list = auth_allocate(r, sizeof *list + count * sizeof list->rules[0]);
+    if (list == NULL)
+        return NULL;
+    CONF_EACH (map, value)
+        read_rule(r, map, &list->rules[list->count++]);
+    return list;
+}

@@ -1,0 +1,112 @@
+/* Reads where the keys of an entry of authorization.tokens come from: see node/auth/token_keys.h. */
+#include "lib/base/text.h"
+#include "node/auth/token_keys.h"
+#include "node/config/read/auth_read.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+/* "Key" means the name of an option here, as in auth_is_key(). */
+bool token_keys_is_key(const struct conf_value *value)
+{
+    return auth_is_key(
+        value, "secret_file key_file jwks_file jwks_url jwks_ca_file jwks_allow_http kubernetes");
+}
+
+/* Returns NULL, or what is wrong. With plain HTTP, anybody on the way could bring keys, and log in as anybody. */
+static const char *check_url(const struct token_keys *keys, bool allows_http)
+{
+    struct bytes rest = bytes_of_str(keys->url);
+    bool is_plain = bytes_skip(&rest, "http://");
+    bool is_valid = (is_plain || bytes_skip(&rest, "https://")) && bytes_is_word(rest);
+    struct bytes host = bytes_take_until(&rest, '/');
+
+    /* Without the test for '@', "http://localhost:x@example.com/" would pass as a loopback address below. */
+    if (!is_valid || host.len == 0 || memchr(host.data, '@', host.len) != NULL)
+        return "expected https://HOST/PATH";
+    if (!is_plain || allows_http)
+        return NULL;
+    if ((bytes_skip(&host, "127.0.0.1") || bytes_skip(&host, "[::1]") ||
+         bytes_skip(&host, "localhost")) &&
+        (host.len == 0 || host.data[0] == ':'))
+        return NULL;
+    return "use https://, or set jwks_allow_http if you trust the network";
+}
+
+/* For the option kubernetes, whose value (in keys->file) is the directory of a ServiceAccount. Sets <keys> up to be
+ * fetched from the API server, with the node's own token. The URL comes from the pod's environment, so a
+ * configuration cannot send that token to another server. Returns NULL, or the error. */
+static const char *use_api_server(struct auth_reading *r, struct token_keys *keys)
+{
+    const char *host = getenv("KUBERNETES_SERVICE_HOST");
+    const char *port = getenv("KUBERNETES_SERVICE_PORT");
+    char text[JWT_BYTES_MAX];
+    struct jwt own;
+
+    if (host == NULL || port == NULL)
+        return "KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; run the node in a "
+               "pod";
+    snprintf(text, sizeof text,
+             strchr(host, ':') != NULL ? "https://[%s]:%s/openid/v1/jwks"
+                                       : "https://%s:%s/openid/v1/jwks",
+             host, port);
+    keys->url = auth_keep(r, text);
+    snprintf(text, sizeof text, "%s/ca.crt", keys->file);
+    keys->ca_file = keys->ca_file != NULL ? keys->ca_file : auth_keep(r, text);
+    snprintf(text, sizeof text, "%s/token", keys->file);
+    keys->token_file = auth_keep(r, text);
+    keys->file = NULL;
+    if (jwt_parse(&own, token_keys_read_own_token(keys, text)) == JWT_OK &&
+        json_is_string(json_object_get(own.claims, "iss")))
+        keys->issuer = auth_keep(r, json_string_value(json_object_get(own.claims, "iss")));
+    jwt_fini(&own);
+    return keys->issuer == NULL ? "expected a directory with a ServiceAccount token" : NULL;
+}
+
+struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry)
+{
+    const struct conf_value *source = NULL;
+    unsigned errors = r->errors;
+    struct token_keys *keys = auth_allocate(r, sizeof *keys);
+    const char *reason = NULL;
+    bool allows_http = false;
+    size_t count = 0;
+
+    if (keys == NULL)
+        return NULL;
+    keys->next = r->auth->token_keys;
+    r->auth->token_keys = keys;
+    for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
+        if (auth_is_key(value, "jwks_ca_file")) {
+            auth_read_text(r, value, &keys->ca_file);
+        } else if (auth_is_key(value, "jwks_allow_http")) {
+            allows_http = value->kind == CONF_BOOL && value->boolean;
+        } else if (token_keys_is_key(value)) {
+            source = value;
+            count++;
+        }
+    }
+    if (count != 1) {
+        auth_report(
+            r, entry->place,
+            "tokens: expected one of secret_file, key_file, jwks_file, jwks_url and kubernetes");
+        return NULL;
+    }
+    keys->format = auth_is_key(source, "secret_file") ? JWT_KEYS_SECRETS
+                   : auth_is_key(source, "key_file")  ? JWT_KEYS_PEM
+                                                      : JWT_KEYS_JWKS;
+    auth_read_text(r, source, auth_is_key(source, "jwks_url") ? &keys->url : &keys->file);
+    if (r->errors == errors && auth_is_key(source, "kubernetes"))
+        reason = use_api_server(r, keys);
+    else if (r->errors == errors)
+        reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys, 0);
+    if (reason != NULL)
+        auth_report(r, source->place, "%s: %s", source->key, reason);
+    /* If the previous entry has the same ServiceAccount and CA, use its keys, so that the node fetches them only
+     * once. The new struct leaves the list, and is freed with the configuration. */
+    if (keys->token_file != NULL && keys->next != NULL &&
+        text_equal(keys->token_file, keys->next->token_file) &&
+        text_equal(keys->ca_file, keys->next->ca_file))
+        keys = r->auth->token_keys = keys->next;
+    return r->errors == errors ? keys : NULL;
+}
