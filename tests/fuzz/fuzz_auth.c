@@ -9,6 +9,7 @@
 #include "node/auth/credentials.h"
 #include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
+#include "node/features/work_queues/rules.h"
 
 #include <assert.h>
 
@@ -98,7 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct bytes json = take_line(&text);
     struct bytes subject = take_line(&text);
     struct auth_listener listener = {.complain = complain};
-    struct auth_sources sources = {0};
+    struct auth_sources sources = {.of_modules = {{.key = "work_queues", .read = work_queue_read}}};
     struct conf_error error;
     struct conf *conf = conf_read_text(text, NULL, &error);
     const struct conf_value *no_auth_user;

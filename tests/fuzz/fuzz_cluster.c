@@ -22,6 +22,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/config/read/auth_build.h"
+#include "node/features/work_queues/rules.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/fuzz/mqtt_script.h"
 #include "tests/fuzz/play.h"
@@ -201,6 +202,7 @@ static struct auth *build_auth(void)
 {
     return auth_build(
         &(struct auth_sources){.accounts = conf_find(conf_root(conf), "accounts"),
+                               .of_modules = {{.key = "work_queues", .read = work_queue_read}},
                                .authorization = conf_find(conf_root(conf), "authorization"),
                                .is_in_cluster = true},
         &listener);

@@ -2,6 +2,7 @@
 
 #include "lib/base/conf.h"
 #include "node/config/read/auth_build.h"
+#include "node/features/work_queues/rules.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/job_oracle.h"
 #include "tests/sim/pick.h"
@@ -408,7 +409,8 @@ static void configure(struct run *run, unsigned max_in_flight)
     assert(run->conf != NULL);
     sources.authorization = conf_find(conf_root(run->conf), "authorization");
     run->without = auth_build(&sources, &(struct auth_listener){0});
-    sources.of_modules[0] = conf_find(conf_root(run->conf), "work_queues");
+    sources.of_modules[0] = (struct module_option){"work_queues", work_queue_read,
+                                                   conf_find(conf_root(run->conf), "work_queues")};
     for (unsigned i = 0; i < 2; i++)
         run->with[i] = auth_build(&sources, &(struct auth_listener){0});
 }

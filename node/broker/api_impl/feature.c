@@ -13,7 +13,6 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
-#include "node/config/read/auth_read.h"
 
 /* --- shards ----------------------------------------------------------------------------------- */
 
@@ -114,31 +113,6 @@ void node_unsubscribe(struct node_subscription *sub)
         return;
     account_remove_node_subscription(sub);
     sub->shard->has_new_interest = true;
-}
-
-/* This and the next function are for node/config, which reads the options of accounts but cannot know the modules. */
-bool auth_can_store(void)
-{
-    MODULES_WITH (entry, store)
-        return true;
-    return false;
-}
-
-void auth_read_module_option(struct auth_reading *r, const struct conf_value *value,
-                             struct auth_account *account)
-{
-    const struct module_entry *entry = modules;
-
-    while (entry->name != NULL && !auth_is_key(value, entry->name))
-        entry++;
-    if (entry->name != NULL && entry->module->read_account != NULL)
-        entry->module->read_account(r, value, account);
-    else if (entry->module == &module_absent && !value->used_as_variable) {
-        auth_report(r, value->key_place, "%s: this natter-node was built without that module",
-                    entry->name);
-    } else {
-        auth_error_at_key(r, value, ACCOUNT_KEYS);
-    }
 }
 
 /* --- clients ---------------------------------------------------------------------------------- */

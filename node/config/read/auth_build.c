@@ -330,10 +330,7 @@ static struct auth *finish_reading(struct auth_reading *r)
 
 struct auth *auth_build(const struct auth_sources *sources, const struct auth_listener *listener)
 {
-    struct auth_reading r = {.listener = listener,
-                             .auth = auth_new(),
-                             .is_in_cluster = sources->is_in_cluster,
-                             .respeller = sources->respeller};
+    struct auth_reading r = {.listener = listener, .sources = sources, .auth = auth_new()};
 
     if (r.auth == NULL) {
         auth_report(&r, (struct conf_place){0}, "out of memory");
@@ -353,7 +350,8 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
 struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
                                   const struct auth_listener *listener)
 {
-    struct auth_reading r = {.listener = listener, .auth = auth_new()};
+    struct auth_reading r = {
+        .listener = listener, .sources = &(struct auth_sources){}, .auth = auth_new()};
 
     if (r.auth == NULL) {
         auth_report(&r, (struct conf_place){0}, "out of memory");

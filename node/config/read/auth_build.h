@@ -14,17 +14,27 @@ struct respeller {
     void (*run)(const struct options *options, struct bytes rule, struct buffer *out);
 };
 
+/* The option that a feature has in each account, such as work_queues. */
+struct auth_reading;
+struct module_option {
+    const char *key; /* NULL: the module in this slot has none */
+    /* Fills account->of_modules. <account> has its <key_rules> already. NULL: the build lacks the module. */
+    void (*read)(struct auth_reading *r, const struct conf_value *value,
+                 struct auth_account *account);
+    const struct conf_value *global; /* its value for the global account; or NULL */
+};
+
 /* The input of auth_build(). Configuration blocks and strings may be NULL. */
 struct auth_sources {
     const struct conf_value *authorization;
     const struct conf_value *pod_tokens; /* entries before those of authorization.tokens */
     const struct conf_value *accounts;
-    const struct conf_value *mappings;                 /* for the global account */
-    const struct conf_value *unrouted;                 /* the same */
-    const struct conf_value *last_value;               /* the same */
-    const struct conf_value *of_modules[FEATURES_MAX]; /* the same */
-    const struct conf_value *queue_groups;             /* the same */
-    const struct conf_value *of_nodes; /* permissions of routes: import and export */
+    const struct conf_value *mappings;             /* for the global account */
+    const struct conf_value *unrouted;             /* the same */
+    const struct conf_value *last_value;           /* the same */
+    const struct conf_value *queue_groups;         /* the same */
+    struct module_option of_modules[FEATURES_MAX]; /* by slot */
+    const struct conf_value *of_nodes;             /* permissions of routes: import and export */
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;
     const struct conf_value *slow_subscribers; /* for all accounts but the system account */
@@ -32,6 +42,7 @@ struct auth_sources {
     const void *authority_options;             /* of its module */
     const struct auth *running;                /* at a reload; or NULL */
     bool is_in_cluster;
+    bool lacks_store; /* the build has no module that stores messages */
     const char *no_auth_user;
     struct conf_place no_auth_user_place;
     struct port_user port_users[AUTH_PORTS_MAX]; /* without <user> */

@@ -522,7 +522,7 @@ static void read_use_of_jetstream(struct auth_reading *r, const struct conf_valu
                                   struct auth_account *account)
 {
     account->uses_jetstream = auth_is_on(value);
-    if (account->uses_jetstream && !r->is_in_cluster)
+    if (account->uses_jetstream && !r->sources->is_in_cluster)
         auth_warn(r, value->key_place,
                   "jetstream has no effect without a cluster: natter-node stores nothing itself");
 }
@@ -545,6 +545,24 @@ struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
     return &auth->accounts[auth->account_count++];
 }
 
+static void read_module_option(struct auth_reading *r, const struct conf_value *value,
+                               struct auth_account *account)
+{
+    for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
+        const struct module_option *option = &r->sources->of_modules[slot];
+
+        if (option->key == nullptr || !auth_is_key(value, option->key))
+            continue;
+        if (option->read != nullptr)
+            option->read(r, value, account);
+        else if (!value->used_as_variable)
+            auth_report(r, value->key_place, "%s: this natter-node was built without that module",
+                        option->key);
+        return;
+    }
+    auth_error_at_key(r, value, ACCOUNT_KEYS);
+}
+
 static void read_account(struct auth_reading *r, const struct conf_value *block)
 {
     struct auth_account *account = add_named_account(r, block->key, block->key_place);
@@ -553,7 +571,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
 
     if (account == NULL)
         return;
-    /* Read queue_groups first, wherever it stands: auth_read_module_option() needs these rules. */
+    /* Read queue_groups first, wherever it stands: the options of modules need these rules. */
     if (conf_find(block, "queue_groups") != NULL)
         key_rules_read(r, conf_find(block, "queue_groups"), &account->key_rules);
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
@@ -578,7 +596,7 @@ static void read_account(struct auth_reading *r, const struct conf_value *block)
         else if (auth_is_key(value, "msg_trace trace_dest"))
             auth_ignore(r, value);
         else if (!auth_is_key(value, "imports exports nkey queue_groups")) /* see imports_read() */
-            auth_read_module_option(r, value, account);
+            read_module_option(r, value, account);
     }
     apply_defaults(r, first, &defaults);
 }
@@ -607,7 +625,7 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
     struct auth_account *account;
 
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++)
-        is_needed |= sources->of_modules[slot] != NULL;
+        is_needed |= sources->of_modules[slot].global != NULL;
     account = is_needed ? auth_add_account(r, AUTH_GLOBAL_ACCOUNT, (struct conf_place){0}) : NULL;
     if (account == NULL)
         return;
@@ -622,7 +640,7 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
     if (limits != NULL)
         read_limits(r, limits, account);
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
-        if (sources->of_modules[slot] != NULL)
-            auth_read_module_option(r, sources->of_modules[slot], account);
+        if (sources->of_modules[slot].global != NULL)
+            sources->of_modules[slot].read(r, sources->of_modules[slot].global, account);
     }
 }

@@ -11,6 +11,7 @@
 
 struct auth_reading {
     const struct auth_listener *listener;
+    const struct auth_sources *sources;
     struct auth *auth;
     const char *user; /* the single user of "authorization" or of the command line */
     const char *password;
@@ -18,8 +19,6 @@ struct auth_reading {
     const struct conf_value *callout; /* the block auth_callout, for the authority; or NULL */
     uint32_t user_cap;
     uint32_t account_cap;
-    bool is_in_cluster;
-    struct respeller respeller;
     bool is_in_tokens; /* it is reading authorization.tokens */
     bool has_users;    /* the configuration has a list of users, maybe an empty one */
     unsigned errors;
@@ -149,14 +148,6 @@ void last_value_read(struct auth_reading *r, const struct conf_value *list,
 
 /* Reads a duration, a number of seconds, or -1. Leaves *out_ns unchanged after reporting an error. */
 void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns);
-
-/* Whether this build has a module that stores messages. The broker defines this function. */
-bool auth_can_store(void);
-
-/* Lets the module with the value's key read it, or reports an unknown key. <account> has its <key_rules> already. The
- * broker defines this function, since it has the list of modules. */
-void auth_read_module_option(struct auth_reading *r, const struct conf_value *value,
-                             struct auth_account *account);
 
 /* Reports a password or token that is a damaged hash. */
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);

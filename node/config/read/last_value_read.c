@@ -107,7 +107,7 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
 void last_value_read(struct auth_reading *r, const struct conf_value *list,
                      struct last_value_option *option)
 {
-    if (!auth_can_store()) {
+    if (r->sources->lacks_store) {
         auth_report(r, list->key_place,
                     "last_value: this natter-node was built without that module; build it with "
                     "-DNATTER_WITH_VALUES=ON");

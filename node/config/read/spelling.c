@@ -2,7 +2,7 @@
  *
  * A *rule* is any subject in the configuration, such as a permission. Rules always have the syntax of NATS, also for
  * clients of MQTT or Redis. So deny: "secret/#" is one literal token, and protects nothing. auth_check_spelling()
- * (auth_read.h) suggests "secret.>". It asks the protocol modules first, through r->respeller, and then looks for
+ * (auth_read.h) suggests "secret.>". It asks the protocol modules first, through the respeller, and then looks for
  * foreign wildcards itself. */
 #include "lib/base/buffer.h"
 #include "lib/nats/subject.h"
@@ -47,8 +47,8 @@ void auth_check_spelling(struct auth_reading *r, struct conf_place place, const 
 
     if (rule.len > RULE_BYTES_MAX || subject_check_subscription(rule) != STATUS_OK)
         return;
-    if (r->respeller.run != NULL)
-        r->respeller.run(r->respeller.options, rule, &out);
+    if (r->sources->respeller.run != NULL)
+        r->sources->respeller.run(r->sources->respeller.options, rule, &out);
     meant = out.len > 0 ? buffer_bytes(&out) : respell_wildcards(rule, &out);
     if (meant.len > 0) {
         report(r, place, "\"%.*s\" is taken literally, because rules name subjects; write \"%.*s\"",

@@ -118,7 +118,7 @@ static void check_revocable(struct auth_reading *r, const struct token_issuer *i
 
     if (issuer->is_revocable && (!user->is_end_user || (user->connection_types & LEAF_TYPES) != 0))
         auth_report(r, user->place, "tokens: revocable does not work for backends or leaf nodes");
-    if (issuer->is_revocable && !auth_can_store())
+    if (issuer->is_revocable && r->sources->lacks_store)
         auth_report(r, user->place, "tokens: revocable needs a build with -DNATTER_WITH_VALUES=ON");
     /* Otherwise a revocation would succeed, but spare the user's tokens of the other entry. */
     for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next) {

@@ -328,6 +328,29 @@ static void add_port_users(struct reading *r, const struct options *o, struct au
     }
 }
 
+/* The readers of blocks cannot know the modules of this build. */
+static void add_modules(struct options *o, struct auth_sources *sources)
+{
+    for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
+        const struct module *module = modules[slot].module;
+        struct module_option *option = &sources->of_modules[slot];
+
+        option->read = module->read_account;
+        if (option->read != nullptr || module == &module_absent)
+            option->key = modules[slot].name;
+        /* The options of such a module begin with a pointer to its block for the global account (api/module.h). */
+        if (option->read != nullptr)
+            option->global = *(const struct conf_value **)options_of_module(o, slot);
+    }
+    sources->lacks_store = true;
+    MODULES_WITH (entry, store)
+        sources->lacks_store = false;
+    MODULES_WITH (entry, authority) {
+        sources->authority = entry->module->authority;
+        sources->authority_options = options_of_module(o, (unsigned)(entry - modules));
+    }
+}
+
 /* Mentions the defaults for end users that an application may not expect. */
 static void note_token_defaults(struct reading *r, const struct auth *auth)
 {
@@ -388,16 +411,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .token = o->auth_token};
 
     add_port_users(r, o, &sources);
-    /* The options of such a module begin with a pointer to its block for the global account (api/module.h). */
-    MODULES_WITH (entry, read_account) {
-        unsigned slot = (unsigned)(entry - modules);
-
-        sources.of_modules[slot] = *(const struct conf_value **)options_of_module(o, slot);
-    }
-    MODULES_WITH (entry, authority) {
-        sources.authority = entry->module->authority;
-        sources.authority_options = options_of_module(o, (unsigned)(entry - modules));
-    }
+    add_modules(o, &sources);
     o->auth = auth_build(&sources, &listener);
     leaf_remotes_build(r, o);
     if (o->auth == NULL)

@@ -4,6 +4,7 @@
 #include "node/broker/session/turn.h"
 #include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
+#include "node/features/work_queues/rules.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -83,7 +84,8 @@ void configure(const char *text)
             .mappings = conf_find(conf_root(current.conf), "mappings"),
             .unrouted = conf_find(conf_root(current.conf), "unrouted"),
             .last_value = conf_find(conf_root(current.conf), "last_value"),
-            .of_modules = {conf_find(conf_root(current.conf), "work_queues")},
+            .of_modules = {{"work_queues", work_queue_read,
+                            conf_find(conf_root(current.conf), "work_queues")}},
             .queue_groups = conf_find(conf_root(current.conf), "queue_groups"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
             .authority = operator_module.authority,

@@ -6,6 +6,7 @@
 
 #include "node/config/read/auth_build.h"
 #include "node/features/operator/operator_state.h"
+#include "node/features/work_queues/rules.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -69,7 +70,8 @@ static inline struct auth *build_auth(const char *text)
             .mappings = conf_find(conf_root(conf), "mappings"),
             .last_value = conf_find(conf_root(conf), "last_value"),
             .queue_groups = conf_find(conf_root(conf), "queue_groups"),
-            .of_modules = {conf_find(conf_root(conf), "work_queues")},
+            .of_modules = {{"work_queues", work_queue_read,
+                            conf_find(conf_root(conf), "work_queues")}},
             .jetstream = conf_find(conf_root(conf), "jetstream"),
             .default_js_domain = conf_find(conf_root(conf), "default_js_domain"),
             .slow_subscribers = conf_find(conf_root(conf), "slow_subscribers"),

@@ -18,7 +18,8 @@ static void collect_error(void *arg, struct conf_place place, const char *text)
 
 static bool read_block(struct mappings *mappings, const struct conf *conf)
 {
-    struct auth_reading r = {.listener = &(struct auth_listener){.complain = collect_error}};
+    struct auth_reading r = {.listener = &(struct auth_listener){.complain = collect_error},
+                             .sources = &(struct auth_sources){}};
 
     mappings_read(&r, conf_find(conf_root(conf), "m"), &mappings);
     return r.errors == 0;
