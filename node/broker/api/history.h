@@ -79,7 +79,9 @@ void client_backdate(struct client *client, uint64_t time_ns);
 /* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
  * a protocol with <confirms_publishes>. See client_confirm_messages(). */
 
-/* Returns the name of a limit that has kept one of these messages out of the store, or NULL. */
+/* Returns the name of a limit that has kept one of these messages out of the store, or NULL. For a revocation, which
+ * has no effect unless it is stored, the name is always REVOCATION_REFUSED. */
+#define REVOCATION_REFUSED "too_many_revocations"
 const char *client_take_refusal(struct client *client);
 
 enum confirmation {

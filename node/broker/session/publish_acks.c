@@ -57,6 +57,11 @@ struct publish_error client_take_publish_error(struct client *c, enum loss job_l
     }
     if (job_loss != LOSS_NONE || limit == NULL)
         return publish_error_of_lost_job(job_loss);
+    if (strcmp(limit, REVOCATION_REFUSED) == 0) {
+        return (struct publish_error){
+            507, "the tokens were not revoked, and are still valid: " REVOCATION_REFUSED
+                 "; raise max_memory, or revoke fewer users per hour"};
+    }
     snprintf(error.text, sizeof error.text, "a message was delivered, but not stored: %s", limit);
     return error;
 }

@@ -284,7 +284,7 @@ it("outlasts a flood of stored messages, and reports a lack of room", async (t) 
     while (response.status === 204 && ++round < 20);
     assert.ok(round >= 1);
     assert.equal(response.status, 507);
-    assert.match(response.text, /too_many_revocations/);
+    assert.match(response.text, /^the tokens were not revoked, and are still valid: too_many_revocations/);
     assert.deepEqual(
         [await revoke(node, "bob"), await revoke(node, "ann"), await isValid(node, token)],
         [507, 204, false],
