@@ -40,7 +40,10 @@ export interface Message {
     bytes: Uint8Array;
     /** Set for history messages. Pass it as `after` to resume after this message. */
     id?: string;
+    /** The last value of each header. */
     headers: Record<string, string>;
+    /** All headers in their order, including repeated ones. */
+    headerList: [name: string, value: string][];
     /** The reply subject of a request. */
     reply?: string;
     /** Whether the message comes from the history or is a last value. */

@@ -134,11 +134,14 @@ function writeHeaders(headers) {
 function readMessage([operation, subject, , ...rest], payload) {
     const [headerSize] = operation === "HMSG" ? rest.splice(-2) : [0, rest.pop()];
     const fields = decoder.decode(payload.subarray(0, headerSize)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
-    const { [AGE_HEADER]: age, ...headers } = Object.fromEntries([...fields].map((field) => field.slice(1)));
+    const pairs = [...fields].map((field) => field.slice(1));
+    const { [AGE_HEADER]: age, ...headers } = Object.fromEntries(pairs);
+    const headerList = pairs.filter(([name]) => name !== AGE_HEADER);
     const id = rest[0]?.startsWith(`${NOTICE_SUBJECT}.`) ? rest.pop().slice(NOTICE_SUBJECT.length + 1) : undefined;
     const bytes = payload.slice(headerSize);
     const data = decoder.decode(bytes);
-    return { subject, data, bytes, headers, reply: rest[0], id, stored: age !== undefined, ageMs: Number(age ?? 0) };
+    const stored = age !== undefined;
+    return { subject, data, bytes, headers, headerList, reply: rest[0], id, stored, ageMs: Number(age ?? 0) };
 }
 
 // One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput(), onleave() and onclose().
@@ -407,8 +410,8 @@ class Subscription {
     }
 
     // False if a stored value only repeats the last message. A live message does not show whether it is a value.
-    #noteValue({ subject, data, bytes, headers, stored }) {
-        const content = JSON.stringify([data.includes("\ufffd") ? bytes.join() : data, headers]);
+    #noteValue({ subject, data, bytes, headerList, stored }) {
+        const content = JSON.stringify([data.includes("\ufffd") ? bytes.join() : data, headerList]);
         const known = this.#values.get(subject);
         if (stored || known || this.options.ondeleted || this.#values.size < LIVE_SUBJECTS_MAX) {
             this.#values.set(subject, { content });

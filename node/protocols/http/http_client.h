@@ -90,6 +90,7 @@ struct http_exchange {
     uint64_t due_ns;     /* when the phase ends at the latest */
     bool has_body;       /* the whole body has arrived */
     bool has_expired;    /* the client's token has expired */
+    bool has_origin;     /* the request comes from a browser, so CORS applies */
     bool has_no_responders;
     bool is_last; /* the connection closes after the response */
 };

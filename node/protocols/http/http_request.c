@@ -155,7 +155,8 @@ static bool check_origin(struct http_client *h, const struct http_request *reque
         http_note_admission(h, HTTP_FOREIGN_ORIGIN);
         return http_refuse(h, 403, "this origin is not allowed; see websocket.allowed_origins");
     }
-    if (http_request_header(request, "Origin", &value)) {
+    h->exchange->has_origin = http_request_header(request, "Origin", &value);
+    if (h->exchange->has_origin) {
         bool is_trusted = http_login_trusts_origin(origins, request);
 
         http_put_header(fields, "", bytes_of_str("Access-Control-Allow-Origin"),

@@ -16,8 +16,10 @@
  * at once. */
 #define RETRY_MS_MIN 250
 #define RETRY_MS_SPREAD 2000
-#define RETRY_SOON "retry: 100\n"          /* if the node itself spreads the reconnects */
-#define REPLY_FIELDS_MAX ((size_t)8 << 10) /* bytes; further headers of a reply are left out */
+#define RETRY_SOON "retry: 100\n" /* if the node itself spreads the reconnects */
+
+/* Of the header block of a reply. HTTP clients and proxies refuse a much larger head. */
+static constexpr size_t REPLY_HEADER_BYTES_MAX = 8 << 10;
 
 /* The broker renders a message once for all subscriptions with the same variant. Ours is an enum http_stream_format
  * plus these flags. An inbox adds cid * VARIANT_CID, which makes it unique, so that write_message() runs for each
@@ -42,8 +44,9 @@ static bool take_header(struct bytes *block, struct bytes *name, struct bytes *v
     struct bytes line;
 
     while (headers_take_line(block, &line)) {
-        if (!bytes_start_with(line, bytes_of_str(HEADERS_VERSION)) &&
-            headers_split(line, name, value))
+        *name = (struct bytes){};
+        headers_split(line, name, value); /* the value may be empty */
+        if (name->len > 0 && !bytes_start_with(line, bytes_of_str(HEADERS_VERSION)))
             return true;
     }
     return false;
@@ -129,15 +132,41 @@ void http_respond(struct http_client *h)
     send_text(h, &out);
 }
 
-/* Turns a reply into the response. Its headers get the prefix HTTP_MESSAGE_HEADER, so a responder cannot set cookies,
- * the content type or anything else that a browser acts on. An empty reply with the status 503 comes from a work queue
- * that has lost the job, or from another server that has no responders. */
+/* Gives the headers the prefix HTTP_MESSAGE_HEADER, so a responder cannot set cookies, the content type or anything else
+ * that a browser acts on. Returns nullptr, or why the response cannot have them all. */
+static const char *put_reply_headers(struct http_exchange *x, struct bytes headers)
+{
+    const char *separator = "Access-Control-Expose-Headers: ";
+    size_t old_len = x->fields.len;
+    struct bytes name;
+    struct bytes value;
+
+    if (headers.len > REPLY_HEADER_BYTES_MAX)
+        return "the request was answered, but the reply's headers exceed 8 KiB; move data to its "
+               "payload";
+    for (struct bytes rest = headers; take_header(&rest, &name, &value);) {
+        if (!http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value)) {
+            x->fields.len = old_len;
+            return "the request was answered, but a header of the reply is not valid in HTTP; look "
+                   "for a blank in "
+                   "its name, or a control character";
+        }
+    }
+    if (!x->has_origin || x->fields.len == old_len)
+        return nullptr;
+    for (; take_header(&headers, &name, &value); separator = ",")
+        BUFFER_FORMAT(&x->fields, "%" HTTP_MESSAGE_HEADER "%", bytes_of_str(separator), name);
+    buffer_put_str(&x->fields, "\r\n");
+    return nullptr;
+}
+
+/* Turns a reply into the response. An empty reply with the status 503 comes from a work queue that has lost the job, or
+ * from another server that has no responders. */
 static void take_reply(struct http_client *h, const struct outgoing *m)
 {
     struct http_exchange *x = h->exchange;
     struct bytes headers = m->headers;
-    struct bytes name;
-    struct bytes value;
+    const char *fault;
 
     if (x == NULL || x->status != 0 || !x->has_body)
         return;
@@ -147,15 +176,13 @@ static void take_reply(struct http_client *h, const struct outgoing *m)
         http_notify(h->client, NOTICE_NO_RESPONDERS, bytes_of("", 0)); /* at another server */
         return;
     }
-    while (take_header(&headers, &name, &value) &&
-           x->fields.len + name.len + value.len < REPLY_FIELDS_MAX) {
-        if (http_put_header(&x->fields, HTTP_MESSAGE_HEADER, name, value)) {
-            BUFFER_FORMAT(&x->fields, "Access-Control-Expose-Headers: " HTTP_MESSAGE_HEADER "%\r\n",
-                          name);
-        }
+    fault = put_reply_headers(x, headers);
+    if (fault != nullptr) {
+        http_fail(h, 502, fault);
+    } else {
+        x->status = 200;
+        buffer_put(&x->body, m->payload);
     }
-    x->status = 200;
-    buffer_put(&x->body, m->payload);
     client_wake(h->client);
 }
 
@@ -228,23 +255,49 @@ static void put_base64(struct buffer *out, struct bytes payload)
     buffer_commit(out, size);
 }
 
-static void put_content(struct outgoing m, struct buffer *out)
+/* An object holds one value per name, so if a name is repeated, "header_list" follows with all pairs. It also follows if
+ * there are too many names to compare each with each. */
+static void put_headers(struct bytes headers, struct buffer *out)
 {
+    constexpr size_t compared_max = 32;
+    struct bytes names[compared_max];
     struct bytes name;
     struct bytes value;
+    size_t count = 0;
+    bool needs_list = false;
 
-    if (!json_put_if_utf8(out, "data", m.payload))
-        put_base64(out, m.payload);
-    if (take_header(&m.headers, &name, &value)) {
-        json_put_open(out, "headers", '{');
-        do {
-            json_put_text(out, NULL, name);
-            buffer_put_str(out, ":");
-            json_put_text(out, NULL, value);
-        } while (take_header(&m.headers, &name, &value));
-        json_put_close(out, '}');
+    for (struct bytes rest = headers; take_header(&rest, &name, &value); count++) {
+        if (count == 0)
+            json_put_open(out, "headers", '{');
+        json_put_text(out, nullptr, name);
+        buffer_put_str(out, ":");
+        json_put_text(out, nullptr, value);
+        needs_list |= count == compared_max;
+        for (size_t i = 0; i < count && !needs_list; i++)
+            needs_list = bytes_equal(names[i], name);
+        if (!needs_list)
+            names[count] = name;
     }
-    json_put_text_if(out, "reply", m.reply);
+    if (count > 0)
+        json_put_close(out, '}');
+    if (!needs_list)
+        return;
+    json_put_open(out, "header_list", '[');
+    while (take_header(&headers, &name, &value)) {
+        json_put_open(out, nullptr, '[');
+        json_put_text(out, nullptr, name);
+        json_put_text(out, nullptr, value);
+        json_put_close(out, ']');
+    }
+    json_put_close(out, ']');
+}
+
+static void put_content(const struct outgoing *m, struct buffer *out)
+{
+    if (!json_put_if_utf8(out, "data", m->payload))
+        put_base64(out, m->payload);
+    put_headers(m->headers, out);
+    json_put_text_if(out, "reply", m->reply);
 }
 
 /* With format=named, the subject is the event's name. Returns true for a subject that must not be used so, because a
@@ -301,7 +354,7 @@ static bool find_deletion(const struct outgoing *m, struct bytes *reason)
     if (m->payload.len > 0 || (m->id.len > 0 && !headers_mention(headers, "\n" ROLLUP_HEADER ":")))
         return false;
     while (take_header(&headers, &name, reason)) {
-        if (bytes_equal_str(name, LAST_VALUE_DELETED_HEADER))
+        if (bytes_equal_str(name, LAST_VALUE_DELETED_HEADER) && reason->len > 0)
             return true;
     }
     return false;
@@ -330,12 +383,12 @@ static void write_message(const struct subscription *sub, const struct outgoing 
     if (is_deleted)
         json_put_text(out, "reason", reason);
     else
-        put_content(*m, out);
+        put_content(m, out);
     end_event(is_sse, m->id, out);
 }
 
-/* If subscriptions of a stream overlap, only the one with the lowest rank gets a message. An event can have seven times
- * the size of its payload, so more copies would be costly. */
+/* If subscriptions of a stream overlap, only the one with the lowest rank gets a message. An event can have many times
+ * the size of its message, so more copies would be costly. */
 static uint32_t rank_of(const struct subscription *sub)
 {
     uint64_t number = 0;
@@ -446,7 +499,8 @@ bool http_refuse(struct http_client *h, int status, const char *reason)
 
 static bool has_published(const struct http_exchange *x)
 {
-    return x->lines > 0 || (x->phase == HTTP_IN_REPLY && x->status < 300 && !x->has_no_responders);
+    return x->lines > 0 || (x->phase == HTTP_IN_REPLY && (x->status < 300 || x->status == 502) &&
+                            !x->has_no_responders);
 }
 
 /* The broker closes the client. A reply that has already arrived is still sent. If the message is published but its

@@ -102,6 +102,44 @@ describe("HTTP without a login", () => {
         reader.destroy();
     });
 
+    it("gives JSON readers every value of a repeated header, and headers without a value", async () => {
+        const reader = await subscribe(server, "subject=tags");
+        const many = Array.from({ length: 40 }, (_, i) => [`H${i % 39}`, `${i}`]);
+        const repeated = Object.entries({ Tag: "a", Empty: "" }).concat([["Tag", "b"]]);
+        for (const pairs of [repeated, many]) {
+            const fields = headers();
+            for (const [name, value] of pairs) fields.append(name, value);
+            nc.publish("tags", "", { headers: fields });
+        }
+        nc.publish("tags", "end");
+        await reader.has('"end"}\n');
+        const [first, second] = reader.events().filter((event) => !event.event);
+        assert.deepEqual(first.headers, { Tag: "b", Empty: "" });
+        assert.deepEqual(first.header_list.toSorted(), repeated.toSorted());
+        assert.deepEqual(second.header_list.toSorted(), many.toSorted());
+        reader.destroy();
+    });
+
+    it("returns all headers of a reply, or 502 if they exceed 8 KiB", async () => {
+        nc.subscribe("headers", {
+            callback: (_, m) => {
+                const fields = headers();
+                for (let i = 0; i < Number(m.string()); i++) fields.set(`Header-${i}`, `value ${i}`);
+                fields.set("Nats-Service-Error-Code", "500");
+                m.respond("", { headers: fields });
+            },
+        });
+        await nc.flush();
+        const reply = await server.post("/request/headers?timeout_ms=45000", "100", { Origin: "http://localhost" });
+        const names = [...reply.headers.keys()].filter((name) => name.startsWith("nats-header-"));
+        assert.equal(reply.headers.get("Nats-Header-Nats-Service-Error-Code"), "500");
+        assert.equal(names.length, 101);
+        assert.deepEqual(reply.headers.get("Access-Control-Expose-Headers").toLowerCase().split(",").sort(), names);
+        const refusal = await server.post("/request/headers?timeout_ms=45000", "500");
+        assert.equal(refusal.status, 502);
+        assert.match(await refusal.text(), /headers exceed 8 KiB/);
+    });
+
     it("returns a reply, 503 without responders, and 504 without a reply", async () => {
         nc.subscribe("silent");
         nc.subscribe("echo", {

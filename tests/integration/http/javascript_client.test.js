@@ -902,6 +902,24 @@ describe("publishing over the WebSocket", { concurrency: 3 }, () => {
         await published;
     });
 
+    it("lists every value of a repeated header", async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect();
+        let got;
+        await new Promise((onlive) => natter.subscribe("plain.a", { onlive }, (message) => (got = message)));
+        await fetch(`${site.url}/publish`, {
+            method: "POST",
+            headers: basic("web"),
+            body: '{"subject":"plain.a","data":"x","headers":{"Tag":"a","Tag":"b"}}',
+        });
+        await until(() => got);
+        assert.deepEqual(got.headers, { Tag: "b" });
+        assert.deepEqual(got.headerList, [
+            ["Tag", "a"],
+            ["Tag", "b"],
+        ]);
+    });
+
     it("sends headers as UTF-8, as a POST does", async (t) => {
         const site = await Site.start(t, 1, CONFIG.replace("account: WEB,", "$& backends: true,"));
         const [browser, backend, values] = [await site.connect(), await site.connect(), []];

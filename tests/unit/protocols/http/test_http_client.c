@@ -332,14 +332,22 @@ Test(http, reply_cannot_set_headers_of_the_response)
     struct client *c = page(POST("/request/a", ""));
     const char *answer;
 
+    sayf(watcher, "HPUB %s 36 36\r\nNATS/1.0\r\nContent-Type:text/html\r\n\r\n\r\n", next_inbox());
+    pass(0.1);
+    answer = heard(c);
+    expect_in(answer, "\r\nContent-Type: application/octet-stream\r\n");
+    expect_in(answer, "\r\nNats-Header-Content-Type: text/html\r\n");
+
+    c = page(POST("/request/a", ""));
     sayf(watcher,
          "HPUB %s 56 56\r\nNATS/1.0\r\nContent-Type:text/html\r\nK:v\rSet-Cookie:a=b\r\n\r\n\r\n",
          next_inbox());
     pass(0.1);
     answer = heard(c);
-    expect_in(answer, "\r\nContent-Type: application/octet-stream\r\n");
-    expect_in(answer, "\r\nNats-Header-Content-Type: text/html\r\n");
+    expect_in(answer, "HTTP/1.1 502 Bad Gateway\r\n");
+    expect_in(answer, "a header of the reply is not valid in HTTP");
     cr_expect_null(strstr(answer, "Cookie"));
+    cr_expect_null(strstr(answer, "text/html"));
 }
 
 /* --- streams ----------------------------------------------------------------------------------- */
