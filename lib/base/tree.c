@@ -69,6 +69,35 @@ void tree_remove(struct tree_node **root, tree_compare_fn *compare, const void *
     *root = before != NULL ? before : after;
 }
 
+void tree_append(struct tree_node **root, struct tree_node *node)
+{
+    uint64_t priority = priority_of(node);
+
+    while (*root != nullptr && priority_of(*root) > priority)
+        root = &(*root)->right;
+    *node = (struct tree_node){.left = *root};
+    *root = node;
+}
+
+struct tree_node *tree_first(struct tree_node *root)
+{
+    while (root != nullptr && root->left != nullptr)
+        root = root->left;
+    return root;
+}
+
+bool tree_remove_if_first(struct tree_node **root, const struct tree_node *node)
+{
+    if (node->left != nullptr)
+        return false;
+    while (*root != nullptr && *root != node)
+        root = &(*root)->left;
+    if (*root == nullptr)
+        return false;
+    *root = node->right;
+    return true;
+}
+
 struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, const void *key)
 {
     struct tree_node *after = NULL;

@@ -26,6 +26,17 @@ void tree_add(struct tree_node **root, struct tree_node *node, tree_compare_fn *
 /* Removes the node with this key, which must be there. */
 void tree_remove(struct tree_node **root, tree_compare_fn *compare, const void *key);
 
+/* The next three serve a tree that is used mostly as a queue. They compare no keys, so they read less memory. */
+
+/* Adds <node>, whose key comes after all others. */
+void tree_append(struct tree_node **root, struct tree_node *node);
+
+/* Returns NULL if the tree is empty. */
+struct tree_node *tree_first(struct tree_node *root);
+
+/* Removes <node> if it is the first. Returns whether it was. */
+bool tree_remove_if_first(struct tree_node **root, const struct tree_node *node);
+
 /* Returns the first node after <key>, or NULL. */
 struct tree_node *tree_after(struct tree_node *root, tree_compare_fn *compare, const void *key);
 

@@ -141,7 +141,7 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
         added->time_ns > sequence->released_ns || store->node->is_stopping)
         return;
     /* A message that was fetched again and trimmed at once has been here before. */
-    oldest = entry_after(store->pinned->history, IN_HISTORY, entry_key_behind(0));
+    oldest = entry_first(store->pinned->history, IN_HISTORY);
     if (added->time_ns <= sequence->complete_ns &&
         (!is_refetched || oldest == NULL || oldest->time_ns > added->time_ns))
         return;

@@ -49,14 +49,25 @@ struct entry *entry_before(struct tree_node *root, enum order order, struct entr
     return node == NULL ? NULL : (struct entry *)(node - order);
 }
 
-/* Adds <e> to a tree if <sign> is 1, and removes it if that is -1. */
-static void link_entry(struct tree_node **root, enum order order, struct entry *e, int sign)
+struct entry *entry_first(struct tree_node *root, enum order order)
+{
+    struct tree_node *node = tree_first(root);
+
+    return node == nullptr ? nullptr : (struct entry *)(node - order);
+}
+
+/* Adds <e> to a tree if <sign> is 1, and removes it if that is -1. Most entries come as the newest and go as the
+ * oldest, which needs no comparisons. */
+static void link_entry(const struct store *store, struct tree_node **root, enum order order,
+                       struct entry *e, int sign)
 {
     struct tree_key key = {entry_key_of(e), order};
 
-    if (sign > 0)
+    if (sign > 0 && e->time_ns > store->latest_entry_ns)
+        tree_append(root, &e->nodes[order]);
+    else if (sign > 0)
         tree_add(root, &e->nodes[order], compare_entry, &key);
-    else
+    else if (!tree_remove_if_first(root, &e->nodes[order]))
         tree_remove(root, compare_entry, &key);
 }
 
@@ -286,16 +297,16 @@ static void index_entry(struct store *store, struct entry *e, int sign)
     if (share == NULL)
         e->end_user = 0;
     count_entry(store, e, sign);
-    link_entry(&entry_set_of(e)->entries, IN_RULE, e, sign);
+    link_entry(store, &entry_set_of(e)->entries, IN_RULE, e, sign);
     if (share == NULL)
         return;
-    link_entry(&share->entries, IN_SHARE, e, sign);
+    link_entry(store, &share->entries, IN_SHARE, e, sign);
     share_release(&rule->shares, share);
 }
 
 static void index_subject(struct store *store, struct subject *s, int sign)
 {
-    for (struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0)); e != NULL;
+    for (struct entry *e = entry_first(s->history, IN_HISTORY); e != NULL;
          e = entry_after(s->history, IN_HISTORY, entry_key_of(e)))
         index_entry(store, e, sign);
     if (s->value != NULL && !s->value->is_history)
@@ -334,11 +345,12 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
     }
     index_entry(store, e, 1);
     if (e->is_history) {
-        link_entry(&s->history, IN_HISTORY, e, 1);
+        link_entry(store, &s->history, IN_HISTORY, e, 1);
         s->history_count++;
     } else if (e->expiry_s > 0) {
         tree_add(&store->expiring, &e->nodes[IN_HISTORY], compare_ends, e);
     }
+    store->latest_entry_ns = max_of(store->latest_entry_ns, e->time_ns);
 }
 
 void entry_remove(struct store *store, struct entry *e)
@@ -349,7 +361,7 @@ void entry_remove(struct store *store, struct entry *e)
     if (s->value == e)
         s->value = NULL;
     if (e->is_history) {
-        link_entry(&s->history, IN_HISTORY, e, -1);
+        link_entry(store, &s->history, IN_HISTORY, e, -1);
         s->history_count--;
         tombstone_add(store, s, e->sequence_id, e->time_ns);
     } else if (e->expiry_s > 0) {
@@ -367,8 +379,8 @@ void entries_free(struct store *store)
     for (uint32_t at = 0; (s = table_next(&store->by_name, &at)) != NULL;) {
         if (s->value != NULL && !s->value->is_history)
             free(s->value);
-        while ((e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL) {
-            link_entry(&s->history, IN_HISTORY, e, -1);
+        while ((e = entry_first(s->history, IN_HISTORY)) != NULL) {
+            link_entry(store, &s->history, IN_HISTORY, e, -1);
             free(e);
         }
         for (struct tombstone *tombstone = s->tombstones, *next; tombstone != NULL;
@@ -421,7 +433,8 @@ static void unlink_tombstone(struct store *store, const struct tombstone *tombst
 {
     if (tombstone->change <= store->spared_change)
         store->spared_bytes -= (uint64_t)TOMBSTONE_BYTES + tombstone->subject->len;
-    tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
+    if (!tree_remove_if_first(&store->tombstones, &tombstone->node))
+        tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
 }
 
 /* Records a removal in the sequence <id>, which does not say what the subject was. */
@@ -458,7 +471,7 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
     tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
     tombstone->updated_ns = store->now_ns;
     tombstone->change = ++store->change;
-    tree_add(&store->tombstones, &tombstone->node, compare_tombstone, &tombstone->change);
+    tree_append(&store->tombstones, &tombstone->node);
 }
 
 void tombstone_forget(struct store *store, struct tombstone *tombstone)

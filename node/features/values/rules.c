@@ -182,8 +182,7 @@ void rules_review(struct store *store, struct subject *s)
 
     /* The values of a former rule must not turn into retained messages. */
     if (rule == NULL || (rule->is_retained && rule != s->rule)) {
-        while ((e = s->value) != NULL ||
-               (e = entry_after(s->history, IN_HISTORY, entry_key_behind(0))) != NULL)
+        while ((e = s->value) != NULL || (e = entry_first(s->history, IN_HISTORY)) != NULL)
             entry_remove(store, e);
     }
     if (rule != s->rule)

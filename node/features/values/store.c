@@ -171,7 +171,7 @@ uint64_t store_exempt_bytes(const struct store *store)
 
 static struct entry *oldest_of(const struct entry_set *set, enum order order)
 {
-    return entry_after(set->entries, order, entry_key_behind(0));
+    return entry_first(set->entries, order);
 }
 
 void store_end(struct store *store, struct entry *e, enum value_end why)
@@ -188,7 +188,7 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
 /* Returns the oldest history message that is not the value, or NULL. */
 static struct entry *oldest_in_history(const struct subject *s)
 {
-    struct entry *e = entry_after(s->history, IN_HISTORY, entry_key_behind(0));
+    struct entry *e = entry_first(s->history, IN_HISTORY);
 
     return e != NULL && e == s->value ? entry_after(s->history, IN_HISTORY, entry_key_of(e)) : e;
 }
@@ -203,10 +203,11 @@ void store_trim(struct store *store, struct subject *s)
 
 /* A rollup is a message that replaces the earlier history of its subject. Removes that history if <added> is a
  * rollup. If <added> has arrived late and belongs before a rollup, it is removed itself. */
-static void roll_up(struct store *store, const struct entry *added)
+static void roll_up(struct store *store, const struct entry *added, bool is_latest)
 {
     struct subject *s = added->subject;
-    const struct entry *next = entry_after(s->history, IN_HISTORY, entry_key_of(added));
+    const struct entry *next =
+        is_latest ? nullptr : entry_after(s->history, IN_HISTORY, entry_key_of(added));
     const struct entry *rollup = next != NULL && next->is_rollup ? next : added;
     struct entry_key end = entry_key_of(rollup);
     struct entry *e;
@@ -667,6 +668,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
     bool is_history = rule->history_max > 0 && sequence_is_history(key.sequence_id);
+    bool is_latest = key.time_ns > store->latest_entry_ns; /* then no search is needed */
     uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;
     int order;
@@ -692,7 +694,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
 
     /* Step 1: does the message become the value? The version decides, then the body, then the key, so all nodes agree.
      * There is nothing to add if it is here already, or if it loses and belongs to no history. */
-    e = find_same(s, key);
+    e = is_latest ? nullptr : find_same(s, key);
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
@@ -715,7 +717,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         s->publisher_cid = a->publisher_cid;
     entry_add(store, e, a->has_won);
     if (is_history)
-        roll_up(store, e);
+        roll_up(store, e, is_latest);
     store_trim(store, s);
     while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||
                                (must_evict_for_memory(store) && store_evict_for_memory(store))))

@@ -223,7 +223,8 @@ struct store {
 
     struct table by_name;
     struct tree_node *subjects;
-    struct subject *pinned; /* the subject that is being changed, or NULL */
+    uint64_t latest_entry_ns; /* the highest time of all entries that were ever added */
+    struct subject *pinned;   /* the subject that is being changed, or NULL */
     /* Entries with an expiry, by their end. They are in no history, so the tree uses that node. */
     struct tree_node *expiring;
     struct tree_node *tombstones;
@@ -378,6 +379,7 @@ static inline struct entry_key entry_key_behind(uint64_t time_ns)
 int entry_key_compare(struct entry_key a, struct entry_key b);
 
 /* These lookups return NULL if they find nothing. "After" and "before" exclude the key itself. */
+struct entry *entry_first(struct tree_node *root, enum order order);
 struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_next_to_expire(const struct store *store);

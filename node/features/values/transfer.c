@@ -348,8 +348,7 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
 /* Whether the history of <s>, which may be NULL, would keep a message with this time. */
 static bool would_keep(const struct subject *s, const struct rule *rule, uint64_t time_ns)
 {
-    const struct entry *oldest =
-        s == NULL ? NULL : entry_after(s->history, IN_HISTORY, entry_key_behind(0));
+    const struct entry *oldest = s == NULL ? NULL : entry_first(s->history, IN_HISTORY);
 
     return oldest == NULL || s->history_count < rule->history_max || oldest->time_ns < time_ns;
 }

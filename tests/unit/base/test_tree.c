@@ -41,3 +41,18 @@ Test(tree, ascending_keys_keep_it_balanced)
     cr_expect_null(root);
     cr_expect_lt(comparisons, 100L * COUNT);
 }
+
+Test(tree, queue_functions_keep_it_sorted_and_balanced)
+{
+    for (int key = 0; key < COUNT; key++)
+        tree_append(&root, &nodes[key]);
+    for (int key = 0; key < COUNT - 1; key++) {
+        cr_assert_eq(tree_first(root), &nodes[key]);
+        cr_assert_eq(tree_after(root, compare, &key), &nodes[key + 1]);
+        cr_assert_not(tree_remove_if_first(&root, &nodes[key + 1]));
+        cr_assert(tree_remove_if_first(&root, &nodes[key]));
+    }
+    cr_expect(tree_remove_if_first(&root, &nodes[COUNT - 1]));
+    cr_expect_null(tree_first(root));
+    cr_expect_lt(comparisons, 30L * COUNT);
+}
