@@ -18,9 +18,9 @@
  * No client may receive SECRET_TEXT. No subscriber may see FORBIDDEN or FORBIDDEN_ANSWER as the subject of a message,
  * whatever its subject was on the wire. */
 #include "lib/base/conf.h"
-#include "node/broker/api_impl/protocol.h"
 #include "node/broker/client/client.h"
 #include "node/broker/session/leaf_session.h"
+#include "node/broker/session/protocol_session.h"
 #include "node/config/read/auth_build.h"
 #include "node/features/work_queues/rules.h"
 #include "node/protocols/http/http_client.h"

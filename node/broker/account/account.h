@@ -145,7 +145,7 @@ struct account {
 
     _Atomic uint64_t subscription_bytes; /* estimated memory for its clients' subscriptions */
     _Atomic(struct warnings *)
-        warnings;                 /* those that were logged, or NULL: see api_impl/protocol.c */
+        warnings;                 /* those that were logged, or NULL: see protocol_unsupported.c */
     _Atomic uint32_t connections; /* current clients */
     _Atomic uint32_t logged_in;   /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */

@@ -28,7 +28,7 @@ struct stream_import;
 struct subscription_request;
 struct waiting;
 
-/* Whether check_publish() in session/client_session.c sees the ordinary messages of a client. */
+/* Whether check_publish() in session/publish_checks.h sees the ordinary messages of a client. */
 enum __attribute__((packed)) publish_checks {
     CHECKS_SKIPPED, /* no check could refuse or change one: the fast path */
     CHECKS_NEEDED,
@@ -207,13 +207,6 @@ void client_set_checks(struct client *c);
 /* Asks the runtime to move the client to the home shard soon, and to leave it there. */
 void client_keep_on_home_shard(struct client *c);
 
-/* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
-void client_regroup(struct peer *p);
-
-/* Lock and unlock, for writing, all accounts in which other shards can find its subscriptions. */
-void client_lock(struct client *c);
-void client_unlock(struct client *c);
-
 /* Applies new options. Limits apply from the next operation on. */
 void client_options_changed(struct peer *p);
 
@@ -234,11 +227,15 @@ size_t client_module_bytes(const struct client *c);
 /* Frees them, and counts them as lost. The client must be closing, and no batch may be pending. */
 void client_drop_waiting(struct client *c);
 
-/* The number of its subscriptions. */
-uint32_t client_subscription_count(const struct client *c);
-
 /* Estimated memory for the client, without its subscriptions, its outbox and client_waiting_bytes(). */
 size_t client_memory_bytes(const struct client *c);
+
+void client_check(const struct peer *p);
+
+/* --- client_subscriptions.c ------------------------------------------------------------------ */
+
+/* The number of its subscriptions. */
+uint32_t client_subscription_count(const struct client *c);
 
 /* Adds a subscription. The sid must not be in use. Errors are those of interest_add(). */
 enum status client_add_subscription(struct client *c, const struct subscription_request *request);
@@ -270,6 +267,14 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 /* Removes and frees a subscription. */
 void client_drop_subscription(struct client *c, struct subscription *sub);
 
-void client_check(const struct peer *p);
+/* Frees all its subscriptions and their mirrors. Only for client_free(), since it skips what waits for them. */
+void client_drop_all_subscriptions(struct client *c);
+
+/* Invalidates the plans that contain its subscriptions. If it has moved to another shard, its timers follow. */
+void client_regroup(struct peer *p);
+
+/* Lock and unlock, for writing, all accounts in which other shards can find its subscriptions. */
+void client_lock(struct client *c);
+void client_unlock(struct client *c);
 
 #endif

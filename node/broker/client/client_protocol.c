@@ -134,7 +134,7 @@ unsigned client_protocol_count = PORT_OF_MODULES;
 static unsigned slots[PORT_KINDS]; /* for each kind of port, the index of its module in modules[] */
 
 /* Appends the protocols of the modules to the table. It runs before main(). Its priority lets it run before the
- * constructor in api_impl/protocol.c, which reads the table. */
+ * constructor in session/protocol_session.c, which reads the table. */
 __attribute__((constructor(200))) static void add_modules(void)
 {
     MODULES_WITH (entry, protocols) {

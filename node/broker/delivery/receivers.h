@@ -1,13 +1,14 @@
 /* receivers: sends a batch to the receivers in its plan.
  *
  *     deliver_batch()
- *         plain subscriptions    rendered once for each group with the same bytes, one slice in each outbox
+ *         plain subscriptions    rendered once for each group with the same bytes, one slice in each outbox (fan_out.h)
  *         other shards           one record for each (shard_messages.h)
- *         queue groups           one member for each message (queue_member.h)
+ *         queue groups           one member for each message (receivers_queues.c)
  *         other servers          forward.h
  *
  * delivery.c calls deliver_batch() when a batch ends; start reading there. Plain subscriptions have a fast path,
- * deliver_group(). They take the slower deliver_special() if the store or a queue of waiting messages is involved:
+ * deliver_group(). They take the slower deliver_special() in receivers_special.c if the store or a queue of waiting
+ * messages is involved:
  *
  *   - The subject has a last value or history, so the batch is stored first (storable.h).
  *   - Messages may *wait* outside a subscriber's outbox (client/waiting.h). That happens under a rule of the option
@@ -25,8 +26,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct block;
 struct delivery;
 struct plan;
+struct plan_group;
 struct shard;
 
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
@@ -40,5 +43,25 @@ bool delivery_has_ordinary_reply(const struct delivery *d);
 
 /* Removes the subscriptions in <plan> that have received their maximum number of messages (UNSUB sid max). */
 void deliver_drop_exhausted(struct plan *plan);
+
+/* --- the parts of deliver_batch() --- */
+
+/* The receivers of one batch. */
+struct tally {
+    uint32_t reached;
+    uint32_t asked; /* other shards that got it; their subscribers may have left meanwhile */
+};
+
+/* Handles a plan with <is_special>: stores the batch, and delivers it to the plain subscriptions if it may have to wait
+ * there. Returns the number of receivers, and sets *is_delivered in that case. */
+uint32_t deliver_special(struct shard *shard, bool *is_delivered);
+
+/* Delivers to a group on the slow path. <payloads> has a slot for each of the <count> messages, so that all waiting
+ * subscribers share one copy of a large payload. */
+uint32_t deliver_special_group(struct shard *shard, const struct plan_group *g,
+                               struct block **payloads, uint32_t count);
+
+/* Delivers to the queue groups that the source allows, and adds those that have taken a message to <tally>. */
+void deliver_queues(struct shard *shard, struct tally *tally);
 
 #endif

@@ -11,10 +11,8 @@
  * - client_session_publish() handles the rest: other protocols, traces, the protocol log, and the clients for which
  *   needs_slow_path() is true.
  *
- * Add a new rule for messages to check_publish(), and make sure that client_set_checks() selects the clients to which
- * it applies. The unit tests and the simulator abort if it does not.
- *
- * store_requests.h handles the subjects that ask for stored messages or hold a presence value.
+ * publish_checks.h has the rules for messages, and subscribe.h handles SUB and UNSUB. store_requests.h handles the
+ * subjects that ask for stored messages or hold a presence value.
  *
  * Threads   the client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_CLIENT_SESSION_H
@@ -61,13 +59,6 @@ struct published client_session_publish(struct client *c, struct event *e,
  * not count the message, and does not wait for a rate limit. False if the message is refused. */
 bool client_session_publish_singly(struct client *c, struct event *e, struct block *input_block,
                                    unsigned flags);
-
-/* Whether a client with <count> subscriptions may add this one. <queue> may be empty. <is_own_inbox> is as in struct
- * subscribing. The first error counts:
- *   STATUS_DENIED, STATUS_LINE_TOO_LONG (above max_sub_tokens), STATUS_TOO_MANY_SUBSCRIPTIONS */
-enum status client_session_check_subscription(const struct client *c, struct bytes pattern,
-                                              struct bytes queue, uint32_t count,
-                                              bool is_own_inbox);
 
 /* The functions of a NATS client. Other protocols replace some of them in a copy. */
 extern const struct peer_kind client_kind;

@@ -14,6 +14,7 @@
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/end_user.h"
+#include "node/broker/session/subscribe.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/permissions.h"
 
@@ -40,8 +41,7 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
         end_user_check_sid(c->login.user, e->sid) == NULL)
-        st = client_session_check_subscription(c, rest, e->queue, client_subscription_count(c),
-                                               false);
+        st = subscribe_check(c, rest, e->queue, client_subscription_count(c), false);
     if (st == STATUS_OK)
         st = client_add_subscription(c, &request);
     c->has_subscribed = true;

@@ -1,28 +1,15 @@
-/* Implements api/protocol.h, which has the contracts. It is the adapter between the broker and the modules for MQTT,
- * Redis and HTTP, and works in both directions:
- *
- * - A module calls the client_*() functions. They apply the same rules as for a NATS client, mostly through
- *   session/client_session.h.
- * - The broker calls the protocol_*() functions, which call the module's struct protocol. make_kinds() puts them into a
- *   copy of the callbacks of a NATS client.
- *
- * A client of a module is an ordinary struct client, followed in memory by the module's state.
+/* The calls of protocol modules to the broker: see api/protocol.h for their contracts. They apply the same rules as for
+ * a NATS client, mostly through client_session.h and subscribe.h.
  *
  * Delivery works on NATS text: a subject, and a *tail* with the reply subject, the sizes and the payload. If a module's
  * input lacks that form, client_reserve_subject() and copy_tail() build it in a block of *copies*. Consecutive messages
  * share that block, so they can still form a batch. */
-#include "node/broker/api_impl/protocol.h"
-
-#include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
-#include "node/auth/tokens.h"
 #include "node/broker/api/history.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client_auth.h"
-#include "node/broker/client/client_protocol.h"
-#include "node/broker/client/permission_cache.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
@@ -31,22 +18,11 @@
 #include "node/broker/session/client_session.h"
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/history_order.h"
-#include "node/broker/shard/broker.h"
+#include "node/broker/session/protocol_session.h"
+#include "node/broker/session/subscribe.h"
 #include "node/broker/shard/keepalive.h"
-#include "node/config/permissions.h"
 
-#include <ctype.h>
-#include <stdio.h>
 #include <stdlib.h>
-
-#define UNSUPPORTED_NAME_MAX 24  /* bytes; a longer name is cut */
-#define UNSUPPORTED_LIST_MAX 100 /* bytes; a client's further names are left out */
-#define WARNINGS_MAX 64          /* an account's further warnings are not logged */
-
-static const struct protocol *protocol_of(const struct client *c)
-{
-    return &client_protocols[c->port_kind];
-}
 
 /* --- a client --------------------------------------------------------------------------------- */
 
@@ -114,108 +90,6 @@ void client_set_format_flag(struct client *c, bool *flag, bool value)
     client_regroup(&c->peer);
 }
 
-/* --- unsupported features --------------------------------------------------------------------- */
-
-struct warnings {
-    _Atomic uint64_t digests[WARNINGS_MAX]; /* of their names; 0: free */
-};
-
-/* NULL if memory runs out. Several shards may call it at once. */
-static struct warnings *warnings_of(struct account *account)
-{
-    struct warnings *known = atomic_load(&account->warnings);
-
-    if (known == NULL) {
-        struct warnings *empty = calloc(1, sizeof *empty);
-
-        if (atomic_compare_exchange_strong(&account->warnings, &known, empty))
-            return empty;
-        free(empty);
-    }
-    return known;
-}
-
-/* Adds <name> to the account's set of warnings, without a lock. True if it is new, and there was room for it. */
-static bool is_first_warning(struct account *account, const char *name)
-{
-    struct warnings *warnings = warnings_of(account);
-    uint64_t digest = bytes_digest(bytes_of_str(name), 0) | 1;
-    uint64_t known = 0;
-
-    for (size_t i = 0; warnings != NULL && i < WARNINGS_MAX && known != digest; i++) {
-        known = atomic_load(&warnings->digests[i]);
-        if (known == 0 && atomic_compare_exchange_strong(&warnings->digests[i], &known, digest))
-            return true;
-    }
-    return false;
-}
-
-/* False if the client's list has the name already, or has no room for it. */
-static bool add_unsupported(struct client *c, const char *name)
-{
-    const char *before = c->connect.unsupported == NULL ? "" : c->connect.unsupported;
-    char list[UNSUPPORTED_LIST_MAX + 1];
-    char *copy;
-
-    for (struct bytes rest = bytes_of_str(before); rest.len > 0;) {
-        if (bytes_equal_str(bytes_take_until(&rest, ' '), name))
-            return false;
-    }
-    if (snprintf(list, sizeof list, "%s%s%s", before, before[0] == '\0' ? "" : " ", name) >
-            UNSUPPORTED_LIST_MAX ||
-        (copy = bytes_dup(bytes_of_str(list))) == NULL)
-        return false;
-    free(c->connect.unsupported);
-    c->connect.unsupported = copy;
-    return true;
-}
-
-bool client_note_unsupported(struct client *c, struct bytes what, enum harm harm,
-                             const char *consequence)
-{
-    bool is_refused =
-        client_protocol_settings(c->port_kind, c->peer.shard->options)->refuse_unsupported >= harm;
-    char name[UNSUPPORTED_NAME_MAX + 1] = "_";
-
-    for (size_t i = 0; i < what.len && i < UNSUPPORTED_NAME_MAX; i++) {
-        unsigned char byte = (unsigned char)what.data[i];
-
-        name[i] = (char)(isalnum(byte) ? tolower(byte) : '_');
-    }
-    if (is_first_warning(c->account, name)) {
-        log_event(harm == HARMFUL ? LOG_WARN : LOG_INFO, "account.unsupported",
-                  "account=\"%s\" cid=%llu name=\"%.100s\" asks_for=%s text=\"%s\"",
-                  c->account->name, (unsigned long long)c->peer.cid, session_view(c).name, name,
-                  consequence);
-    }
-    if (add_unsupported(c, name) && (harm == HARMFUL || is_refused)) {
-        log_ratelimited(LOG_INFO, "client.unsupported",
-                        "cid=%llu ip=%s account=\"%s\" name=\"%.100s\" asks_for=%s refused=%s",
-                        (unsigned long long)c->peer.cid, c->peer.ip, c->account->name,
-                        session_view(c).name, name, is_refused ? "true" : "false");
-    }
-    if (is_refused)
-        client_reject(c, STATUS_UNSUPPORTED);
-    return !is_refused;
-}
-
-/* Warns once for each account about a subscription to all subjects, such as "#" in MQTT. It also receives every
- * request, so requesters time out where they would have got No Responders. Users of other protocols do not expect
- * that. */
-static void warn_of_all_subjects(struct client *c, struct bytes pattern)
-{
-    if ((bytes_equal_str(pattern, ">") || bytes_equal_str(pattern, "*.>")) &&
-        is_first_warning(c->account, ">")) {
-        log_event(
-            LOG_WARN, "client.subscribes_to_all",
-            "account=\"%s\" cid=%llu type=%s name=\"%.100s\" text=\"While this subscription lasts, "
-            "requests in the account time out instead of getting No Responders. Narrow it, or give "
-            "such clients an account of their own\"",
-            c->account->name, (unsigned long long)c->peer.cid, protocol_of(c)->name,
-            session_view(c).name);
-    }
-}
-
 /* --- its input -------------------------------------------------------------------------------- */
 
 bool client_goes_on(struct client *c)
@@ -262,15 +136,6 @@ void client_hand_over(struct client *c)
 void client_forget_certificate(struct client *c)
 {
     login_free_certificate(&c->login);
-}
-
-static void protocol_info_changed(struct peer *p)
-{
-    struct client *c = client_of(p);
-
-    if (protocol_of(c)->notify != NULL &&
-        (c->must_move || broker_asks_to_move(p->shard->broker, p->cid)))
-        protocol_of(c)->notify(c, NOTICE_MOVE, bytes_of("", 0));
 }
 
 /* --- login ------------------------------------------------------------------------------------ */
@@ -385,9 +250,8 @@ static enum status add_subscription(struct client *c, const struct subscribing *
     if (client_end_user(c) != NULL && c->login.user->max_subject >= 0 &&
         added.sid.len > (size_t)c->login.user->max_subject + 1)
         return STATUS_DENIED;
-    st = client_session_check_subscription(c, added.pattern, added.queue,
-                                           client_subscription_count(c) + planned,
-                                           request->is_own_inbox);
+    st = subscribe_check(c, added.pattern, added.queue, client_subscription_count(c) + planned,
+                         request->is_own_inbox);
     return st != STATUS_OK || request->check_count > 0 ? st : client_add_subscription(c, &added);
 }
 
@@ -416,7 +280,7 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
             client_touch_subscription(c, old);
         memcpy(sub->text + subscription_extra(sub), &request->flags, sizeof request->flags);
     }
-    warn_of_all_subjects(c, request->pattern);
+    protocol_warn_of_all_subjects(c, request->pattern);
     if (request->may_skip_echo)
         c->peer.echo = false;
     if (protocol_of(c)->confirms_subscriptions || delayed_pongs_confirms(c))
@@ -523,8 +387,7 @@ void client_backdate(struct client *c, uint64_t time_ns)
     c->peer.shard->delivery->dated_ns = time_ns;
 }
 
-/* Delivers the batch, which may point into the block of copies, and releases that block. */
-static void end_copies(struct shard *shard)
+void protocol_end_copies(struct shard *shard)
 {
     struct protocol_input *input = &shard->delivery->input;
 
@@ -543,7 +406,7 @@ char *client_reserve_subject(struct client *c, const struct event *message, size
 
     if (input->room_bytes >= len)
         return input->room;
-    end_copies(shard);
+    protocol_end_copies(shard);
     input->copies = block_take(&shard->blocks, max_of(len, BLOCK_BYTES));
     if (input->copies == NULL) {
         client_lose(c, LOSS_OUT_OF_MEMORY);
@@ -598,244 +461,4 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     if (history_order_applies(c) && (flags & PUBLISH_LATER) == 0 && !history_order_allows(c, e))
         return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
     return client_session_publish(c, e, input_block, flags);
-}
-
-/* --- the functions of a peer ------------------------------------------------------------------ */
-
-/* Returns how long the client may be silent before it is stale, as with the keep alive of MQTT. 0: no limit. */
-static uint64_t silence_of(const struct client *c)
-{
-    return c->is_logged_in && protocol_of(c)->silence_ns != NULL ? protocol_of(c)->silence_ns(c)
-                                                                 : 0;
-}
-
-static struct ping_rules protocol_ping_rules(const struct peer *p)
-{
-    struct ping_rules rules = client_kind.ping_rules(p);
-    const struct client *c = (const struct client *)p;
-    uint64_t silence_ns = silence_of(c);
-
-    /* Many libraries for Redis and MQTT do not read while the application handles a message. */
-    rules.may_block = c->is_logged_in && !protocol_of(c)->is_http;
-    rules.must_speak = silence_ns > 0;
-    if (rules.must_speak)
-        rules.interval_ns = silence_ns;
-    return rules;
-}
-
-/* Moves the deadline for the client's silence on input, so the timer of a punctual client never fires. To save work, it
- * does so only once a sixth of the time has passed. */
-static void renew_silence(struct client *c)
-{
-    struct peer *p = &c->peer;
-    uint64_t silence_ns = silence_of(c);
-
-    if (silence_ns == 0 || p->final_reads > 0 || p->ping_due_ns >= p->heard_ns + silence_ns / 6 * 5)
-        return;
-    keepalive_ping_at(p, p->heard_ns + silence_ns);
-    /* The timer would ask TCP which messages have arrived, but it does not fire. */
-    if (p->confirmed_msgs != p->out_msgs)
-        keepalive_ask_tcp(p);
-}
-
-static size_t protocol_input(struct peer *p, struct bytes in, struct block *input_block)
-{
-    struct client *c = client_of(p);
-    size_t taken;
-
-    renew_silence(c);
-    if (c->is_logged_in || !protocol_of(c)->logs_in_first)
-        client_session_begin_input(c);
-    p->shard->delivery->input.input_block = input_block;
-    taken = protocol_of(c)->input(c, in);
-    p->shard->delivery->input.input_block = NULL;
-    end_copies(p->shard);
-    client_session_end_input(c);
-    return taken;
-}
-
-static size_t protocol_need(const struct peer *p, struct bytes rest)
-{
-    const struct client *c = (const struct client *)p;
-
-    return protocol_of(c)->need == NULL ? rest.len + 1 : protocol_of(c)->need(c, rest);
-}
-
-/* STATUS_DENIED during a login means valid credentials of another user. client_login() returns that to the module. */
-static void protocol_send_error(struct peer *p, enum status st)
-{
-    struct client *c = client_of(p);
-
-    if (st == STATUS_NOT_AUTHORIZED && c->login.has_expired && protocol_of(c)->is_http)
-        st = STATUS_AUTH_EXPIRED;
-    if (st == STATUS_DENIED && c->is_logging_in)
-        c->is_other_user = true;
-    else if (protocol_of(c)->send_error != NULL)
-        protocol_of(c)->send_error(c, st);
-}
-
-static uint64_t protocol_expired(struct peer *p)
-{
-    uint64_t stay_ns = client_expired(p);
-
-    return protocol_of(client_of(p))->outlives_token(client_of(p)) ? CLOCK_NS_PER_SEC : stay_ns;
-}
-
-static void protocol_explain(struct peer *p, const char *reason)
-{
-    protocol_of(client_of(p))->explain(client_of(p), reason);
-}
-
-static void protocol_regroup(struct peer *p)
-{
-    client_regroup(p);
-    protocol_of(client_of(p))->moved(client_of(p));
-}
-
-static void protocol_ping(struct peer *p)
-{
-    protocol_of(client_of(p))->notify(client_of(p), NOTICE_IDLE, bytes_of("", 0));
-}
-
-static void protocol_resumed(struct peer *p)
-{
-    struct client *c = client_of(p);
-    bool is_measured;
-
-    if (protocol_of(c)->resumed == NULL)
-        return;
-    step_start(p->shard);
-    is_measured = end_user_begin_work(p);
-    protocol_of(c)->resumed(c);
-    end_copies(p->shard);
-    client_session_end_input(c);
-    if (is_measured)
-        end_user_end_work(p);
-}
-
-/* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */
-static void expect_login(struct client *c)
-{
-    if (protocol_of(c)->logs_in_first && !c->is_logged_in && !c->is_logging_in &&
-        c->peer.admit_due_ns == 0 && c->peer.shard->options->auth != NULL)
-        login_expect_connect(&c->peer);
-}
-
-static void protocol_options_changed(struct peer *p)
-{
-    client_kind.options_changed(p);
-    expect_login(client_of(p));
-}
-
-/* Runs <last>, which may publish the will of the client. */
-static void run_after_end(struct client *c, void (*last)(struct client *c))
-{
-    struct peer *p = &c->peer;
-    struct shard *shard = p->shard;
-    bool is_measured = end_user_begin_work(p);
-    uint64_t msgs_before = p->in_msgs;
-    uint64_t bytes_before = p->in_bytes;
-
-    c->has_ended = true;
-    c->checks = CHECKS_NEEDED;
-    last(c);
-    delivery_flush(shard);
-    end_copies(shard);
-    if (is_measured)
-        end_user_end_work(p);
-    shard->stats.in_msgs += p->in_msgs - msgs_before;
-    shard->stats.in_bytes += p->in_bytes - bytes_before;
-    shard->delivery->receiver_shards = 0; /* no client waits for a will */
-}
-
-static void end_protocol(struct client *c)
-{
-    if (protocol_of(c)->end != NULL)
-        protocol_of(c)->end(c, c->peer.is_closing ? c->peer.status : STATUS_OK);
-}
-
-static void protocol_free(struct peer *p)
-{
-    run_after_end(client_of(p), end_protocol);
-    client_kind.free(p);
-}
-
-static void count_lingering(struct client *c, int change)
-{
-    c->peer.shard->broker->lingering_clients += (uint32_t)change;
-    if (c->login.user != NULL && c->login.user->usage != NULL)
-        c->login.user->usage->held += (uint32_t)change;
-}
-
-size_t client_linger(struct client *c)
-{
-    const struct user *user = c->login.user;
-    size_t user_bytes = 0;
-
-    c->is_lingering = true;
-    tokens_count_subscriptions(user, 0);
-    count_lingering(c, 1);
-    if (c->permission_cache != NULL)
-        permission_cache_shrink(c->permission_cache);
-    if (user != NULL && user->is_issued)
-        user_bytes = sizeof *user + strlen(user->name) + permissions_bytes(user->permissions);
-    return client_memory_bytes(c) + client_waiting_bytes(c) + user_bytes;
-}
-
-void client_end_lingering(struct client *c, void (*last)(struct client *c))
-{
-    c->peer.flow = &c->peer.shard->ready.unauthenticated;
-    client_set_checks(c); /* a reload may have changed its account */
-    run_after_end(c, last);
-    timers_cancel(&c->peer.shard->timers, &c->peer.deadline.timer);
-    peer_unmark(&c->peer); /* a slow receiver may have paused it */
-    count_lingering(c, -1);
-    client_free_rest(c);
-}
-
-static struct peer_kind kinds[PORT_KINDS];
-
-/* Runs before main(), after client_protocol.c has made its table. */
-__attribute__((constructor)) static void make_kinds(void)
-{
-    for (unsigned kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
-        const struct protocol *protocol = &client_protocols[kind];
-        struct peer_kind *own = &kinds[kind];
-
-        *own = client_kind;
-        own->extra_bytes = protocol->state_bytes;
-        own->format = protocol->format;
-        own->input = protocol_input;
-        own->need = protocol_need;
-        own->options_changed = protocol_options_changed;
-        own->send_error = protocol_send_error;
-        own->ping_rules = protocol_ping_rules;
-        own->resumed = protocol_resumed;
-        own->free = protocol_free;
-        own->writable = delayed_pongs_writable;
-        own->expired = protocol->outlives_token == NULL ? client_expired : protocol_expired;
-        own->explain = protocol->explain == NULL ? NULL : protocol_explain;
-        own->regroup = protocol->moved == NULL ? client_regroup : protocol_regroup;
-        own->ping = protocol->notify == NULL ? NULL : protocol_ping;
-        own->info_changed = protocol->notify == NULL ? NULL : protocol_info_changed;
-    }
-}
-
-struct client *protocol_begin_client(const struct peer_setup *setup)
-{
-    struct peer_setup with_kind = *setup;
-    struct client *c;
-
-    with_kind.kind = client_protocol_is_module(setup->port_kind) ? &kinds[setup->port_kind] : NULL;
-    c = client_session_begin(&with_kind);
-    if (c != NULL && with_kind.kind != NULL) {
-        c->verbose = c->pedantic = false;
-        c->no_responders = protocol_of(c)->notify != NULL;
-        c->connect.headers =
-            protocol_of(c)->format != NULL && protocol_of(c)->format->write != NULL;
-        client_options_changed(&c->peer);
-        client_set_checks(c);
-        expect_login(c);
-    }
-    return c;
 }

@@ -1,0 +1,239 @@
+#include "node/broker/session/publish_checks.h"
+
+#include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
+#include "node/broker/client/client_protocol.h"
+#include "node/broker/client/permission_cache.h"
+#include "node/broker/client/revocation.h"
+#include "node/broker/delivery/delivery.h"
+#include "node/broker/delivery/no_responders.h"
+#include "node/broker/delivery/service_import.h"
+#include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/delivery/tracing.h"
+#include "node/broker/login/login_rate_limit.h"
+#include "node/broker/session/end_user.h"
+#include "node/broker/session/reply_rule.h"
+#include "node/broker/session/store_requests.h"
+#include "node/broker/shard/lost.h"
+#include "node/broker/shard/protocol_log.h"
+#include "node/broker/shard/shard.h"
+#include "node/config/permissions.h"
+
+#include <assert.h>
+
+/* Whether the client must not publish to <subject>. */
+static bool is_reserved_for(const struct client *c, struct bytes subject)
+{
+    if (atomic_load(&c->account->leafnodes) > 0) /* see on_message() in leaf_session.c */
+        subject = subject_without_gateway(subject);
+    return subject_has_gateway(subject) || bytes_start_with(subject, bytes_of("$GR.", 4)) ||
+           service_import_reserves_subject(c->peer.shard, c->account, subject);
+}
+
+static void deny_publish(struct client *c, const char *what, struct bytes name, const char *more)
+{
+    delivery_flush(c->peer.shard);
+    lost_count_one(&c->peer, LOSS_PUBLISH_DENIED, c->account, name);
+    tracing_note_denial(c, what, name);
+    client_deny(c, &(struct denial){.what = what, .name = name, .more = more});
+}
+
+/* Answers a message that is not delivered, and counts its <loss>. A request gets "no responders". LOSS_NONE: a module
+ * has taken the message. */
+static void drop_publish(struct client *c, const struct event *e, enum loss loss)
+{
+    bool expects_reply = c->no_responders && e->reply.len > 0;
+
+    if (c->verbose || expects_reply)
+        delivery_flush(c->peer.shard);
+    client_answer_publish(c, e->subject, loss);
+    if (expects_reply)
+        no_responders_send(c, e->reply);
+    if (loss != LOSS_NONE)
+        lost_count_one(&c->peer, loss, c->account, e->subject);
+    c->peer.shard->last_loss = loss; /* client_session_publish() reports it */
+}
+
+/* Replaces the subject according to the account's mappings. False if they drop the message. */
+static bool map_subject(struct client *c, const struct mappings *mappings, struct event *e)
+{
+    struct shard *shard = c->peer.shard;
+    struct bytes original = e->subject;
+    const struct mapped *mapped = subject_mapping_apply(shard, mappings, original);
+
+    if (mapped == NULL) {
+        delivery_flush(shard);
+        lost_count_one(&c->peer, LOSS_OUT_OF_MEMORY, c->account, original);
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return false;
+    }
+    if (mapped->outcome == MAPPING_UNCHANGED)
+        return true;
+    if (protocol_log_is_on()) {
+        protocol_log_mapping(&c->peer, original,
+                             mapped->outcome == MAPPING_CHANGED ? mapped->subject
+                                                                : bytes_of("", 0));
+    }
+    if (mapped->outcome == MAPPING_CHANGED) {
+        e->subject = mapped->subject;
+        if (shard->trace != NULL)
+            tracing_note_mapping(shard, e->subject);
+        if (shard->delivery->current.subject_len >
+            0) /* the batch continues with the subjects as published */
+            delivery_flush(shard);
+        return true;
+    }
+    drop_publish(c, e, subject_mapping_loss(mapped));
+    return false;
+}
+
+/* A message that is only a trace does not use up the permission to respond. */
+static bool is_permitted(struct client *c, struct bytes subject)
+{
+    const struct shard *shard = c->peer.shard;
+
+    return tracing_is_only(shard)
+               ? permission_cache_would_allow(c->permission_cache, subject, shard->now_ns)
+               : permission_cache_may_publish(c->permission_cache, subject, shard->now_ns);
+}
+
+/* Applies reply_rule.h to a message with a reply subject. False if the message must not be delivered. */
+static bool check_reply(struct client *c, struct event *e)
+{
+    const struct permissions *p = c->login.permissions;
+    const char *fault = NULL;
+
+    if (!end_user_may_request(c, e->subject)) {
+        deny_publish(c, "Publish to", e->subject, " with a reply; the subject has a presence rule");
+        return false;
+    }
+    /* The Ruby client repeats the subject of a response as its reply. That must not permit further responses. */
+    if (p != NULL && p->has_responses && bytes_equal(e->reply, e->subject) &&
+        !permissions_may_publish(p, e->reply)) {
+        e->reply = e->tail = bytes_of("", 0);
+        return true;
+    }
+    if (!(may_be_reserved(e->reply) && reply_rule_is_reserved(e->reply)) &&
+        (p == NULL || (fault = reply_rule_check(&c->peer, e->reply)) == NULL))
+        return true;
+    deny_publish(c, "Publish with Reply of", e->reply, fault);
+    return false;
+}
+
+/* Applies end_user.h. False if the message must not be delivered. */
+static bool check_token_user(struct client *c, struct event *e)
+{
+    const char *error = end_user_check_message(c, e);
+    enum status st =
+        error == NULL && c->login.user->names_sender ? end_user_add_sender(c, e) : STATUS_OK;
+
+    if (error != NULL)
+        deny_publish(c, "Publish to", e->subject, error);
+    if (st != STATUS_OK) {
+        delivery_flush(c->peer.shard);
+        lost_count_one(&c->peer, st == STATUS_OUT_OF_MEMORY ? LOSS_OUT_OF_MEMORY : LOSS_TOO_LARGE,
+                       c->account, e->subject);
+        if (st == STATUS_OUT_OF_MEMORY ||
+            !(client_protocols[c->port_kind].repeats_messages || c->is_in_acked_publish))
+            peer_close(&c->peer, st);
+    }
+    return error == NULL && st == STATUS_OK;
+}
+
+/* See on_publish() in api/module.h. */
+static bool is_taken_by_module(struct client *c, const struct event *e)
+{
+    struct shard *shard = c->peer.shard;
+
+    shard->has_new_interest |= shard->index == SHARD_HOME; /* so its turn_end() runs soon */
+    MODULES_WITH (entry, on_publish) {
+        if (c->account->states[entry - modules] != NULL && entry->module->on_publish(c, e)) {
+            drop_publish(c, e, LOSS_NONE);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool check_publish(struct client *c, struct event *e)
+{
+    const struct mappings *mappings = atomic_load(&c->account->mappings);
+    const char *fault;
+
+    if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
+        return false;
+    if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
+        drop_publish(c, e, LOSS_RATE_LIMIT);
+        return false;
+    }
+    if (c->login.user != NULL && c->login.user->kind == AUTH_JWT && !check_token_user(c, e))
+        return false;
+    if (c->pedantic && subject_check_publish(e->subject) != STATUS_OK) {
+        delivery_flush(c->peer.shard);
+        /* the client gets an error, but the message is delivered */
+        peer_error(&c->peer, STATUS_BAD_PUBLISH_SUBJECT);
+    }
+    if (mappings != NULL && !subject_has_gateway(e->subject) &&
+        !subject_is_revocation(e->subject) && !map_subject(c, mappings, e))
+        return false;
+    if (subject_is_revocation(e->subject) && (fault = revocation_find_fault(c, e)) != NULL) {
+        deny_publish(c, "Publish to", e->subject, fault);
+        return false;
+    }
+    if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
+        (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
+        (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
+        end_user_report_denied_response(c, e->subject);
+        deny_publish(c, "Publish to", e->subject, NULL);
+        return false;
+    }
+    return e->reply.len == 0 || check_reply(c, e);
+}
+
+bool check_publish_permission(struct client *c, struct bytes subject)
+{
+    if (c->permission_cache == NULL || !permission_cache_is_steady(c->permission_cache) ||
+        permission_cache_may_publish(c->permission_cache, subject, c->peer.shard->now_ns))
+        return true;
+    deny_publish(c, "Publish to", subject, NULL);
+    return false;
+}
+
+/* Aborts if check_publish() would refuse or change a message that the fast path lets through. Such a check would do
+ * nothing for ordinary clients, which for a permission is a bypass. */
+__attribute__((cold, noinline)) static void audit_fast_path(struct client *c, const struct event *e)
+{
+    struct event checked = *e;
+    bool is_accepted, is_unchanged;
+
+    if (c->login.permissions != NULL && !permissions_may_publish(c->login.permissions, e->subject))
+        return; /* the fast path refuses it too, in check_publish_permission() */
+    is_accepted = check_publish(c, &checked);
+    is_unchanged = bytes_equal(checked.subject, e->subject) &&
+                   bytes_equal(checked.reply, e->reply) && bytes_equal(checked.payload, e->payload);
+    assert(is_accepted && is_unchanged && "add the condition of this check to client_set_checks()");
+}
+
+bool check_ordinary_publish(struct client *c, struct event *e)
+{
+    if (c->checks == CHECKS_AUDITED && !is_special_message(c, e)) {
+        audit_fast_path(c, e);
+        return true;
+    }
+    return !(e->subject.data[0] == '$' && store_requests_take_publish(c, *e)) &&
+           check_publish(c, e);
+}
+
+bool check_trace_destination(struct client *c, const struct event *e)
+{
+    const struct permissions *p = c->login.permissions;
+    struct bytes dest = trace_headers_read(bytes_of(e->payload.data, e->header_len)).dest;
+
+    if (subject_check_publish(dest) != STATUS_OK ||
+        (!is_reserved_for(c, dest) &&
+         (p == NULL || (!p->is_strict && permissions_may_publish(p, dest) &&
+                        reply_rule_check(&c->peer, dest) == NULL))))
+        return true;
+    deny_publish(c, "Publish to", dest, NULL);
+    return false;
+}
