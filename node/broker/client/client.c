@@ -436,6 +436,7 @@ bool client_shed(struct peer *p)
     if (table_count(&c->subs) <= SHED_COUNT)
         return true;
     record_closed(c);
+    /* Collect the subscriptions first, because removing one moves others within the table. */
     while (count < SHED_COUNT && bytes < SHED_BYTES) {
         struct subscription *sub = table_next(&c->subs, &c->shed_at);
 
@@ -480,6 +481,7 @@ void client_free(struct peer *p)
 {
     struct client *c = client_of(p);
 
+    /* Monitoring records the subscriptions, and waiting messages point to them, so these two steps come first. */
     record_closed(c);
     client_drop_waiting(c);
     free(c->waiting);
@@ -491,6 +493,7 @@ void client_free(struct peer *p)
     client_charge(c, -(int64_t)c->subscription_bytes);
     p->shard->has_new_interest = true;
     note_account_change(c);
+    /* Leave each count and limit that the client has entered, depending on how far its login got. */
     if (c->is_logged_in) {
         _Atomic uint64_t *counts = p->shard->broker->port_counts[c->port_kind];
 

@@ -151,6 +151,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     if (sub == NULL)
         return STATUS_OUT_OF_MEMORY;
     silent_member_end(c);
+    /* The client's own table comes first, because other shards can see the subscription once the account has it. */
     if (!table_add(&c->subs, bytes_hash(request->sid), sub)) {
         subscription_free(sub);
         return STATUS_OUT_OF_MEMORY;
@@ -166,6 +167,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     client_charge(c, (int64_t)subscription_bytes(sub));
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
+    /* The subscription is complete in its own account, so client_drop_subscription() can undo the remaining steps. */
     st = stream_import_add(&importer, sub);
     if (st == STATUS_OK && !request->skips_stored && !stored_subscribe(sub, false))
         st = STATUS_OUT_OF_MEMORY;

@@ -70,6 +70,7 @@ uint32_t deliver_group(struct shard *shard, const struct plan_group *g)
     uint32_t reached = 0;
     uint32_t i = next_accepting_member(d, g, 0);
 
+    /* Render nothing if all members are closing, or would only get an unwanted echo. */
     if (i == g->member_count)
         return 0;
     if (!form_and_render(shard, g, &form, &all, g->member_count - i)) {
@@ -96,6 +97,7 @@ uint32_t deliver_unbatched(struct shard *shard, struct block **payloads)
     uint32_t most = 0;
 
     batch_drop_shared(&d->batch);
+    /* Lend the shard's batch to one message at a time, and restore it for the receivers that follow. */
     whole = d->batch;
     for (uint32_t at = 0; at < whole.count; at++, d->source.release_number++) {
         uint32_t reached = 0;

@@ -65,6 +65,7 @@ deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struc
 
     if (subscription_is_exhausted(sub))
         return; /* its last message was this one, received by another import */
+    /* Backpressure needs the backlog from before this batch. */
     delivery_note_backlog(d,
                           (struct pace_backlog){.receiver = to,
                                                 .pending = to->outbox.pending,
@@ -76,6 +77,7 @@ deliver_to_subscriber(struct shard *shard, struct subscription *sub, const struc
     }
     if (to->allows_responses && (d->source.flags & MESSAGE_FOR_READERS) == 0)
         fan_out_allow_responses(shard, client_of(to), what);
+    /* Near the limit of its UNSUB, the subscription needs a new plan, which keeps batches within that limit. */
     if (!ended_soon && subscription_ends_soon(sub))
         client_touch_subscription(client_of(to), sub);
     if (d->source.peer != NULL)

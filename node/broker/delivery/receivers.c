@@ -103,6 +103,7 @@ static uint32_t finish_batch(struct shard *shard, struct tally tally, uint32_t c
         step_count(shard, p->copies > 0 ? tally.reached : p->batch_visits);
     if (p->has_too_many_wildcards)
         delivery_lose(shard, LOSS_TOO_MANY_WILDCARDS, d->batch.count, d->source.peer);
+    /* Only the other shards know whether their subscribers still exist. */
     if (tally.reached == 0 && tally.asked > 0)
         expect_no_responders(shard, tally.asked, copies_before);
     d->results.reached += tally.reached;
@@ -163,27 +164,34 @@ uint32_t deliver_batch(struct shard *shard)
     d->has_request |= d->batch.messages[0].reply_len > 0;
     shard->pace.least_pending = SIZE_MAX;
     shard->pace.batch_number++;
+    /* Another shard has already chosen the links, and has delivered to everybody else. */
     if ((rule->plain & TO_NAMED_LINKS) != 0) {
         tally.reached = forward_to_named(shard);
         apply_backpressure(shard);
         return tally.reached;
     }
+    /* The store and importers treat requests differently from other messages, but decide once for each batch. */
     if ((p->is_stored || p->has_stream_imports) &&
         count_alike(d->batch.messages, d->batch.count) < d->batch.count)
         return deliver_in_parts(shard);
     if (d->source.peer != NULL && d->source.peer->is_end_user)
         count_deliveries(d);
     d->scratch.assignment_count = 0;
+    /* Every plain subscription gets the batch: those on this shard directly, and the others through their shards. */
     shard->is_fanout = p->member_count > 1;
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);
     shard->is_fanout = false;
     if (p->plain_shards != 0 && (rule->plain & TO_SHARDS) != 0)
         tally.asked = send_to_plain_shards(shard);
+    /* Each queue group gets each message once, on whichever shard or server its chosen member is. */
     if (p->queue_count > 0 && rule->members != 0)
         deliver_queues(shard, &tally);
+    /* The sender may have named groups whose last member here has just left. */
     if (d->source.queues.len > 0)
         tally.reached += queue_reroute_absent(shard);
+    /* Links come last, so that one copy serves both their plain subscribers and the groups that were assigned to
+     * them. */
     if ((p->link_places & (rule->plain | rule->members)) != 0)
         tally.reached += forward_batch(shard);
     return finish_batch(shard, tally, copies_before);

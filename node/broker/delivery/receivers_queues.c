@@ -167,6 +167,8 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
         d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
+    /* A publisher that awaits a confirmation needs the result on its own shard. Other messages travel to the home
+     * shard, or are there already. */
     if (c != NULL &&
         (client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish) &&
         !tracing_is_only(shard)) {
@@ -246,6 +248,7 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
         d->scratch.next[i] = d->scratch.first[member];
         d->scratch.first[member] = (uint16_t)i;
     }
+    /* Visit only the members that got a message, so that a small batch stays cheap in a large group. */
     for (uint32_t i = 0; i < assigned; i++) {
         uint32_t member = d->scratch.assigned[i];
         uint16_t first = d->scratch.first[member];
@@ -258,6 +261,7 @@ static uint32_t deliver_queue(struct shard *shard, const struct plan_queue *q)
             send_to_queue_shard(shard, q, member - q->local_count, first);
         }
     }
+    /* The messages that are left go to the group's work queue, or else to another node. */
     if (q->intake != NULL) {
         reached += deliver_to_intake(shard, q, undeliverable);
     } else if (d->current.rule.reroutes) {

@@ -165,6 +165,7 @@ static uint32_t deliver_waiting_group(struct shard *shard, const struct plan_gro
         what.sub = d->current.plan->members[g->member_at + i];
         if (subscription_is_exhausted(what.sub))
             continue;
+        /* A reader gets the message later, from the store. Its backlog still slows the publisher now. */
         if (is_for_reader(d, what.sub)) {
             note_client_backlog(d, client_of(what.sub->peer), g, &passing);
         } else if (!tracing_is_only(shard) && !is_left_out(d, what.sub)) {
@@ -198,8 +199,10 @@ uint32_t deliver_special(struct shard *shard, bool *is_delivered)
     uint32_t count = d->batch.count;
     struct block *payloads[BATCH_MAX];
 
+    /* Store first: a client that subscribes from now on finds the message there, and the others are in the plan. */
     if (p->is_stored && d->current.rule.is_stored)
         store_batch(shard);
+    /* Storing alone does not need the slow path. If no message can wait or be left out, the caller delivers. */
     *is_delivered =
         p->may_wait || (d->source.flags & ~MESSAGE_MARKS) != 0 || may_be_replayed(shard);
     if (!*is_delivered)

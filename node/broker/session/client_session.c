@@ -44,6 +44,7 @@ admit_message(struct client *c, const struct delivery *d, struct event *e,
 {
     if ((c->checks != CHECKS_SKIPPED || is_special_message(c, e)) && !check_ordinary_publish(c, e))
         return false;
+    /* A message that continues the batch has the same permission and plan as the one before it. */
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
     if (*is_new_subject && !check_publish_permission(c, e->subject))
         return false;
@@ -141,6 +142,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     struct published result = {.status = STATUS_OK, .loss = LOSS_NONE};
     bool is_admitted, is_new_subject;
 
+    /* The caller passes a delayed message again, so nothing may be counted or logged before this point. */
     if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
         return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
     if ((flags & PUBLISH_LATER) != 0)
@@ -149,9 +151,11 @@ struct published client_session_publish(struct client *c, struct event *e,
         protocol_log_event(p, e);
     p->in_msgs++;
     p->in_bytes += size;
+    /* Delivery reports through <results>, which still has the outcome of the last message. */
     d->results.had_no_subscribers = false;
     d->results.refusal = LOSS_NONE;
     d->results.is_answered = is_answered_at_once(c);
+    /* Traces and flags apply to a whole batch, so such a message needs a batch of its own. */
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0)
@@ -349,11 +353,13 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
     while (!p->is_closing && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
+        /* The usual case skips the end of the loop, which matters only after a refusal or when the step is over. */
         if (publishes && is_plain) {
             if (traffic_is_sample(p) ? publish_sample(c, d, &event, input_block)
                                      : on_publish(c, d, &event, input_block))
                 continue;
         } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
+            /* A message that must wait stays in the input, and is parsed again when the client resumes. */
             if (!is_plain && history_order_applies(c) && !history_order_allows(c, &event))
                 return left;
             if (!publish_acks_publish(c, &event, input_block) && !is_plain)
@@ -361,6 +367,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
         } else {
             if (st == STATUS_OK && protocol_log_is_on())
                 protocol_log_event(p, &event);
+            /* Earlier messages go first: a SUB must not receive them, and a PONG confirms them. */
             delivery_flush(p->shard);
             st = st == STATUS_OK ? on_operation(c, &event) : st;
             step_count_operation(p->shard);
@@ -368,6 +375,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
         left = in;
         if (st != STATUS_OK)
             reject_operation(p, st);
+        /* The client has used up its time, so let the other connections of the shard run. */
         if (p->shard->step.is_over)
             client_session_yield(c);
         if (peer_is_waiting(p) || (is_plain && needs_slow_path(c)) || peer_is_ending(p))

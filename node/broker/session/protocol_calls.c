@@ -441,6 +441,7 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     struct delivery *d = c->peer.shard->delivery;
     struct block *input_block = d->input.input_block;
 
+    /* The parser of NATS enforces these limits for its clients. Other protocols need not. */
     if (e->subject.len + e->reply.len > c->peer.limits.control_line_max)
         return refuse_message(c, STATUS_LINE_TOO_LONG, LOSS_TOO_LARGE, bytes_of("", 0));
     if (e->payload.len > c->peer.limits.payload_max)
@@ -450,6 +451,7 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     if (e->has_headers && (c->peer.shard->options->no_header_support ||
                            !format_gets_all_parts(protocol_of(c)->format)))
         return (struct published){.status = STATUS_HEADERS_NOT_NEGOTIATED, .loss = LOSS_NONE};
+    /* A traced message is delivered alone. Others can join a batch if their text is that of a PUB. */
     if (e->has_headers && trace_headers_are_in(bytes_of(e->payload.data, e->header_len)))
         e->kind = EVENT_TRACED;
     else if (e->tail.len == 0 && e->subject.data == d->input.room) {

@@ -160,12 +160,15 @@ bool check_publish(struct client *c, struct event *e)
     const struct mappings *mappings = atomic_load(&c->account->mappings);
     const char *fault;
 
+    /* A worker's response ends its job even if a later check refuses the message, so work queues see it first. */
     if (c->account->has_had_intake && !tracing_is_only(c->peer.shard) && is_taken_by_module(c, e))
         return false;
+    /* Charge the rate limit before the checks below, so that refused messages use it up too. */
     if (c->login.has_dropping_limit && !login_rate_limit_spend(&c->peer, e->payload.len)) {
         drop_publish(c, e, LOSS_RATE_LIMIT);
         return false;
     }
+    /* This check needs the subject as the client sent it, and may add a header. */
     if (c->login.user != NULL && c->login.user->kind == AUTH_JWT && !check_token_user(c, e))
         return false;
     if (c->pedantic && subject_check_publish(e->subject) != STATUS_OK) {
@@ -173,6 +176,7 @@ bool check_publish(struct client *c, struct event *e)
         /* the client gets an error, but the message is delivered */
         peer_error(&c->peer, STATUS_BAD_PUBLISH_SUBJECT);
     }
+    /* From here on, the checks apply to the mapped subject, since that decides who receives the message. */
     if (mappings != NULL && !subject_has_gateway(e->subject) &&
         !subject_is_revocation(e->subject) && !map_subject(c, mappings, e))
         return false;
@@ -180,6 +184,7 @@ bool check_publish(struct client *c, struct event *e)
         deny_publish(c, "Publish to", e->subject, fault);
         return false;
     }
+    /* A will is published after its connection has ended, so its user may have become invalid meanwhile. */
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
         (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {

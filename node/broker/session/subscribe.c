@@ -56,6 +56,7 @@ enum status subscribe_on_sub(struct client *c, const struct event *e)
     c->peer.active_ns = c->peer.shard->now_ns;
     if (store_requests_take_subscribe(c, e, &st))
         return st;
+    /* An end user asks for its own inbox prefix in this way. No subscription is added. */
     if (c->login.permissions != NULL && c->login.permissions->is_strict &&
         bytes_equal_str(e->subject, USER_INBOX)) {
         client_send_ok(c);
@@ -72,6 +73,7 @@ enum status subscribe_on_sub(struct client *c, const struct event *e)
         deny_subscription(c, e, NULL);
         return STATUS_OK;
     }
+    /* A sid that is in use adds nothing, so the limits below do not apply to it. */
     if (client_find_subscription(c, e->sid) != NULL) {
         client_send_ok(c); /* the existing subscription is kept */
         return STATUS_OK;
