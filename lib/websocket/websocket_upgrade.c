@@ -75,10 +75,8 @@ static struct bytes key_of(const struct http_request *request)
 struct refusal {
     int status;
     const char *why;
+    bool is_explained; /* the response contains <why> */
 };
-
-static const char no_plain_http[] =
-    "this port serves only WebSocket; set http: true in the websocket block of the node";
 
 bool websocket_upgrade_is_plain_http(const struct http_request *request)
 {
@@ -128,25 +126,29 @@ static struct refusal check_request(const struct http_request *request,
         request->body.len > 0 || http_request_header(request, "Transfer-Encoding", &coding);
 
     if (websocket_upgrade_is_plain_http(request))
-        return (struct refusal){400, no_plain_http};
+        return (struct refusal){.status = 400,
+                                .why = "this port serves only WebSocket; set http: true in the "
+                                       "websocket block of the node",
+                                .is_explained = true};
     if (request->method != HTTP_GET)
-        return (struct refusal){405, "not a GET request"};
+        return (struct refusal){.status = 405, .why = "not a GET request"};
     if (!http_request_header(request, "Host", &host) || host.len == 0)
-        return (struct refusal){400, "no Host header"};
+        return (struct refusal){.status = 400, .why = "no Host header"};
     if (!header_has(request, "Upgrade", "websocket"))
-        return (struct refusal){400, "no Upgrade: websocket header"};
+        return (struct refusal){.status = 400, .why = "no Upgrade: websocket header"};
     if (!header_has(request, "Connection", "Upgrade"))
-        return (struct refusal){400, "no Connection: Upgrade header"};
+        return (struct refusal){.status = 400, .why = "no Connection: Upgrade header"};
     if (key_of(request).len == 0)
-        return (struct refusal){400, "no Sec-WebSocket-Key header"};
+        return (struct refusal){.status = 400, .why = "no Sec-WebSocket-Key header"};
     if (!header_has(request, "Sec-WebSocket-Version", "13"))
-        return (struct refusal){400, "no Sec-WebSocket-Version: 13 header"};
+        return (struct refusal){.status = 400, .why = "no Sec-WebSocket-Version: 13 header"};
     if (has_body)
-        return (struct refusal){400, "the request has a body"};
+        return (struct refusal){.status = 400, .why = "the request has a body"};
     if (!origin_is_allowed(policy, request)) {
         log_refused_origin(request);
         return (struct refusal){
-            403, "this origin may not connect (websocket.same_origin, allowed_origins)"};
+            .status = 403,
+            .why = "this origin may not connect (websocket.same_origin, allowed_origins)"};
     }
     return (struct refusal){0};
 }
@@ -190,7 +192,7 @@ static enum websocket_upgrade_result reject_upgrade(struct websocket_upgrade *up
                                                     struct refusal refusal, struct buffer *out)
 {
     const char *reason = http_reason(refusal.status);
-    const char *body = refusal.why == no_plain_http ? no_plain_http : reason;
+    const char *body = refusal.is_explained ? refusal.why : reason;
 
     upgrade->refusal = refusal.why;
     buffer_printf(out,
@@ -245,24 +247,27 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
     case HTTP_PARSE_MORE:
         if (upgrade->bytes <= HTTP_HEAD_BYTES_MAX)
             return WEBSOCKET_UPGRADE_MORE;
-        refusal = (struct refusal){400, "the request is too long"};
+        refusal = (struct refusal){.status = 400, .why = "the request is too long"};
         break;
     case HTTP_PARSE_EXPECTS: /* an upgrade has no body to continue with */
-        refusal = (struct refusal){417, "Expect: 100-continue is not supported"};
+        refusal = (struct refusal){.status = 417, .why = "Expect: 100-continue is not supported"};
         break;
     case HTTP_PARSE_REFUSED:
         status = http_parse_status(upgrade->parse);
-        refusal = (struct refusal){status, status == 400 ? "not a valid HTTP request"
-                                                         : http_reason(status)};
+        refusal = (struct refusal){.status = status,
+                                   .why = status == 400 ? "not a valid HTTP request"
+                                                        : http_reason(status)};
         break;
     case HTTP_PARSE_WHOLE:
         /* A leaf node is no web page, and its login knows nothing about origins. */
         upgrade->policy.ignores_credentials |= is_leafnode_path(request.path);
         refusal = check_request(&request, &upgrade->policy);
         if (refusal.status == 0 && !upgrade->allows_mqtt && websocket_upgrade_is_mqtt(&request))
-            refusal = (struct refusal){404, "it is an MQTT client, and mqtt.port is not set"};
+            refusal = (struct refusal){.status = 404,
+                                       .why = "it is an MQTT client, and mqtt.port is not set"};
         if (refusal.status == 0 && in.len > 0)
-            refusal = (struct refusal){400, "the client sent data before the response"};
+            refusal =
+                (struct refusal){.status = 400, .why = "the client sent data before the response"};
         break;
     }
     if (refusal.status != 0)

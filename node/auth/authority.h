@@ -18,9 +18,6 @@ struct doc;
 struct peer;
 struct shard;
 
-/* The reason for refusing a correctly signed token of a revoked user. It does not count as a failed login. */
-#define AUTHORITY_USER_REVOKED "the user is revoked"
-
 struct authority {
     /* Replaces the random id of a new node by a key that the module signs with. False without random numbers. */
     bool (*make_id)(void *state, char id[NKEY_TEXT_LEN + 1]);

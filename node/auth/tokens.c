@@ -430,13 +430,9 @@ static bool may_move(const struct token_issuer *chosen, const struct token_issue
            (claim == NULL || (claim->next == NULL && text_equal(claim->name, chosen->name_claim)));
 }
 
-const char tokens_not_revocable[] = "revocable: the token needs an iat that is not ahead, a "
-                                    "lifetime of at most an hour, and a name "
-                                    "of at most 1,000 bytes when encoded";
-
-/* Applies the token's claims "iat" and "exp" to a new user. Returns that user, or frees it and sets *reason. */
+/* Applies the token's claims "iat" and "exp" to a new user. Returns that user, or frees it and sets *refusal. */
 static struct token_user *set_lifetime(struct token_user *t, int64_t issued_s,
-                                       uint64_t expires_wall_ns, const char **reason)
+                                       uint64_t expires_wall_ns, struct login_refusal *refusal)
 {
     struct buffer subject = {.max = LAST_VALUE_SUBJECT_MAX - 1};
 
@@ -453,7 +449,10 @@ static struct token_user *set_lifetime(struct token_user *t, int64_t issued_s,
     if (t->revocation_subject != NULL && issued_s >= 0 &&
         (int64_t)(expires_wall_ns / CLOCK_NS_PER_SEC) - issued_s <= REVOCABLE_LIFETIME_S)
         return t;
-    *reason = tokens_not_revocable;
+    *refusal = (struct login_refusal){REFUSAL_UNUSABLE,
+                                      "revocable: the token needs an iat that is not ahead, a "
+                                      "lifetime of at most an hour, and a name "
+                                      "of at most 1,000 bytes when encoded"};
     user_unref(&t->user);
     return NULL;
 }
@@ -498,7 +497,7 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
     const struct token_user *before = token_user_of(user);
     struct token_login login = {.issuer = auth->issuers, .type = before->type};
     struct token_user *t;
-    const char *reason;
+    struct login_refusal refusal;
     json_t *claims;
 
     while (login.issuer != NULL && is_ruled_out(login.issuer, user))
@@ -515,10 +514,10 @@ const struct user *tokens_renew(const struct auth *auth, const struct user *user
     claims = json_read(bytes_of_str(before->claims));
     t = json_object_set_new(claims, login.issuer->name_claim, json_string(user->name)) != 0
             ? NULL
-            : issue_user(&login, claims, user->name, &reason);
+            : issue_user(&login, claims, user->name, &refusal.text);
     json_decref(claims);
     if (t != NULL)
-        t = set_lifetime(t, before->issued_s, before->expires_wall_ns, &reason);
+        t = set_lifetime(t, before->issued_s, before->expires_wall_ns, &refusal);
     if (t == NULL)
         return NULL;
     t->signer = before->signer;
@@ -599,7 +598,23 @@ bool tokens_are_slow(const struct token_issuer *issuer)
     return issuer->keys->format != JWT_KEYS_SECRETS;
 }
 
-const struct user *tokens_log_in(const struct token_login *login, const char **reason)
+static enum refusal_kind refusal_kind_of(enum jwt_result result)
+{
+    switch (result) {
+    case JWT_EXPIRED:
+        return REFUSAL_EXPIRED;
+    /* A new key may have no id, or the id of the key that it replaces, and it may be of another type. */
+    case JWT_UNKNOWN_KEY:
+    case JWT_WRONG_ALGORITHM:
+    case JWT_WEAK_KEY:
+    case JWT_BAD_SIGNATURE:
+        return REFUSAL_NO_KEY;
+    default:
+        return REFUSAL_WRONG;
+    }
+}
+
+const struct user *tokens_log_in(const struct token_login *login, struct login_refusal *refusal)
 {
     const struct token_issuer *issuer = login->issuer;
     struct jwt jwt;
@@ -623,16 +638,19 @@ const struct user *tokens_log_in(const struct token_login *login, const char **r
 
         result = signature != JWT_OK ? signature : result;
     }
+    *refusal = (struct login_refusal){.kind = refusal_kind_of(result)};
     if (result != JWT_OK)
-        *reason = jwt_result_text(result);
+        refusal->text = jwt_result_text(result);
     else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX)
-        *reason = "the claim sub (or name_claim) is missing, too long, or not a string or integer";
+        refusal->text =
+            "the claim sub (or name_claim) is missing, too long, or not a string or integer";
     else if (!user_allows_connection(&issuer->user, login->type))
-        *reason = "connection type is not allowed";
+        refusal->text = "connection type is not allowed";
     else
-        t = issue_user(login, jwt.claims, name, reason);
+        t = issue_user(login, jwt.claims, name, &refusal->text);
     if (t != NULL)
-        t = set_lifetime(t, issued_s, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC, reason);
+        t = set_lifetime(t, issued_s, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC,
+                         refusal);
     if (t != nullptr)
         t->signer = signer;
     if (t != NULL && pod[0] != '\0')

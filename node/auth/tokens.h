@@ -86,10 +86,8 @@ struct token_issuer *tokens_find_issuer(const struct auth *auth, const char *tok
 /* Whether its signatures take too long for a shard: those of public keys. */
 bool tokens_are_slow(const struct token_issuer *issuer);
 
-/* Checks the token. Returns a user with one reference, or NULL and a *reason. Only a token with the right signature
- * gets the text of JWT_EXPIRED, or <tokens_not_revocable>. */
-extern const char tokens_not_revocable[];
-const struct user *tokens_log_in(const struct token_login *login, const char **reason);
+/* Checks the token. Returns a user with one reference, or NULL and sets *refusal. */
+const struct user *tokens_log_in(const struct token_login *login, struct login_refusal *refusal);
 
 /* After a reload: returns <user>, who is of AUTH_JWT, with the settings that <auth> has for its issuer, and with a
  * reference for the caller.

@@ -19,6 +19,19 @@ struct permissions;
 struct rate_limit;
 struct user_labels;
 
+/* Why credentials are refused. The first two may be attempts to guess a secret, and count as failed logins. */
+enum refusal_kind {
+    REFUSAL_WRONG,
+    REFUSAL_NO_KEY,  /* none of the issuer's keys verifies the token */
+    REFUSAL_EXPIRED, /* a genuine token is too old or revoked, so the client needs a new one */
+    REFUSAL_UNUSABLE /* a genuine token is not accepted for another reason */
+};
+
+struct login_refusal {
+    enum refusal_kind kind;
+    const char *text; /* for the log; NULL: "wrong credentials" */
+};
+
 /* How a client connects. The values are bits of <connection_types>. */
 enum connection_type {
     CONNECTION_STANDARD = 1,

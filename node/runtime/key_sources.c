@@ -78,7 +78,7 @@ static void note_result(struct key_source *source, const char *error)
     source->sources->failures += error != NULL;
 }
 
-static void on_fetched(void *arg, struct bytes body, const char *error)
+static void on_fetched(void *arg, unsigned, struct bytes body, const char *error)
 {
     struct key_source *source = arg;
 
@@ -124,7 +124,7 @@ static void fetch_if_due(struct ev_loop *loop, ev_timer *timer, int events)
                                                       .arg = source});
     }
     if (source->get == NULL)
-        on_fetched(source, bytes_of("", 0), error[0] != '\0' ? error : "out of memory");
+        on_fetched(source, 0, bytes_of("", 0), error[0] != '\0' ? error : "out of memory");
 }
 
 static void start_fetching(struct key_source *source)

@@ -36,8 +36,12 @@ static bool lets_in(struct bytes payload)
     reason = callout_answer_read(&answer, payload, "N", node_secret);
     if (reason == NULL)
         reason = callout_answer_judge(&answer, &auth, NULL, at.wall_ns);
-    if (reason == NULL)
-        user = user_claims_admit(&answer.user, &at, &reason);
+    if (reason == NULL) {
+        struct login_refusal refusal;
+
+        user = user_claims_admit(&answer.user, &at, &refusal);
+        reason = refusal.text;
+    }
     assert(user == NULL ? strlen(reason) < sizeof answer.error : reason == NULL);
     assert(user == NULL ||
            !permissions_may_receive(user->permissions, bytes_of_str(LOGIN_REQUEST_SUBJECT),

@@ -74,13 +74,13 @@ static void try_account(const struct auth *auth, struct account_claims *account,
                                 .wall_ns = NOW_S * CLOCK_NS_PER_SEC};
     struct linked_account linked = {0};
     struct user_claims claims;
-    const char *reason = user_claims_read(&claims, token, NULL, NULL);
+    struct login_refusal refusal = {.text = user_claims_read(&claims, token, NULL, NULL)};
     const struct user *user, *current;
 
     claims.has_proof = true;
-    user = reason != NULL ? NULL : user_claims_admit(&claims, &at, &reason);
+    user = refusal.text != NULL ? NULL : user_claims_admit(&claims, &at, &refusal);
     user_claims_fini(&claims);
-    assert((user == NULL) == (reason != NULL));
+    assert((user == NULL) == (refusal.text != NULL));
     linked_account_init(&linked, account,
                         &(struct linking){.auth = auth,
                                           .now_s = NOW_S,

@@ -21,6 +21,7 @@ struct http_get {
     struct buffer body;
     ev_timer end; /* the deadline; fires at once when there is a result */
     bool has_result;
+    unsigned status;        /* of a complete response */
     struct net_error error; /* empty after success */
 };
 
@@ -42,7 +43,8 @@ static void on_end(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    get->request.done(get->request.arg, buffer_bytes(&get->body), error[0] != '\0' ? error : NULL);
+    get->request.done(get->request.arg, get->status, buffer_bytes(&get->body),
+                      error[0] != '\0' ? error : NULL);
     http_get_cancel(get);
 }
 
@@ -67,12 +69,15 @@ static int on_body(http_library_parser *parser, const char *at, size_t len)
 
 static int on_complete(http_library_parser *parser)
 {
+    struct http_get *get = parser->data;
     struct net_error error;
 
     if (parser->status_code / 100 == 1)
         return 0; /* an interim answer */
+    if (!get->has_result)
+        get->status = parser->status_code;
     net_error_set(&error, "status %u", (unsigned)parser->status_code);
-    return set_result(parser->data, parser->status_code == 200 ? "" : error.text);
+    return set_result(get, parser->status_code == 200 ? "" : error.text);
 }
 
 static const http_library_callbacks parser_settings = {.on_body = on_body,
@@ -175,7 +180,7 @@ struct waiter {
     struct net_error *error;
 };
 
-static void end_waiting(void *arg, struct bytes body, const char *error)
+static void end_waiting(void *arg, unsigned, struct bytes body, const char *error)
 {
     struct waiter *waiter = arg;
     struct bytes line = bytes_take_until(&body, '\n');

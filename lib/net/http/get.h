@@ -10,8 +10,6 @@
 #include "lib/net/resolver.h"
 #include "lib/net/tls/context.h"
 
-#define HTTP_GET_NOT_FOUND "status 404" /* an error */
-
 struct http_get_request {
     struct ev_loop *loop;
     struct resolver *resolver;
@@ -20,8 +18,9 @@ struct http_get_request {
     struct bytes token;      /* sent as "Authorization: Bearer", unless it is empty; one word */
     size_t body_bytes_max;
     double seconds; /* for everything */
-    /* Called once, in a later turn. <error> is NULL after success. Both are valid until it returns. */
-    void (*done)(void *arg, struct bytes body, const char *error);
+    /* Called once, in a later turn. <status> is that of a complete response, or 0. <error> is NULL after
+     * success. The arguments are valid until it returns. */
+    void (*done)(void *arg, unsigned status, struct bytes body, const char *error);
     void *arg;
 };
 

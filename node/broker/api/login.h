@@ -56,13 +56,13 @@ bool login_has_memory(struct peer *p);
 /* Ends the check of the peer <cid>, and accepts or closes the peer. Ignored if the peer is gone.
  *   STATUS_OK             it is <user>, who may belong to an earlier configuration. The caller keeps its reference.
  *                         NULL counts as STATUS_NOT_AUTHORIZED: unknown names are checked against a decoy.
- *   STATUS_NOT_AUTHORIZED  the log shows the <reason>, which may be NULL
+ *   STATUS_NOT_AUTHORIZED  <refusal> says why. NULL stands for wrong credentials
  *   STATUS_NODE_FULL      the node has no room for its account. The caller logs that
  *   STATUS_AUTH_UNAVAILABLE
  *                         the check was not completed. Only nats.py gets an error, because other libraries give up
  *                         after two. It counts as no failed login */
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
-                  const char *reason);
+                  const struct login_refusal *refusal);
 
 /* Adds <reason> to the event in the system account that reports the refusal. Ignored unless the peer is closing. */
 void login_keep_reason(struct peer *p, const char *reason);

@@ -189,22 +189,19 @@ static enum status refuse_unavailable(struct peer *p, const char *reason)
     return STATUS_AUTH_UNAVAILABLE;
 }
 
-static const char token_revoked[] = "the token has been revoked";
-
 /* Refuses a login. It counts towards the failed logins of the address only if it could be an attempt to guess a secret.
  * Web clients often send an expired or revoked token, or nothing, which must not lock out their address. */
-static enum status refuse_login(struct peer *p, const char *reason)
+static enum status refuse_login(struct peer *p, struct login_refusal refusal)
 {
     struct shard *shard = p->shard;
     struct login *login = login_of(p);
+    bool is_genuine = refusal.kind == REFUSAL_EXPIRED || refusal.kind == REFUSAL_UNUSABLE;
 
-    login->has_expired = reason == jwt_result_text(JWT_EXPIRED) || reason == token_revoked;
-    if (login->has_password ||
-        (login->has_other_secret && !login->has_expired && reason != tokens_not_revocable &&
-         !text_equal(reason, AUTHORITY_USER_REVOKED)))
+    login->has_expired = refusal.kind == REFUSAL_EXPIRED;
+    if (login->has_password || (login->has_other_secret && !is_genuine))
         address_limits_note_failure(&shard->broker->address_limits, shard->options, p->network,
                                     shard->now_ns);
-    return log_refusal(p, reason);
+    return log_refusal(p, refusal.text);
 }
 
 void login_keep_reason(struct peer *p, const char *reason)
@@ -221,7 +218,7 @@ void login_keep_reason(struct peer *p, const char *reason)
 
 enum status login_refuse(struct peer *p)
 {
-    return refuse_login(p, NULL);
+    return refuse_login(p, (struct login_refusal){});
 }
 
 void login_count_wrong_password(struct peer *p)
@@ -263,17 +260,17 @@ bool login_is_revoked(const struct shard *shard, const struct user *user)
     return revoked_ns != 0 && tokens_issued_wall_ns(user) <= revoked_ns;
 }
 
-/* Accepts <user>, and drops the caller's reference to it. NULL is refused for the <reason>. */
-static enum status admit_user(struct peer *p, const struct user *user, const char *reason)
+/* Accepts <user>, and drops the caller's reference to it. NULL gets the <refusal>. */
+static enum status admit_user(struct peer *p, const struct user *user, struct login_refusal refusal)
 {
     enum status st;
 
     if (user == NULL)
-        return refuse_login(p, reason);
+        return refuse_login(p, refusal);
     if (tokens_revocation_subject(user).len > 0 && atomic_load(&p->shard->broker->is_joining))
         st = refuse_unavailable(p, "the node is starting, and does not know the revocations yet");
     else if (login_is_revoked(p->shard, user))
-        st = refuse_login(p, token_revoked);
+        st = refuse_login(p, (struct login_refusal){REFUSAL_EXPIRED, "the token has been revoked"});
     else
         st = enter_end_user(p, user);
     if (st == STATUS_OK)
@@ -324,7 +321,8 @@ static enum status ask_authority(struct peer *p, const struct user *by_default)
 
     /* So a reload asks the authority about this user, and does not fall back to the default user. */
     login_of(p)->has_credentials |= st == STATUS_OK;
-    return st == STATUS_NOT_AUTHORIZED ? refuse_login(p, reason) : st;
+    return st == STATUS_NOT_AUTHORIZED ? refuse_login(p, (struct login_refusal){.text = reason})
+                                       : st;
 }
 
 static enum status check_token(struct peer *p, struct token_issuer *issuer, const char *text)
@@ -334,7 +332,7 @@ static enum status check_token(struct peer *p, struct token_issuer *issuer, cons
                                 .type = login_of(p)->type,
                                 .wall_ns = broker_wall_ns(p->shard),
                                 .now_ns = p->shard->now_ns};
-    const char *reason = NULL;
+    struct login_refusal refusal;
     const struct user *user;
 
     if (tokens_are_slow(issuer)) {
@@ -342,8 +340,8 @@ static enum status check_token(struct peer *p, struct token_issuer *issuer, cons
             p, &(struct credentials_result){
                    .user = &issuer->user, .hash = "", .given = text, .token = &token});
     }
-    user = tokens_log_in(&token, &reason);
-    return admit_user(p, user, reason);
+    user = tokens_log_in(&token, &refusal);
+    return admit_user(p, user, refusal);
 }
 
 static bool is_same_or_missing(const char *named, const char *stored)
@@ -439,12 +437,13 @@ enum status login_check(struct peer *p)
         return ask_authority(p, login->has_credentials ? NULL : result.user);
     if (!login->has_credentials)
         reason = "no credentials";
-    return verdict == CREDENTIALS_HASHED ? start_verification(p, &result) : refuse_login(p, reason);
+    return verdict == CREDENTIALS_HASHED ? start_verification(p, &result)
+                                         : refuse_login(p, (struct login_refusal){.text = reason});
 }
 
 /* The address may have been blocked or the configuration reloaded during a slow check, so both are checked again. */
 static enum status apply_answer(struct peer *p, enum status result, const struct user *user,
-                                const char *reason)
+                                struct login_refusal refusal)
 {
     const struct user *current;
 
@@ -455,18 +454,18 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
     if (is_blocked(p))
         return STATUS_TOO_MANY_CONNECTIONS;
     if (result == STATUS_AUTH_UNAVAILABLE)
-        return refuse_unavailable(p, reason);
+        return refuse_unavailable(p, refusal.text);
     if (result == STATUS_NODE_FULL)
         return result;
     current = result == STATUS_OK ? find_current(p, user) : NULL;
     if (result == STATUS_OK && current == NULL && user != NULL && user->kind == AUTH_JWT)
         /* A reload has changed what the node reads from tokens, so the client must connect again. */
         return STATUS_ACCOUNT_CHANGED;
-    return admit_user(p, current, reason);
+    return admit_user(p, current, refusal);
 }
 
 void login_answer(struct shard *shard, uint64_t cid, enum status result, const struct user *user,
-                  const char *reason)
+                  const struct login_refusal *refusal)
 {
     struct peer *p = shard_find(shard, cid);
     struct login *login = p == NULL ? NULL : login_of(p);
@@ -482,7 +481,9 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     if (!p->is_closing)
         keepalive_begin_pings(p, shard->now_ns);
     is_measured = end_user_begin_work(p);
-    st = p->is_closing ? STATUS_OK : apply_answer(p, result, user, reason);
+    st = p->is_closing ? STATUS_OK
+                       : apply_answer(p, result, user,
+                                      refusal != nullptr ? *refusal : (struct login_refusal){});
     if (is_measured)
         end_user_end_work(p);
     if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))

@@ -261,7 +261,7 @@ static void refuse_callout(struct callout *c, enum status why, const char *reaso
 
     snprintf(text, sizeof text, "auth callout: %s", reason);
     if (!c->slow.is_abandoned) {
-        login_answer(shard, c->cid, why, NULL, text);
+        login_answer(shard, c->cid, why, NULL, &(struct login_refusal){.text = text});
         login_keep_reason(shard_find(shard, c->cid), text);
     }
     end_callout(c);
@@ -365,15 +365,15 @@ static void read_answer(struct task *task)
 static void admit_answer(struct callout *c, struct peer *p, const struct account_claims *claims)
 {
     struct user_admission at = operator_login_admission(p, NULL, true);
-    const char *reason = c->reason;
+    struct login_refusal refusal = {.text = c->reason};
     struct user *user = NULL;
 
-    if (reason == NULL)
-        reason = callout_answer_judge(&c->answer, at.auth, claims, at.wall_ns);
-    if (reason == NULL && trust_of(at.auth) == NULL)
-        user = user_claims_admit(&c->answer.user, &at, &reason);
-    if (reason != NULL) {
-        refuse_callout(c, STATUS_NOT_AUTHORIZED, reason);
+    if (refusal.text == NULL)
+        refusal.text = callout_answer_judge(&c->answer, at.auth, claims, at.wall_ns);
+    if (refusal.text == NULL && trust_of(at.auth) == NULL)
+        user = user_claims_admit(&c->answer.user, &at, &refusal);
+    if (refusal.text != NULL) {
+        refuse_callout(c, STATUS_NOT_AUTHORIZED, refusal.text);
         return;
     }
     if (user != NULL) {

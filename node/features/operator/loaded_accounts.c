@@ -15,7 +15,6 @@
 #define IMPORTS_LIKE_AN_ACCOUNT 3
 
 static const char no_room[] = "the node has no room for the account";
-static const char node_stops[] = "the node is stopping";
 
 #define FETCH_AGAIN_NS CLOCK_NS_PER_SEC
 /* Check an expiry at least this often, since somebody may set the wall clock. */
@@ -77,21 +76,13 @@ static void free_removed(struct loaded_accounts *all)
     }
 }
 
-enum status loaded_accounts_status_of(const char *reason)
-{
-    if (reason == no_room)
-        return STATUS_NODE_FULL;
-    return reason == resolver_no_answer || reason == node_stops ? STATUS_AUTH_UNAVAILABLE
-                                                                : STATUS_NOT_AUTHORIZED;
-}
-
-static void call_waiters(struct loaded_account *entry, const char *reason)
+static void call_waiters(struct loaded_account *entry, enum status failure, const char *reason)
 {
     while (entry->waiters != NULL) {
         struct account_waiter *waiter = entry->waiters;
 
         entry->waiters = waiter->next;
-        waiter->done(waiter, entry, reason);
+        waiter->done(waiter, entry, failure, reason);
         loaded_accounts_unref(entry);
     }
 }
@@ -139,7 +130,7 @@ static void finish_change(struct loaded_account *entry)
 {
     linked_account_fini(&entry->retired);
     if (entry->claims == NULL ? !entry->is_fetching : !entry->awaits_exporters)
-        call_waiters(entry, "the account has ended");
+        call_waiters(entry, STATUS_NOT_AUTHORIZED, "the account has ended");
     loaded_accounts_unref(entry);
 }
 
@@ -279,29 +270,30 @@ static void change_callout_targets(struct loaded_accounts *all, const struct acc
     }
 }
 
-/* Gives the account other <claims>, or none. Returns NULL, or why it cannot have them. <is_withdrawn> means that a
- * reload has removed it from resolver_preload. Its clients are then closed as not authorized, instead of as expired. */
-static const char *set_claims(struct loaded_account *entry, struct account_claims *claims,
+/* Gives the account other <claims>, or none. <is_withdrawn> means that a reload has removed it from
+ * resolver_preload. Its clients are then closed as not authorized, instead of as expired.
+ *   STATUS_ACCOUNT_EXPIRED, STATUS_NODE_FULL  it cannot have these claims */
+static enum status set_claims(struct loaded_account *entry, struct account_claims *claims,
                               bool is_withdrawn)
 {
     struct account_claims *before = entry->claims;
-    const char *reason = NULL;
+    enum status st = STATUS_OK;
 
     entry->refs++;
     if (claims != NULL && !account_claims_are_current(claims, loaded_account_now_s(entry))) {
-        reason = "the account's token has expired, or is not valid yet";
+        st = STATUS_ACCOUNT_EXPIRED;
     } else if (claims != NULL && entry->account == NULL) {
         entry->account = account_load(entry->all->home, entry->key, &entry->load);
         entry->all->is_full = entry->account == NULL;
         if (entry->account == NULL) {
-            reason = no_room;
+            st = STATUS_NODE_FULL;
             log_ratelimited(LOG_ERROR, "account.refused", "account=%s reason=\"%s\"", entry->key,
-                            reason);
+                            no_room);
         } else {
             account_view(entry->account).states[operator_slot] = entry;
         }
     }
-    claims = claims == NULL || reason != NULL ? NULL : account_claims_ref(claims);
+    claims = claims == NULL || st != STATUS_OK ? NULL : account_claims_ref(claims);
     if (claims == NULL && entry->claims != NULL && entry->account != NULL)
         entry->ending = is_withdrawn ? STATUS_NOT_AUTHORIZED : STATUS_ACCOUNT_EXPIRED;
     /* A failed fetch must cause no further work, since anybody can trigger one. */
@@ -316,7 +308,7 @@ static const char *set_claims(struct loaded_account *entry, struct account_claim
         change_callout_targets(entry->all, before);
     account_claims_unref(before);
     loaded_accounts_unref(entry);
-    return reason;
+    return st;
 }
 
 static void fetch(struct loaded_account *entry, uint64_t network)
@@ -340,20 +332,26 @@ static bool may_create(const struct loaded_account *entry, const struct account_
 }
 
 static void on_fetched(void *all, const char *key, struct account_claims *claims,
-                       const char *reason)
+                       enum status failure, const char *reason)
 {
     struct loaded_account *entry = loaded_accounts_find(all, key);
 
     entry->is_fetching = false;
     if (claims != NULL && entry->account == NULL && !may_create(entry, claims)) {
-        call_waiters(entry, "the issuer is not a signing key of the account");
+        call_waiters(entry, STATUS_NOT_AUTHORIZED,
+                     "the issuer is not a signing key of the account");
     } else if (claims != NULL ? lacks_token(entry) : entry->claims == NULL) {
         struct account_claims *provisional = claims == NULL ? new_provisional(entry) : NULL;
-        const char *refusal = set_claims(entry, claims != NULL ? claims : provisional, false);
+        enum status st = set_claims(entry, claims != NULL ? claims : provisional, false);
 
         account_claims_unref(provisional);
-        if (entry->claims == NULL)
-            call_waiters(entry, refusal != NULL ? refusal : reason);
+        if (st == STATUS_NODE_FULL)
+            call_waiters(entry, st, no_room);
+        else if (st == STATUS_ACCOUNT_EXPIRED)
+            call_waiters(entry, STATUS_NOT_AUTHORIZED,
+                         "the account's token has expired, or is not valid yet");
+        else if (entry->claims == NULL)
+            call_waiters(entry, failure, reason);
     }
     loaded_accounts_unref(entry);
 }
@@ -455,7 +453,7 @@ bool loaded_accounts_need(struct loaded_accounts *all, const char *key, uint64_t
     waiter->next = entry->waiters;
     entry->waiters = waiter;
     if (entry->claims != NULL && !entry->is_changed && !entry->awaits_exporters)
-        call_waiters(entry, NULL);
+        call_waiters(entry, STATUS_OK, NULL);
     return true;
 }
 
@@ -535,7 +533,7 @@ void loaded_accounts_stop(struct loaded_accounts *all)
         timers_cancel(shard_view(all->home).timers, &entry->deadline.timer);
         account_links_stop(entry);
         entry->refs++;
-        call_waiters(entry, node_stops);
+        call_waiters(entry, STATUS_AUTH_UNAVAILABLE, "the node is stopping");
     }
 }
 

@@ -32,13 +32,11 @@ struct loaded_account;
 struct account_waiter {
     struct account_waiter *next;
     char issuer[NKEY_TEXT_LEN + 1]; /* the key that has signed the user's token */
-    /* Called once. If entry->claims is NULL, the account cannot be used, and <reason> says why. */
-    void (*done)(struct account_waiter *waiter, struct loaded_account *entry, const char *reason);
+    /* Called once. If entry->claims is NULL, the account cannot be used. <failure> is then the status for
+     * login_answer(), and <reason> the text for the log. */
+    void (*done)(struct account_waiter *waiter, struct loaded_account *entry, enum status failure,
+                 const char *reason);
 };
-
-/* Returns the status for login_answer() that belongs to such a <reason>. Pass the pointer that done() has received, and
- * not a copy of the text. */
-enum status loaded_accounts_status_of(const char *reason);
 
 /* A zeroed struct is that of a node without an operator. */
 struct loaded_accounts {

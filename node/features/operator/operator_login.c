@@ -40,9 +40,9 @@ static void free_login(struct task *task)
 }
 
 static void end_login(struct operator_login *l, struct shard *shard, enum status result,
-                      const struct user *user, const char *reason)
+                      const struct user *user, const struct login_refusal *refusal)
 {
-    login_answer(shard, l->cid, result, user, reason);
+    login_answer(shard, l->cid, result, user, refusal);
     user_unref(user);
     free_login(&l->slow.task);
 }
@@ -82,17 +82,18 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
 {
     struct user_admission at = operator_login_admission(p, account, l->source == TOKEN_OF_CALLOUT);
     const struct callout_rules *callout = callout_rules_of(at.auth, account);
-    const char *reason = NULL;
+    struct login_refusal refusal;
     struct user *user;
 
     /* Without a callout service that checks other credentials, the sentinel is an anonymous login. */
     if (l->source == TOKEN_OF_SENTINEL && callout == nullptr && login_view(p).is_foreign) {
-        end_login(l, login_view(p).shard, STATUS_NOT_AUTHORIZED, nullptr, LOGIN_FOREIGN_PAGE);
+        end_login(l, login_view(p).shard, STATUS_NOT_AUTHORIZED, nullptr,
+                  &(struct login_refusal){.text = LOGIN_FOREIGN_PAGE});
         return;
     }
     at.sentinel = l->sentinel;
     l->claims.has_proof |= l->source == TOKEN_OF_CALLOUT;
-    user = user_claims_admit(&l->claims, &at, &reason);
+    user = user_claims_admit(&l->claims, &at, &refusal);
     if (user != NULL && !at.is_from_callout && callout != NULL &&
         !callout_is_service(callout, user)) {
         /* If the sentinel has replaced a bad token, remove that token from CONNECT. The service would assume that the
@@ -108,7 +109,7 @@ static void admit_to_account(struct operator_login *l, struct peer *p,
         return;
     }
     end_login(l, login_view(p).shard, user != NULL ? STATUS_OK : STATUS_NOT_AUTHORIZED, user,
-              reason);
+              &refusal);
 }
 
 /* --- waiting for the account ------------------------------------------------------------------ */
@@ -131,14 +132,14 @@ static void on_back_from_home(struct task *task, struct shard *shard)
             NATS_JWT_USER);
     }
     if (reason != NULL) {
-        end_login(l, shard, l->failure, NULL, reason);
+        end_login(l, shard, l->failure, NULL, &(struct login_refusal){.text = reason});
     } else {
         admit_to_account(l, p, account);
     }
 }
 
 static void on_account_loaded(struct account_waiter *waiter, struct loaded_account *entry,
-                              const char *reason)
+                              enum status failure, const char *reason)
 {
     struct operator_login *l =
         (struct operator_login *)((char *)waiter - offsetof(struct operator_login, waiter));
@@ -146,7 +147,7 @@ static void on_account_loaded(struct account_waiter *waiter, struct loaded_accou
     if (entry->claims != NULL) {
         l->account = entry->account;
     } else {
-        l->failure = loaded_accounts_status_of(reason);
+        l->failure = failure;
         snprintf(l->refusal, sizeof l->refusal, "account %s: %s", entry->key, reason);
     }
     task_send(entry->all->home, &l->slow.task, l->shard);
@@ -210,7 +211,7 @@ static void on_token_read(struct task *task, struct shard *shard)
     const char *sentinel = l->source == TOKEN_OF_CONNECT ? trust_of(auth)->default_sentinel : NULL;
     struct peer *p = find_peer(l, shard);
     const struct account_claims *claims;
-    const char *reason;
+    struct login_refusal refusal = {};
 
     if (p == NULL)
         return;
@@ -219,14 +220,14 @@ static void on_token_read(struct task *task, struct shard *shard)
         free_login(task);
         return;
     }
-    reason = l->key[0] == '\0' ? l->refusal
-             : !operator_admits_account(auth, l->key)
-                 ? "the account is not in resolver_pinned_accounts"
-                 : nats_jwt_check_time(&l->claims.jwt,
-                                       (int64_t)(shard_view(shard).wall_ns / CLOCK_NS_PER_SEC));
+    if (l->key[0] == '\0')
+        refusal.text = l->refusal;
+    else if (!operator_admits_account(auth, l->key))
+        refusal.text = "the account is not in resolver_pinned_accounts";
     claims = current_claims_of(shard_find_account(shard, bytes_of_str(l->key)));
-    if (reason != NULL)
-        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, reason);
+    if (refusal.text != NULL ||
+        !user_claims_check_time(&l->claims, shard_view(shard).wall_ns, &refusal))
+        end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, &refusal);
     else if (claims != NULL)
         admit_to_account(l, p, claims);
     else if (!login_has_memory(

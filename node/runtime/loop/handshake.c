@@ -43,7 +43,8 @@ struct handshake {
     bool is_info_delayed; /* do not send INFO in plaintext */
     /* Send INFO in plaintext when the timer fires, if the client has not started TLS by then. */
     bool info_after_wait;
-    bool has_had_turn;           /* handshake_event() has run */
+    bool has_had_turn; /* handshake_event() has run */
+    bool has_timed_out;
     bool has_tls_begun;          /* the first byte of a TLS record has arrived */
     bool has_hello;              /* the first TLS record is complete */
     bool by_websocket;           /* a WebSocket upgrade follows */
@@ -71,8 +72,6 @@ static bool close_peer(struct connection *conn, enum status why)
     return false;
 }
 
-static const char timed_out[] = "handshake timed out";
-
 /* Logs the failure and closes the peer. Failed dials are reported to membership, as if the node had been
  * unreachable. */
 static bool fail_handshake(struct connection *conn, const char *reason)
@@ -84,7 +83,8 @@ static bool fail_handshake(struct connection *conn, const char *reason)
         leaf_session_handshake_failed(leaf_of(conn->peer), reason);
     } else if (p->type == PEER_ROUTE && route_of(conn->peer)->link.is_dialled) {
         membership_end_dial(route_of(conn->peer),
-                            reason == timed_out || tls_stream_met_silence(&conn->stream), reason);
+                            conn->handshake->has_timed_out || tls_stream_met_silence(&conn->stream),
+                            reason);
     } else if (p->type == PEER_CLIENT) {
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
@@ -441,7 +441,8 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         /* a plain client may wait for INFO; a plain route would have sent CONNECT */
         finish_tls(conn);
     } else {
-        fail_handshake(conn, timed_out);
+        handshake->has_timed_out = true;
+        fail_handshake(conn, "handshake timed out");
     }
 }
 

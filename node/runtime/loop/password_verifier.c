@@ -26,9 +26,9 @@ struct verification {
     /* Only for a token. <user> then begins as a placeholder that keeps the issuer alive, and verify_token() replaces
      * it. */
     struct token_login token;
-    const char *reason;  /* why the token is wrong */
-    uint64_t fetched_ns; /* of the issuer's keys, before the check */
-    ev_timer keys_timer; /* runs while the token waits for a fetch */
+    struct login_refusal refusal; /* why the token is wrong */
+    uint64_t fetched_ns;          /* of the issuer's keys, before the check */
+    ev_timer keys_timer;          /* runs while the token waits for a fetch */
 };
 
 static struct slow_task *slow_task_of(struct password_check *check)
@@ -94,19 +94,11 @@ static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int ev
     post_result(&v->slow.check);
 }
 
-/* A new key may have no id, or the id of the key that it replaces, and it may be of another type. */
-static bool may_need_new_key(const char *reason)
-{
-    return reason == jwt_result_text(JWT_UNKNOWN_KEY) ||
-           reason == jwt_result_text(JWT_WRONG_ALGORITHM) ||
-           reason == jwt_result_text(JWT_WEAK_KEY) || reason == jwt_result_text(JWT_BAD_SIGNATURE);
-}
-
 /* Returns true if no key verifies the token, which now waits for a fetch of jwks_url. The identity provider may just
  * have rotated its keys. So the token is only wrong if a fetch that began after the login has not brought the key. */
 static bool wait_for_keys(struct verification *v)
 {
-    if (v->slow.check.result != PASSWORD_WRONG || !may_need_new_key(v->reason) ||
+    if (v->slow.check.result != PASSWORD_WRONG || v->refusal.kind != REFUSAL_NO_KEY ||
         v->token.issuer->keys->url == NULL)
         return false;
     if (v->fetched_ns >= v->token.now_ns) {
@@ -129,7 +121,7 @@ static void report_verdict(struct task *task, struct shard *shard)
     if (!v->slow.is_abandoned && wait_for_keys(v))
         return;
     if (!v->slow.is_abandoned) {
-        login_answer(shard, v->cid, status_of(v->slow.check.result), v->user, v->reason);
+        login_answer(shard, v->cid, status_of(v->slow.check.result), v->user, &v->refusal);
         refuse_others_if_blocked(v);
     }
     verification_free(&v->slow.task);
@@ -142,7 +134,7 @@ static bool verify_token(struct password_check *check)
     const struct user *user;
 
     v->token.token = v->given;
-    user = tokens_log_in(&v->token, &v->reason);
+    user = tokens_log_in(&v->token, &v->refusal);
     if (user != NULL) {
         user_unref(v->user);
         v->user = user;

@@ -14,7 +14,7 @@
 struct reading {
     struct account_claims *claims;
     char broken[400];        /* the rule that the current part breaks; or empty */
-    const char *undecodable; /* a member of that part has the wrong type, or memory is out */
+    const char *undecodable; /* a member of that part has the wrong type */
     char flaw[400];          /* of the first unusable part; or empty */
     bool lacks_memory;
     size_t tokens; /* in all subjects so far */
@@ -30,7 +30,6 @@ static bool end_part(struct reading *r)
 {
     bool is_usable = !has_failed(r);
 
-    r->lacks_memory |= r->undecodable == claims_out_of_memory;
     if (!is_usable && r->flaw[0] == '\0')
         snprintf(r->flaw, sizeof r->flaw, "%s",
                  r->undecodable != NULL ? r->undecodable : r->broken);
@@ -278,8 +277,8 @@ static void check_overlaps(struct reading *r, char *const *patterns, size_t last
 {
     const struct claimed_import *all = r->claims->imports;
 
-    if (patterns[last] == NULL)
-        r->undecodable = claims_out_of_memory;
+    r->lacks_memory |= patterns[last] == NULL;
+    require(r, patterns[last] != NULL, "out of memory");
     for (size_t i = 0; i < last && patterns[last] != NULL; i++) {
         require(r,
                 patterns[i] == NULL ||
@@ -447,7 +446,7 @@ static void read_body(struct reading *r)
     claims->default_permissions = nats_jwt_object(nats, "default_permissions", &r->undecodable);
     read_limits(r, limits);
     claims->is_closed = !end_part(r);
-    r->undecodable = user_claims_read_account(claims);
+    r->lacks_memory |= !user_claims_read_account(claims, &r->undecodable);
     end_part(r);
     claims->account.mappings = read_mappings(r, nats);
     read_exports(r, limits);
@@ -483,7 +482,7 @@ struct account_claims *account_claims_read(struct bytes token, const char **reas
     nats_jwt_fini(&jwt);
     if (*reason != NULL || (r.claims != NULL && !r.lacks_memory))
         return r.claims;
-    *reason = claims_out_of_memory;
+    *reason = "out of memory";
     account_claims_unref(r.claims);
     return NULL;
 }

@@ -56,6 +56,8 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
     const char *account = nats_jwt_account(user);
     bool is_signed = claims == NULL ? strcmp(a->response.issuer, rules->issuer) == 0
                                     : user_claims_is_signer(claims, a->response.issuer);
+    enum jwt_result validity =
+        nats_jwt_check_time(&a->response, (int64_t)(wall_ns / CLOCK_NS_PER_SEC));
 
     /* Only the owner of the service's X key can seal an answer, so the issuer of a sealed one is not checked. */
     if (!is_signed && !a->is_sealed)
@@ -68,7 +70,7 @@ const char *callout_answer_judge(const struct callout_answer *a, const struct au
         return "the user token names no known account in aud";
     if (claims != NULL && !callout_allows_account(rules, account))
         return "the account of the user token is not in allowed_accounts";
-    return nats_jwt_check_time(&a->response, (int64_t)(wall_ns / CLOCK_NS_PER_SEC));
+    return validity == JWT_OK ? nullptr : jwt_result_text(validity);
 }
 
 void callout_answer_fini(struct callout_answer *a)

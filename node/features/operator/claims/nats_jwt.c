@@ -222,11 +222,11 @@ void nats_jwt_fini(struct nats_jwt *jwt)
     *jwt = (struct nats_jwt){0};
 }
 
-const char *nats_jwt_check_time(const struct nats_jwt *jwt, int64_t now_s)
+enum jwt_result nats_jwt_check_time(const struct nats_jwt *jwt, int64_t now_s)
 {
     if (jwt->expires_s > 0 && now_s > jwt->expires_s)
-        return jwt_result_text(JWT_EXPIRED);
-    return now_s < jwt->begins_s ? jwt_result_text(JWT_NOT_YET_VALID) : NULL;
+        return JWT_EXPIRED;
+    return now_s < jwt->begins_s ? JWT_NOT_YET_VALID : JWT_OK;
 }
 
 /* --- signing --------------------------------------------------------------------------------- */

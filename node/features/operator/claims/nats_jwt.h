@@ -53,8 +53,8 @@ const char *nats_jwt_peek(struct nats_jwt *jwt, struct bytes text, enum nats_jwt
 
 void nats_jwt_fini(struct nats_jwt *jwt); /* accepts a zeroed struct */
 
-/* Returns NULL, or why the token is not valid at <now_s>. It is still valid during the second "exp". */
-const char *nats_jwt_check_time(const struct nats_jwt *jwt, int64_t now_s);
+/* Returns JWT_OK, JWT_EXPIRED or JWT_NOT_YET_VALID. A token is still valid during the second "exp". */
+enum jwt_result nats_jwt_check_time(const struct nats_jwt *jwt, int64_t now_s);
 
 /* The key of the account for which a user token, an activation or a response was signed. */
 static inline const char *nats_jwt_account(const struct nats_jwt *jwt)

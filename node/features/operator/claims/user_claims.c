@@ -9,8 +9,6 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-const char claims_out_of_memory[] = "out of memory";
-
 /* A user that was made from a token. It is constant once it is shared, so renew_user() makes a copy if the account's
  * default permissions or the node's settings change. The default permissions themselves are also kept in such a struct,
  * which all users without permissions share.
@@ -79,23 +77,27 @@ bool user_claims_is_scoped(const struct account_claims *account, const char *key
     return json_is_array(json_object_get(account->signers, key));
 }
 
-static const char *add_signer(struct account_claims *account, json_t *signer)
+/* Returns false when out of memory. Skips an unusable <signer>, and sets *flaw. */
+static bool add_signer(struct account_claims *account, json_t *signer, const char **flaw)
 {
     const char *error = NULL;
     struct user_rights rights;
     json_t *entry = json_true();
 
     if (!nkey_is_valid(NKEY_ACCOUNT, key_of(signer)))
-        return "a signing key is not the key of an account";
-    if (json_is_object(signer) && strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
-        return "a signing key has an unknown kind of scope";
-    error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
-    if (error != NULL)
-        return error;
+        error = "a signing key is not the key of an account";
+    else if (json_is_object(signer) &&
+             strcmp(nats_jwt_text(signer, "kind", &error), "user_scope") != 0)
+        error = "a signing key has an unknown kind of scope";
+    else
+        error = user_rights_read(&rights, nats_jwt_member(signer, "template"), -1);
+    if (error != NULL) {
+        *flaw = error;
+        return true;
+    }
     if (json_is_object(signer))
         entry = json_pack("[Oo]", signer, new_digest(signer));
-    return json_object_set_new(account->signers, key_of(signer), entry) == 0 ? NULL
-                                                                             : claims_out_of_memory;
+    return json_object_set_new(account->signers, key_of(signer), entry) == 0;
 }
 
 /* --- users ------------------------------------------------------------------------------------ */
@@ -114,38 +116,36 @@ static void free_user(struct user_owner *owner)
     free(u);
 }
 
-const char *user_claims_read_account(struct account_claims *account)
+bool user_claims_read_account(struct account_claims *account, const char **flaw)
 {
-    const char *error = NULL;
-    const json_t *signers = nats_jwt_list(account->nats, "signing_keys", &error);
+    const json_t *signers = nats_jwt_list(account->nats, "signing_keys", flaw);
     struct claimed_user *u;
 
     if (json_array_size(signers) > 0 && (account->signers = json_object()) == NULL)
-        return claims_out_of_memory;
+        return false;
     for (size_t i = 0; i < json_array_size(signers); i++) {
-        const char *flaw = add_signer(account, json_array_get(signers, i));
-
-        error = flaw != NULL ? flaw : error;
+        if (!add_signer(account, json_array_get(signers, i), flaw))
+            return false;
     }
     if (account->default_permissions == NULL)
-        return error;
+        return true;
     u = malloc(sizeof *u);
     if (u == NULL)
-        return claims_out_of_memory;
+        return false;
     *u = (struct claimed_user){.owner = {.references = 1, .free = free_user},
                                .user.owner = &u->owner};
     account->defaults = &u->user;
-    if (!user_rights_grant_defaults(account->default_permissions, &u->granted, &error))
-        return claims_out_of_memory;
+    if (!user_rights_grant_defaults(account->default_permissions, &u->granted, flaw))
+        return false;
     u->user.permissions = u->granted.permissions;
     if (u->user.permissions != NULL &&
         (u->digest = new_digest(account->default_permissions)) == NULL)
-        return claims_out_of_memory;
+        return false;
     if (u->user.permissions == NULL) { /* nsc writes empty ones into each token */
         user_unref(account->defaults);
         account->defaults = NULL;
     }
-    return error;
+    return true;
 }
 
 /* Returns the node's rules for slow subscribers (auth->sole has the node-wide settings). They can drop messages, so
@@ -157,23 +157,22 @@ static const struct slow_rule_list *slow_rules_for(const struct auth *auth, cons
 }
 
 /* Denies the subjects of the auth callout to a user in the service's account, who could otherwise read the credentials
- * of others. Call it when <u> has its other permissions. Shared default permissions are copied first. */
-static const char *hide_callout(struct claimed_user *u, const struct auth *auth,
-                                const struct account_claims *account)
+ * of others. Call it when <u> has its other permissions. Shared default permissions are copied first.
+ * Returns false when out of memory. */
+static bool hide_callout(struct claimed_user *u, const struct auth *auth,
+                         const struct account_claims *account)
 {
     const char *flaw;
 
     if (!callout_is_exposed(callout_rules_of(auth, account), &u->user))
-        return NULL;
+        return true;
     if (u->defaults != NULL &&
         !user_rights_grant_defaults(account->default_permissions, &u->granted, &flaw))
-        return claims_out_of_memory;
+        return false;
     if (u->granted.permissions == NULL)
         u->granted.permissions = calloc(1, sizeof *u->granted.permissions);
     u->user.permissions = u->granted.permissions;
-    return u->user.permissions != NULL && callout_deny(u->granted.permissions)
-               ? NULL
-               : claims_out_of_memory;
+    return u->user.permissions != NULL && callout_deny(u->granted.permissions);
 }
 
 /* Gives <u> its first reference, and everything that can change while it is connected. */
@@ -267,26 +266,41 @@ static const char *check_account(const struct nats_jwt *jwt, const struct user_a
         return "the revocations, limits or authorization of the account are unusable";
     if (rights->is_bearer && account->disallows_bearer)
         return "the account does not allow bearer tokens";
-    return nats_jwt_is_revoked(account->revocations, jwt->subject, jwt->issued_s)
-               ? AUTHORITY_USER_REVOKED
-               : NULL;
+    return NULL;
+}
+
+bool user_claims_check_time(const struct user_claims *claims, uint64_t wall_ns,
+                            struct login_refusal *refusal)
+{
+    enum jwt_result result =
+        nats_jwt_check_time(&claims->jwt, (int64_t)(wall_ns / CLOCK_NS_PER_SEC));
+
+    if (result != JWT_OK)
+        *refusal = (struct login_refusal){result == JWT_EXPIRED ? REFUSAL_EXPIRED : REFUSAL_WRONG,
+                                          jwt_result_text(result)};
+    return result == JWT_OK;
 }
 
 struct user *user_claims_admit(const struct user_claims *claims, const struct user_admission *at,
-                               const char **reason)
+                               struct login_refusal *refusal)
 {
     const struct nats_jwt *jwt = &claims->jwt;
     int64_t ends_s = jwt->expires_s == 0 ? 0 : jwt->expires_s + 1;
+    const char **reason = &refusal->text;
     struct user_rights rights;
     struct claimed_user *u;
     json_t *scope = NULL;
 
+    refusal->kind = REFUSAL_WRONG;
     *reason = user_rights_read(&rights, jwt->nats, jwt->version == 1 ? -1 : 0);
     if (*reason == NULL && at->account != NULL)
         *reason = check_account(jwt, at, &rights, &scope);
-    if (*reason == NULL)
-        *reason = nats_jwt_check_time(jwt, (int64_t)(at->wall_ns / CLOCK_NS_PER_SEC));
-    if (*reason == NULL && !claims->has_proof && !rights.is_bearer)
+    if (*reason == NULL && at->account != NULL &&
+        nats_jwt_is_revoked(at->account->revocations, jwt->subject, jwt->issued_s))
+        *refusal = (struct login_refusal){REFUSAL_UNUSABLE, "the user is revoked"};
+    if (*reason != NULL || !user_claims_check_time(claims, at->wall_ns, refusal))
+        return NULL;
+    if (!claims->has_proof && !rights.is_bearer)
         *reason = "missing or wrong signature of the nonce";
     if (*reason != NULL || (*reason = user_rights_check(&rights, at, &ends_s)) != NULL)
         return NULL;
@@ -295,7 +309,7 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         user_rights_read(&rights, jwt->nats, -1);
     u = new_user(jwt, at);
     if (u == NULL) {
-        *reason = claims_out_of_memory;
+        *reason = "out of memory";
         return NULL;
     }
     u->digest = json_array_get(scope, 1);
@@ -312,7 +326,9 @@ struct user *user_claims_admit(const struct user_claims *claims, const struct us
         *reason = user_rights_grant(&rights, scope == NULL ? NULL : jwt, at->account, &u->granted);
         u->user.permissions = u->granted.permissions;
     }
-    if (*reason == NULL && (*reason = hide_callout(u, at->auth, at->account)) == NULL)
+    if (*reason == NULL && !hide_callout(u, at->auth, at->account))
+        *reason = "out of memory";
+    if (*reason == NULL)
         return &u->user;
     user_unref(&u->user);
     return NULL;
@@ -348,7 +364,7 @@ static const struct user *renew_user(const struct claimed_user *before, const st
         .uses_defaults = before->uses_defaults,
         .is_bearer = before->is_bearer};
     complete_user(u, auth, account);
-    if (hide_callout(u, auth, account) == NULL)
+    if (hide_callout(u, auth, account))
         return &u->user;
     user_unref(&u->user);
     return NULL;

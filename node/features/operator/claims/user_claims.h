@@ -48,14 +48,18 @@ struct user_admission {
     const struct user *sentinel;
 };
 
+/* Whether the token is valid at <wall_ns>. If not, sets *refusal. */
+bool user_claims_check_time(const struct user_claims *claims, uint64_t wall_ns,
+                            struct login_refusal *refusal);
+
 /* Makes all other checks of a login, except for the account's limit of connections: the times of both tokens, pinned
  * accounts, who has signed them, scope, bearer or proof, connection type, revocation, "src" and "times". It checks no
  * signature, but reads a file if the user has "times_location".
  *
- * Returns a user of AUTH_EXTERNAL with one reference, or NULL and a *reason. Its <nkey> is "sub", and its <name> is
+ * Returns a user of AUTH_EXTERNAL with one reference, or NULL and a *refusal. Its <nkey> is "sub", and its <name> is
  * empty without a callout. The caller may change the user until it shares it. */
 struct user *user_claims_admit(const struct user_claims *claims, const struct user_admission *at,
-                               const char **reason);
+                               struct login_refusal *refusal);
 
 /* Judges a user from user_claims_admit() by the current <auth> and <account>. With STATUS_OK, *current gets a
  * reference for the caller: to <user> itself, or to a copy with other default permissions or settings. Otherwise it is
@@ -76,11 +80,8 @@ bool user_claims_is_signer(const struct account_claims *account, const char *key
 /* Whether <key> is a signing key of <account> that may only issue users with the permissions of its template. */
 bool user_claims_is_scoped(const struct account_claims *account, const char *key);
 
-/* The one reason that is not the fault of the token. Callers recognize it by its address. */
-extern const char claims_out_of_memory[];
-
 /* For account_claims_read(): validates "signing_keys" and <default_permissions>, and sets <signers> and <defaults>.
- * Returns NULL, claims_out_of_memory, or why a part is unusable. */
-const char *user_claims_read_account(struct account_claims *account);
+ * Returns false when out of memory. Sets *flaw if a part is unusable. */
+bool user_claims_read_account(struct account_claims *account, const char **flaw);
 
 #endif

@@ -343,39 +343,46 @@ static bool fill_lists(struct permissions *p, const uint32_t *counts, const char
     return true;
 }
 
-static const char *grant(const struct user_rights *r, struct granting g, struct granted *out)
+/* If it fails without a g->error, memory has run out. */
+static bool grant(const struct user_rights *r, struct granting *g, struct granted *out)
 {
     *out = (struct granted){0};
     if (!r->has_permissions)
-        return NULL;
-    buffer_init(&g.text, USER_RIGHTS_BYTES_MAX);
-    for (g.list = 0; g.list < TEMPLATES_LISTS && g.error == NULL; g.list++)
-        collect_list(&g, r);
-    out->text = g.error != NULL ? NULL : bytes_dup(buffer_bytes(&g.text));
+        return true;
+    buffer_init(&g->text, USER_RIGHTS_BYTES_MAX);
+    for (g->list = 0; g->list < TEMPLATES_LISTS && g->error == NULL; g->list++)
+        collect_list(g, r);
+    out->text = g->error != NULL ? NULL : bytes_dup(buffer_bytes(&g->text));
     out->permissions = out->text == NULL ? NULL : calloc(1, sizeof *out->permissions);
-    buffer_fini(&g.text);
-    if (out->permissions == NULL || !fill_lists(out->permissions, g.counts, out->text))
-        return g.error != NULL ? g.error : claims_out_of_memory;
+    buffer_fini(&g->text);
+    if (out->permissions == NULL || !fill_lists(out->permissions, g->counts, out->text))
+        return false;
     if (r->responses != NULL)
         permissions_allow_responses(out->permissions, r->responses_max, r->responses_ttl_ns);
-    return NULL;
+    return true;
 }
 
 const char *user_rights_grant(const struct user_rights *r, const struct nats_jwt *user,
                               const struct account_claims *account, struct granted *out)
 {
-    return grant(r, (struct granting){.user = user, .account = account}, out);
+    struct granting g = {.user = user, .account = account};
+
+    if (grant(r, &g, out))
+        return NULL;
+    return g.error != NULL ? g.error : "out of memory";
 }
 
 bool user_rights_grant_defaults(const json_t *defaults, struct granted *out, const char **flaw)
 {
     struct user_rights rights;
-    const char *error = user_rights_read(&rights, defaults, 0);
+    struct granting g = {.flaw = flaw, .error = user_rights_read(&rights, defaults, 0)};
 
     *out = (struct granted){0};
-    if (error == NULL && (error = grant(&rights, (struct granting){.flaw = flaw}, out)) == NULL)
+    if (g.error == NULL && grant(&rights, &g, out))
         return true;
-    *flaw = error;
+    if (g.error == NULL)
+        return false;
+    *flaw = g.error;
     granted_fini(out);
     *out = (struct granted){.permissions = calloc(1, sizeof *out->permissions)};
     return out->permissions != NULL &&

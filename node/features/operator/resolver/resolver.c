@@ -12,8 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const char resolver_no_answer[] = "the resolver got no response";
-
 /* How often to check for new servers and expired tokens. */
 #define SYNC_CHECK_NS (500 * CLOCK_NS_PER_MS)
 #define SYNC_RETRY_NS (10 * CLOCK_NS_PER_SEC) /* after the last token of an incomplete sync */
@@ -360,6 +358,7 @@ static void note_problem(struct account_resolver *r, const char *verb, const cha
 static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
 {
     const char *reason = job->error != NULL ? job->error : "the resolver does not know the account";
+    enum status failure = STATUS_NOT_AUTHORIZED;
     bool is_gone = r->used != NULL && json_object_get(r->used, job->key) == NULL;
 
     if (job->claims == NULL && r->used == NULL && !job->has_asked) {
@@ -375,10 +374,11 @@ static bool continue_fetch(struct account_resolver *r, struct resolver_job *job)
         return true;
     }
     if (job->slow.is_refused || (job->has_asked && !job->is_answered && job->error == NULL)) {
-        reason = resolver_no_answer;
+        failure = STATUS_AUTH_UNAVAILABLE;
+        reason = "the resolver got no response";
         note_problem(r, "fetch", job->key);
     }
-    r->listener.fetched(r->listener.arg, job->key, is_gone ? NULL : job->claims, reason);
+    r->listener.fetched(r->listener.arg, job->key, is_gone ? NULL : job->claims, failure, reason);
     return false;
 }
 

@@ -21,6 +21,7 @@
 #define NATTER_NODE_FEATURES_OPERATOR_RESOLVER_RESOLVER_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/status.h"
 
 #define RESOLVER_LOOKUPS_MAX 256
 #define RESOLVER_GETS_MAX 32
@@ -38,16 +39,15 @@ struct account_claims;
 struct account_resolver;
 struct shard;
 
-/* The reason of a fetch that leaves open whether the account exists. Callers recognize it by its address. */
-extern const char resolver_no_answer[];
-
 /* The resolver calls these between other work, never during a delivery or from resolver_fetch(). They may fetch.
  * Arguments are valid until they return: take a reference to keep claims. */
 struct resolver_listener {
     void *arg;
-    /* Ends one resolver_fetch(). Without <claims>, the constant <reason> says why. If changed() has come meanwhile,
-     * keep those claims. */
-    void (*fetched)(void *arg, const char *key, struct account_claims *claims, const char *reason);
+    /* Ends one resolver_fetch(). Without <claims>, the constant <reason> says why, and <failure> is
+     * STATUS_NOT_AUTHORIZED, or STATUS_AUTH_UNAVAILABLE if it remains open whether the account exists. If changed()
+     * has come meanwhile, keep those claims. */
+    void (*fetched)(void *arg, const char *key, struct account_claims *claims, enum status failure,
+                    const char *reason);
     /* An account has another token. Ignore it unless the account is in use. */
     void (*changed)(void *arg, struct account_claims *claims);
     /* An account was deleted (<is_deleted>), or removed from the preload. The account need not be in use. */

@@ -7,14 +7,14 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static void on_token(void *arg, struct bytes body, const char *error)
+static void on_token(void *arg, unsigned status, struct bytes body, const char *error)
 {
     struct resolver_job *job = arg;
 
     if (error != NULL)
         log_ratelimited(LOG_WARN, "resolver.fetch_failed", "account=%s reason=\"%s\"", job->key,
                         error);
-    job->is_answered = error == NULL || strcmp(error, HTTP_GET_NOT_FOUND) == 0;
+    job->is_answered = error == NULL || status == 404;
     resolver_job_answer(job, error == NULL ? body : bytes_of("", 0));
 }
 

@@ -86,7 +86,8 @@ static void settle(void)
 
         if (tasks_done == tasks_sent) {
             memcpy(key, fetches[--fetch_count], sizeof key);
-            listener.fetched(listener.arg, key, stored[place_of(key)], "unknown");
+            listener.fetched(listener.arg, key, stored[place_of(key)], STATUS_NOT_AUTHORIZED,
+                             "unknown");
             continue;
         }
         tasks_done++;
@@ -233,7 +234,7 @@ Test(account_links, a_login_waits_only_briefly_for_an_exporter_and_gets_its_stre
     wait_for(0.4);
     cr_assert(web->login.is_admitted);
     say(web, "SUB a 1\r\n");
-    listener.fetched(listener.arg, silent_key, store("Ashop", "", EXPORTS_ALL), NULL);
+    listener.fetched(listener.arg, silent_key, store("Ashop", "", EXPORTS_ALL), STATUS_OK, NULL);
     cr_expect_eq(arrivals(log_in(2, "Ashop", ""), "a", web), 1);
 }
 

@@ -54,9 +54,9 @@ Test(nats_jwt, common_claims_are_read_without_case_and_null_is_absent)
     cr_expect_str_eq(jwt.audience, "");
     cr_expect_str_eq(nats_jwt_account(&jwt), test_key("A"));
     cr_expect(jwt.issued_s == 5 && json_array_size(jwt.tags) == 1);
-    cr_expect_str_eq(nats_jwt_check_time(&jwt, 6), "token not yet valid");
-    cr_expect(nats_jwt_check_time(&jwt, 7) == NULL && nats_jwt_check_time(&jwt, 9) == NULL);
-    cr_expect_str_eq(nats_jwt_check_time(&jwt, 10), "token expired");
+    cr_expect_eq(nats_jwt_check_time(&jwt, 6), JWT_NOT_YET_VALID);
+    cr_expect(nats_jwt_check_time(&jwt, 7) == JWT_OK && nats_jwt_check_time(&jwt, 9) == JWT_OK);
+    cr_expect_eq(nats_jwt_check_time(&jwt, 10), JWT_EXPIRED);
     nats_jwt_fini(&jwt);
 }
 

@@ -71,15 +71,15 @@ static const char *sign_nonce(const struct nkey_pair *pair, int variant)
 static const char *log_in_with(const char *token, const char *signature)
 {
     struct user_claims claims;
-    const char *reason = user_claims_read(&claims, token, NONCE, signature);
+    struct login_refusal refusal = {.text = user_claims_read(&claims, token, NONCE, signature)};
 
     user_unref(user);
     peer.auth = auth;
     peer.account = account;
-    user = reason != NULL ? NULL : user_claims_admit(&claims, &peer, &reason);
+    user = refusal.text != NULL ? NULL : user_claims_admit(&claims, &peer, &refusal);
     user_claims_fini(&claims);
-    cr_assert((user == NULL) == (reason != NULL));
-    return reason == NULL ? "" : reason;
+    cr_assert((user == NULL) == (refusal.text != NULL));
+    return refusal.text == NULL ? "" : refusal.text;
 }
 
 static const char *log_in(const char *token)
@@ -507,10 +507,10 @@ Test(user_claims, lack_of_memory_never_gives_a_user_without_its_permissions)
     peer.auth = auth;
     peer.account = account;
     for (uint32_t nth = 1; has_failed; nth++) {
-        const char *reason;
+        struct login_refusal refusal;
 
         out_of_memory_begin(nth, false);
-        user = user_claims_admit(&claims, &peer, &reason);
+        user = user_claims_admit(&claims, &peer, &refusal);
         has_failed = out_of_memory_end();
         cr_assert((user == NULL) == has_failed);
     }
