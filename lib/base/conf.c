@@ -1,18 +1,14 @@
 #include "lib/base/conf.h"
 
-#include "lib/base/buffer.h"
 #include "lib/base/conf_lexer.h"
 #include "lib/base/conf_tree.h"
 #include "lib/base/text.h"
+#include "lib/base/text_file.h"
 
 #include <assert.h>
 #include <ctype.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 /* The state of one conf_read_...() call, shared by all files it includes. */
 struct reader {
@@ -21,6 +17,7 @@ struct reader {
     unsigned depth; /* current nesting of maps, arrays, includes and variables */
     unsigned files; /* files read so far */
     size_t values;  /* values in the tree so far */
+    size_t bytes;   /* of files and variables so far */
     bool may_include;
     bool is_running; /* the server already runs, so it must not wait for a pipe */
     void (*on_file)(void *arg, const char *path); /* called for each file; or NULL */
@@ -83,6 +80,27 @@ static bool count_values(struct source *s, size_t more)
     return true;
 }
 
+static bool count_bytes(struct reader *r, size_t more, struct conf_lexer *lx,
+                        struct conf_place place)
+{
+    r->bytes += more;
+    return r->bytes <= CONF_BYTES_MAX ||
+           conf_lexer_fail(lx, place,
+                           "with its includes and variables, the configuration is too large; the "
+                           "limit is %u MiB",
+                           CONF_BYTES_MAX >> 20);
+}
+
+/* The bytes of all keys and texts in <value>. Readers of the tree may copy them for each use of a variable. */
+static size_t bytes_in(const struct conf_value *value)
+{
+    size_t bytes = value->text_len;
+
+    for (const struct conf_value *member = value->first; member != NULL; member = member->next)
+        bytes += (member->key != NULL ? strlen(member->key) : 0) + bytes_in(member);
+    return bytes;
+}
+
 /* Creates a value with the current place. */
 static struct conf_node *add_node_here(struct source *s, enum conf_kind kind)
 {
@@ -142,7 +160,7 @@ static bool find_in_environment(struct source *s, const char *name, struct conf_
                 : "this variable is set neither above nor in the environment; if it is a string "
                   "that begins with $, put it in quotes");
     }
-    if (!enter_level(s))
+    if (!count_bytes(s->reader, strlen(text), &s->lx, place) || !enter_level(s))
         return false;
     if (!read_environment_value(s, text, out)) {
         if (s->is_environment) /* one variable refers to another: report only the first */
@@ -175,7 +193,8 @@ static bool read_variable(struct source *s, const struct scope *scope, struct by
         return true;
     }
     found->value.used_as_variable = true;
-    if (!count_values(s, found->weight))
+    if (!count_values(s, found->weight) ||
+        !count_bytes(s->reader, bytes_in(&found->value), &s->lx, place))
         return false;
     node = conf_tree_node(s->reader->conf, found->value.kind, place);
     if (node == NULL)
@@ -427,47 +446,23 @@ static bool read_text(struct reader *r, struct bytes text, const char *name, str
     return read_entries(&s, map);
 }
 
-/* Reads all of <fd>. Returns NULL, or what is wrong. The server may wait for a pipe only before it runs. */
-static const char *load_file(const struct reader *r, int fd, struct buffer *text)
-{
-    char block[4096];
-    struct stat found;
-    ssize_t n;
-
-    if (r->is_running && (fstat(fd, &found) != 0 || !S_ISREG(found.st_mode)))
-        return "a running server can only read regular files";
-    while ((n = read(fd, block, sizeof block)) > 0) {
-        buffer_put(text, bytes_of(block, (size_t)n));
-        if (text->has_failed)
-            return strerror(text->len + (size_t)n > text->max ? EFBIG : ENOMEM);
-    }
-    return n < 0 ? strerror(errno) : NULL;
-}
-
 /* Reads the file at <path> into <map>. If it cannot be opened or read, the error points at
  * <place> in <from>, the text that includes it. */
 static bool read_file(struct reader *r, const char *path, struct conf_lexer *from,
                       struct conf_place place, struct conf_node *map)
 {
-    struct buffer text = {.max = CONF_FILE_BYTES_MAX};
+    TEXT_FILE_AUTO char *text = NULL;
     const char *reason;
-    bool is_read;
-    int fd;
 
     if (++r->files > CONF_FILES_MAX)
         return conf_lexer_fail(from, place, "more than %d files are included", CONF_FILES_MAX);
     if (r->on_file != NULL)
         r->on_file(r->arg, path);
-    fd = open(path, O_RDONLY | O_CLOEXEC | (r->is_running ? O_NONBLOCK : 0));
-    if (fd < 0)
-        return conf_lexer_fail(from, place, "cannot open '%.200s': %s", path, strerror(errno));
-    reason = load_file(r, fd, &text);
-    close(fd);
-    is_read = reason == NULL
-                  ? read_text(r, buffer_bytes(&text), path, map)
-                  : conf_lexer_fail(from, place, "cannot read '%.200s': %s", path, reason);
-    buffer_fini(&text);
-    return is_read;
+    text = text_file_read(path, CONF_FILE_BYTES_MAX,
+                          r->is_running ? TEXT_FILE_REGULAR : TEXT_FILE_ANY, &reason);
+    if (text == NULL)
+        return conf_lexer_fail(from, place, "cannot read '%.200s': %s", path, reason);
+    return count_bytes(r, strlen(text), from, place) && read_text(r, bytes_of_str(text), path, map);
 }
 
 /* --- the public functions --- */

@@ -33,7 +33,9 @@ enum conf_kind {
 /* Limits of one configuration. Exceeding one is an error that names the place. */
 #define CONF_DEPTH_MAX 64               /* nested maps, arrays, includes and variables */
 #define CONF_FILE_BYTES_MAX (16u << 20) /* of each file */
-#define CONF_FILES_MAX 1000             /* files read, including includes */
+#define CONF_BYTES_MAX                                                                             \
+    (64u << 20)                 /* of all files; each include and each use of a variable counts */
+#define CONF_FILES_MAX 1000     /* files read, including includes */
 #define CONF_VALUES_MAX 1000000 /* values in the tree; each use of a variable counts in full */
 
 /* The place of a value or an error. <file> is for messages; the tree owns it. */
@@ -151,5 +153,15 @@ bool conf_parse_bool(struct bytes text, bool *out);
 
 /* Reads a duration in Go's notation ("300ms", "1.5h", "1h15m", "-3s") as nanoseconds. */
 bool conf_parse_duration(struct bytes text, int64_t *out_ns);
+
+enum conf_duration {
+    CONF_DURATION_INVALID,  /* such as 2k or 1M */
+    CONF_DURATION_SECONDS,  /* an unquoted number without a unit: 5, 1.5 */
+    CONF_DURATION_WITH_UNIT /* 1m, "1h15m", and 0 */
+};
+
+/* Reads a value as a duration, which may be negative. Use this instead of <integer>, in which 1m is a million. Seconds
+ * beyond the range of *out_ns give its minimum or maximum. */
+enum conf_duration conf_get_duration(const struct conf_value *value, int64_t *out_ns);
 
 #endif

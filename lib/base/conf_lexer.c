@@ -145,38 +145,178 @@ int conf_lexer_next(struct conf_lexer *lx)
     return peek_raw(lx);
 }
 
-/* --- keys and include paths --- */
+/* --- text that does not mean what it seems to --- */
 
-/* Reads a quoted text without escapes. */
-static bool take_raw_quoted(struct conf_lexer *lx, struct bytes *out)
+static bool is_name_byte(char c)
+{
+    return isalnum((unsigned char)c) || c == '_';
+}
+
+/* Returns the length of the variable's name at <at>, or 0. */
+static size_t name_len(const struct conf_lexer *lx, const char *at)
+{
+    size_t len = 0;
+
+    while (at + len < lx->end && is_name_byte(at[len]))
+        len++;
+    return len > 0 && !isdigit((unsigned char)*at) ? len : 0;
+}
+
+/* Refuses ${NAME} and ${NAME:-default} at the next byte. Nothing has expanded it, and as a password it is public. */
+static bool check_no_placeholder(struct conf_lexer *lx)
+{
+    size_t len = peek_raw(lx) == '$' && peek_second(lx) == '{' ? name_len(lx, lx->at + 2) : 0;
+    const char *after = len > 0 ? lx->at + 2 + len : lx->end;
+
+    return after == lx->end || (*after != '}' && *after != ':') ||
+           conf_lexer_fail(lx, conf_lexer_place(lx),
+                           "variables are not expanded in quotes or braces; write $NAME as the "
+                           "whole value, or \\x24 for a literal $");
+}
+
+/* Refuses "$NAME" at the next byte if the environment has that variable. Others, such as "$SYS", are ordinary text. */
+static bool check_no_quoted_variable(struct conf_lexer *lx)
+{
+    size_t len = peek_second(lx) == '$' ? name_len(lx, lx->at + 2) : 0;
+    const char *after = len > 0 ? lx->at + 2 + len : lx->end;
+    char name[256];
+
+    return after == lx->end || *after != *lx->at ||
+           !text_copy(bytes_of(lx->at + 2, len), name, sizeof name) || getenv(name) == NULL ||
+           conf_lexer_fail(lx, conf_lexer_place(lx),
+                           "variables are not expanded in quotes; remove the quotes, or write "
+                           "\\x24 for a literal $");
+}
+
+/* Word processors replace quotes with characters that would become part of the word. */
+static bool check_no_typographic_quote(struct conf_lexer *lx)
+{
+    uint32_t point = 0;
+
+    if (peek_raw(lx) < 0x80 || utf8_read(bytes_of(lx->at, (size_t)(lx->end - lx->at)), &point) == 0)
+        point = 0;
+    return (point != 0xab && point != 0xbb && (point < 0x2018 || point > 0x201f)) ||
+           conf_lexer_fail(lx, conf_lexer_place(lx),
+                           "this is a typographic quote; replace it with a straight one (\")");
+}
+
+/* --- strings --- */
+
+/* Reads <prefix> and <count> hexadecimal digits. Returns their value, or -1. */
+static int take_hex(struct conf_lexer *lx, const char *prefix, size_t count)
+{
+    struct bytes rest = bytes_of(lx->at, (size_t)(lx->end - lx->at));
+    int value = 0;
+
+    if (!bytes_skip(&rest, prefix) || rest.len < count)
+        return -1;
+    for (size_t i = 0; i < count; i++) {
+        int digit = bytes_hex_digit((unsigned char)rest.data[i]);
+
+        if (digit < 0)
+            return -1;
+        value = value << 4 | digit;
+    }
+    lx->at += strlen(prefix) + count; /* none of these is a newline */
+    return value;
+}
+
+/* Reads JSON's \uHHHH, or a surrogate pair of them. Returns the character, or -1. */
+static int take_unicode_escape(struct conf_lexer *lx)
+{
+    int high = take_hex(lx, "\\u", 4);
+    int low;
+
+    if (high < 0xd800 || high > 0xdfff)
+        return high;
+    low = take_hex(lx, "\\u", 4);
+    if (high > 0xdbff || low < 0xdc00 || low > 0xdfff)
+        return -1;
+    return 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
+}
+
+/* Reads the next byte, or the escape sequence that it begins, and appends the result at *to. That never overtakes the
+ * reading position. */
+static bool take_character(struct conf_lexer *lx, char **to)
+{
+    static const char names[] = "tnrbf/\"\\";
+    static const char bytes[] = "\t\n\r\b\f/\"\\";
+    struct conf_place place = conf_lexer_place(lx);
+    const char *name;
+    int c = peek_raw(lx);
+
+    if (c != '\\') {
+        if (!check_no_placeholder(lx))
+            return false;
+        conf_lexer_step(lx);
+    } else if (peek_second(lx) == 'u') {
+        if ((c = take_unicode_escape(lx)) < 0)
+            return conf_lexer_fail(lx, place,
+                                   "expected a Unicode character in four hexadecimal digits after "
+                                   "\\u; write \\\\ for a backslash");
+        *to += utf8_write((uint32_t)c, *to);
+        return true;
+    } else if (peek_second(lx) == 'x') {
+        if ((c = take_hex(lx, "\\x", 2)) < 0)
+            return conf_lexer_fail(lx, place, "expected two hexadecimal digits after \\x");
+    } else if ((name = memchr(names, peek_second(lx), sizeof names - 1)) != NULL) {
+        c = bytes[name - names];
+        lx->at += 2;
+    } else {
+        return conf_lexer_fail(
+            lx, place,
+            "invalid escape; \\xHH and those of JSON are allowed; write \\\\ for a "
+            "backslash");
+    }
+    *(*to)++ = (char)c;
+    return true;
+}
+
+/* Reads a text in single or double quotes. */
+static bool take_quoted(struct conf_lexer *lx, bool has_escapes, struct bytes *out)
 {
     struct conf_place opened = conf_lexer_place(lx);
     int quote = peek_raw(lx);
-    char *from;
+    char *from = lx->at + 1;
+    char *to = from;
 
+    if (!check_no_quoted_variable(lx))
+        return false;
     conf_lexer_step(lx);
-    from = lx->at;
     while (peek_raw(lx) != quote) {
         if (peek_raw(lx) == CONF_LEXER_END)
             return conf_lexer_fail(lx, opened, "missing closing quote");
-        conf_lexer_step(lx);
+        if (!has_escapes && peek_raw(lx) == '\\')
+            *to++ = *lx->at++;
+        else if (!take_character(lx, &to))
+            return false;
     }
-    *out = bytes_of(from, (size_t)(lx->at - from));
     conf_lexer_step(lx);
+    *out = bytes_of(from, (size_t)(to - from));
     return true;
 }
+
+/* --- keys and include paths --- */
 
 bool conf_lexer_key(struct conf_lexer *lx, struct bytes *key, bool *is_bare)
 {
     int c = conf_lexer_peek(lx);
+    struct conf_place place = conf_lexer_place(lx);
     char *from = lx->at;
 
     *is_bare = c != '"' && c != '\'';
-    if (!*is_bare)
-        return take_raw_quoted(lx, key);
+    if (!*is_bare) {
+        return take_quoted(lx, c == '"', key) &&
+               (memchr(key->data, '\0', key->len) == NULL ||
+                conf_lexer_fail(lx, place, "a key must not contain NUL bytes"));
+    }
+    if (!check_no_typographic_quote(lx))
+        return false;
     if (c == '=' || c == ':' || c == ',' || c == ';' || c == ']' || c == CONF_LEXER_END)
         return conf_lexer_fail_here(lx, "expected a key");
     while (c != CONF_LEXER_END && c != '=' && c != ':' && !isspace(c)) {
+        if (!check_no_placeholder(lx))
+            return false;
         conf_lexer_step(lx);
         c = conf_lexer_peek(lx);
     }
@@ -190,7 +330,9 @@ bool conf_lexer_include_path(struct conf_lexer *lx, struct bytes *path)
     char *from = lx->at;
 
     if (c == '"' || c == '\'')
-        return take_raw_quoted(lx, path);
+        return take_quoted(lx, false, path);
+    if (!check_no_typographic_quote(lx))
+        return false;
     if (isdigit(c) || is_value_end(c) || (c != CONF_LEXER_END && strchr("[{(-\\", c) != NULL))
         return conf_lexer_fail_here(lx, "expected the path of a file to include");
     while (c != CONF_LEXER_END && !isspace(c) && c != ';' && c != '}') {
@@ -201,60 +343,7 @@ bool conf_lexer_include_path(struct conf_lexer *lx, struct bytes *path)
     return true;
 }
 
-/* --- strings --- */
-
-/* Reads the next byte, or the escape sequence that it begins, and stores the resulting byte at *to. */
-static bool take_byte(struct conf_lexer *lx, char *to)
-{
-    static const char names[] = "tnr\"\\";
-    static const char bytes[] = "\t\n\r\"\\";
-    struct conf_place place = conf_lexer_place(lx);
-    const char *name;
-    int c = peek_raw(lx);
-
-    conf_lexer_step(lx);
-    *to = (char)c; /* never overtakes the reading position */
-    if (c != '\\')
-        return true;
-    c = peek_raw(lx);
-    if (c == 'x') {
-        int high = bytes_hex_digit(peek_second(lx));
-        int low = lx->end - lx->at > 2 ? bytes_hex_digit((unsigned char)lx->at[2]) : -1;
-
-        if (high < 0 || low < 0)
-            return conf_lexer_fail(lx, place, "expected two hexadecimal digits after \\x");
-        *to = (char)(high << 4 | low);
-        lx->at += 3; /* none of these is a newline */
-        return true;
-    }
-    name = c == CONF_LEXER_END ? NULL : memchr(names, c, sizeof names - 1);
-    if (name == NULL)
-        return conf_lexer_fail(lx, place,
-                               "invalid escape; \\xHH, \\t, \\n, \\r, \\\" and \\\\ are allowed");
-    *to = bytes[name - names];
-    conf_lexer_step(lx);
-    return true;
-}
-
-static bool take_double_quoted(struct conf_lexer *lx, struct conf_scalar *out)
-{
-    struct conf_place opened = conf_lexer_place(lx);
-    char *from;
-    char *to;
-    int c;
-
-    conf_lexer_step(lx);
-    from = to = lx->at;
-    while ((c = peek_raw(lx)) != '"') {
-        if (c == CONF_LEXER_END)
-            return conf_lexer_fail(lx, opened, "missing closing quote");
-        if (!take_byte(lx, to++))
-            return false;
-    }
-    conf_lexer_step(lx);
-    out->text = bytes_of(from, (size_t)(to - from));
-    return true;
-}
+/* --- values --- */
 
 /* Reads a block: "( text )", unescaped, up to a ')' on a line of its own. */
 static bool take_block(struct conf_lexer *lx, struct conf_scalar *out)
@@ -322,6 +411,7 @@ static void classify_word(struct conf_scalar *word)
 
 static bool take_word(struct conf_lexer *lx, struct conf_scalar *out)
 {
+    struct conf_place place = conf_lexer_place(lx);
     char *from = lx->at;
     char *to = from;
     bool has_escapes = false;
@@ -329,10 +419,14 @@ static bool take_word(struct conf_lexer *lx, struct conf_scalar *out)
 
     while (!is_value_end(c = conf_lexer_peek(lx)) && c != '\'') {
         has_escapes |= c == '\\';
-        if (!take_byte(lx, to++))
+        if (!take_character(lx, &to))
             return false;
     }
     out->text = bytes_of(from, (size_t)(to - from));
+    if (!has_escapes && bytes_equal_nocase(out->text, "null"))
+        return conf_lexer_fail(lx, place,
+                               "null is not a value; set one, remove the entry, or write \"null\" "
+                               "in quotes for that text");
     if (c == '\'') /* ends the word but is not part of it */
         conf_lexer_step(lx);
     else if (!has_escapes)
@@ -362,13 +456,11 @@ bool conf_lexer_scalar(struct conf_lexer *lx, struct conf_scalar *out)
     int c = conf_lexer_peek(lx);
 
     *out = (struct conf_scalar){.kind = CONF_STRING};
-    if (c == '"')
-        return take_double_quoted(lx, out);
-    if (c == '\'')
-        return take_raw_quoted(lx, &out->text);
+    if (c == '"' || c == '\'')
+        return take_quoted(lx, c == '"', &out->text);
     if (c == '(')
         return take_block(lx, out);
     if (is_value_end(c))
         return conf_lexer_fail_here(lx, "expected a value");
-    return take_word(lx, out);
+    return check_no_typographic_quote(lx) && take_word(lx, out);
 }

@@ -135,3 +135,21 @@ bool conf_parse_duration(struct bytes text, int64_t *out_ns)
     *out_ns = is_negative ? -total : total;
     return true;
 }
+
+enum conf_duration conf_get_duration(const struct conf_value *value, int64_t *out_ns)
+{
+    double ns;
+
+    if (!conf_is_text(value))
+        return CONF_DURATION_INVALID;
+    if (conf_parse_duration(bytes_of(value->text, value->text_len), out_ns))
+        return CONF_DURATION_WITH_UNIT;
+    if (value->kind == CONF_STRING || strspn(value->text, "-.0123456789") < value->text_len)
+        return CONF_DURATION_INVALID;
+    ns = (value->kind == CONF_FLOAT ? value->number : (double)value->integer) *
+         (double)CLOCK_NS_PER_SEC;
+    *out_ns = ns <= (double)INT64_MIN   ? INT64_MIN
+              : ns >= (double)INT64_MAX ? INT64_MAX
+                                        : (int64_t)ns;
+    return CONF_DURATION_SECONDS;
+}

@@ -25,6 +25,16 @@ size_t utf8_read(struct bytes text, uint32_t *point)
     return len;
 }
 
+size_t utf8_write(uint32_t point, char *out)
+{
+    size_t len = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
+
+    for (size_t i = len - 1; i > 0; i--, point >>= 6)
+        out[i] = (char)(0x80 | (point & 0x3f));
+    out[0] = (char)(len == 1 ? point : 0xff00u >> len | point);
+    return len;
+}
+
 bool utf8_is_valid(struct bytes text)
 {
     uint32_t point;

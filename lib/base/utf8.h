@@ -15,6 +15,9 @@
  * <text> is empty or does not begin with valid UTF-8. */
 size_t utf8_read(struct bytes text, uint32_t *point);
 
+/* Writes <point>, which is at most 0x10ffff, and returns its length: 1 to 4 bytes. */
+size_t utf8_write(uint32_t point, char *out);
+
 bool utf8_is_valid(struct bytes text);
 bool utf8_is_control(uint32_t point);
 

@@ -1,6 +1,5 @@
 #include "lib/settings/settings_value.h"
 
-#include "lib/base/clock.h"
 #include "lib/net/address.h"
 #include "lib/settings/settings_show.h"
 #include "lib/settings/settings_url.h"
@@ -285,32 +284,27 @@ static bool set_from_text(const struct option *option, struct options *options, 
     return set_duration(option, options, text, problem);
 }
 
-/* Sets a duration from a bare number of seconds, as in nats-server. */
-static bool set_seconds(const struct option *option, struct options *options,
-                        const struct conf_value *value, struct value_problem *problem)
+/* Some options take a bare number as seconds, as in nats-server. */
+static bool set_duration_from_conf(const struct option *option, struct options *options,
+                                   const struct conf_value *value, struct value_problem *problem)
 {
-    double seconds = value->kind == CONF_FLOAT ? value->number : (double)value->integer;
-    double ns = seconds * (double)CLOCK_NS_PER_SEC;
-    int64_t limit = ns < 0 ? INT64_MIN : INT64_MAX;
-    bool is_beyond = ns <= (double)INT64_MIN || ns >= (double)INT64_MAX;
+    int64_t ns = 0;
+    enum conf_duration form = conf_get_duration(value, &ns);
+    enum option_seconds needed = value->kind == CONF_FLOAT ? SECONDS_ACCEPTED : SECONDS_WARNED;
 
-    if (!set_number(option, options, is_beyond ? limit : (int64_t)ns, problem))
+    if (form == CONF_DURATION_INVALID && conf_is_text(value) && value->kind != CONF_BOOL)
+        return set_from_text(option, options, value->text, problem);
+    if (form == CONF_DURATION_INVALID ||
+        (form == CONF_DURATION_SECONDS && option->seconds < needed))
+        return reject_type(option, value, problem);
+    if (!set_number(option, options, ns, problem))
         return false;
-    if (option->seconds == SECONDS_WARNED && seconds != 0) {
+    if (form == CONF_DURATION_SECONDS && option->seconds == SECONDS_WARNED) {
         set_problem(problem, option,
                     "a number is taken as seconds; write a duration in quotes, such as \"10s\" or "
                     "\"2m\"");
     }
     return true;
-}
-
-/* Whether <value> is a bare number that the option accepts as seconds. 0 needs no unit. */
-static bool is_seconds(const struct option *option, const struct conf_value *value)
-{
-    if (value->kind == CONF_FLOAT)
-        return option->seconds == SECONDS_ACCEPTED;
-    return value->kind == CONF_INTEGER &&
-           (option->seconds != SECONDS_REFUSED || value->integer == 0);
 }
 
 bool option_set_from_conf(const struct settings_program *program, const struct option *option,
@@ -334,12 +328,10 @@ bool option_set_from_conf(const struct settings_program *program, const struct o
     }
     if ((type == OPTION_INTEGER || type == OPTION_SIZE) && is_integer)
         return set_number(option, options, value->integer, problem);
-    if (type == OPTION_DURATION && is_seconds(option, value))
-        return set_seconds(option, options, value, problem);
     if (value->kind == CONF_BOOL && set_from_word(option, options, value->text))
         return true;
-    if (type == OPTION_DURATION && is_string)
-        return set_from_text(option, options, value->text, problem);
+    if (type == OPTION_DURATION)
+        return set_duration_from_conf(option, options, value, problem);
     if ((type == OPTION_TEXT || type == OPTION_ADDRESS || type == OPTION_CHOICE) &&
         conf_is_text(value))
         return set_from_text(option, options, value->text, problem);

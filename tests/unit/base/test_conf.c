@@ -421,7 +421,7 @@ Test(conf, quoted_mapping_function_needs_no_blank_before_it)
 
 Test(conf, dollar_within_a_text_is_no_variable)
 {
-    cr_expect_str_eq(parse_value("\"$HOME\""), "'$HOME'");
+    cr_expect_str_eq(parse_value("\"$SYS\""), "'$SYS'");
     cr_expect_str_eq(parse_value("a$HOME"), "'a$HOME'");
     cr_expect_str_eq(parse_value("\\x24HOME"), "'$HOME'");
 }
@@ -493,6 +493,77 @@ Test(conf, number_of_values_is_limited)
             (size_t)snprintf(text + len, sizeof text - len, "a%d: [$a%d, $a%d]\n", i, i - 1, i - 1);
     cr_expect_not(is_valid(text));
     cr_expect_not_null(strstr(error.message, "more than 1000000 values"));
+}
+
+Test(conf, copies_of_variables_count_towards_the_size)
+{
+    static char text[70000 + 1000 * 4];
+    char *at = text + sprintf(text, "a: {b: x%069000d}\nlist: [", 0);
+
+    for (int i = 0; i < 1000; i++)
+        at = stpcpy(at, "$a,");
+    stpcpy(at, "]");
+    cr_expect_not(is_valid(text));
+    cr_expect_not_null(strstr(error.message, "too large; the limit is 64 MiB"));
+}
+
+Test(conf, escapes_of_json_work_in_values_and_keys)
+{
+    cr_expect_str_eq(parse("{\"a.\\u003e\": \"\\u00e9\\u20AC\\ud83d\\ude00\\/\\b\\f\"}"),
+                     "{a.>='\u00e9\u20ac\U0001f600/\b\f'}");
+    cr_expect_str_eq(parse("'a\\u003e': 'b\\u003e'"), "{a\\u003e='b\\u003e'}");
+    cr_expect(fails_with("x: \"\\u00\"", 1, 5, "four hexadecimal digits"));
+    cr_expect(fails_with("x: \"\\ud83d\"", 1, 5, "Unicode character"));
+    cr_expect(fails_with("x: \"\\ude00\\ude00\"", 1, 5, "Unicode character"));
+    cr_expect(fails_with("\"a\\u0000b\": 1", 1, 1, "NUL"));
+}
+
+Test(conf, null_is_not_a_text)
+{
+    cr_expect(fails_with("{\"token\": null}", 1, 11, "null is not a value"));
+    cr_expect(fails_with("x: [NULL]", 1, 5, "null is not a value"));
+    cr_expect_str_eq(parse_value("[\"null\", nullable]"), "['null' 'nullable']");
+}
+
+Test(conf, variable_that_would_not_be_expanded_is_refused)
+{
+    static const char *const texts[] = {
+        "x: \"${TOKEN}\"", "x: '${TOKEN}'",  "m { x: a${TOKEN} }", "x: \"nats://u:${PASS:-a}@hub\"",
+        "x: ${TOKEN}",     "\"${NAME}\": 1", "x: \"$CONF_IS_SET\""};
+
+    setenv("CONF_IS_SET", "1", 1);
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        cr_expect_not(is_valid(texts[i]), "%s", texts[i]);
+        cr_expect_not_null(strstr(error.message, "not expanded"), "%s", texts[i]);
+    }
+    cr_expect_str_eq(parse_value("[\"\\x24{A}\", \"$CONF_IS_SET.>\", \"$CONF_UNSET\", \"${\"]"),
+                     "['${A}' '$CONF_IS_SET.>' '$CONF_UNSET' '${']");
+}
+
+Test(conf, typographic_quotes_are_refused)
+{
+    cr_expect(fails_with("deny: [\u201csecret.>\u201d]", 1, 8, "typographic quote"));
+    cr_expect(fails_with("\u201eA\u201c: 1", 1, 1, "typographic quote"));
+    cr_expect_str_eq(parse_value("\"\u2018a\""), "'\u2018a'");
+}
+
+static enum conf_duration duration_of(const char *text, int64_t *out_ns)
+{
+    parse_value(text);
+    return conf_get_duration(conf_root(conf)->first, out_ns);
+}
+
+Test(conf, unquoted_1m_is_a_minute_in_a_duration)
+{
+    int64_t ns;
+
+    cr_expect(duration_of("1m", &ns) == CONF_DURATION_WITH_UNIT && ns == 60'000'000'000);
+    cr_expect(duration_of("1.5", &ns) == CONF_DURATION_SECONDS && ns == 1'500'000'000);
+    cr_expect(duration_of("99999999999", &ns) == CONF_DURATION_SECONDS && ns == INT64_MAX);
+    cr_expect_eq(duration_of("1M", &ns), CONF_DURATION_INVALID);
+    cr_expect_eq(duration_of("2k", &ns), CONF_DURATION_INVALID);
+    cr_expect_eq(duration_of("true", &ns), CONF_DURATION_INVALID);
+    cr_expect_eq(duration_of("[]", &ns), CONF_DURATION_INVALID);
 }
 
 /* --- files --- */
@@ -623,6 +694,14 @@ Test(conf_files, number_of_included_files_is_limited)
     cr_expect_not_null(strstr(error.message, "more than 1000 files"));
 }
 
+Test(conf_files, size_of_all_includes_is_limited)
+{
+    cr_assert_eq(system("printf '#%0999999d' 0 >big; yes include big | head -999 >a.conf"), 0);
+    cr_expect_not(is_valid_file("a.conf"));
+    cr_expect_eq(error.place.line, 68);
+    cr_expect_not_null(strstr(error.message, "too large; the limit is 64 MiB"));
+}
+
 Test(conf_files, text_without_a_name_cannot_include_files)
 {
     write_file("a.conf", "x: 1");
@@ -720,7 +799,7 @@ Test(conf_files, running_server_does_not_wait_for_a_pipe, .timeout = 300)
 
     cr_assert_eq(mkfifo("pipe.conf", 0600), 0);
     cr_expect_null(conf_read_file_again("pipe.conf", &error));
-    cr_expect_not_null(strstr(error.message, "pipe.conf': a running server can only read"));
+    cr_expect_not_null(strstr(error.message, "pipe.conf': it is a pipe"));
     write_file("a.conf", "x: 1\ninclude pipe.conf");
     cr_expect_null(conf_read_file_again("a.conf", &error));
     cr_expect_eq(error.place.line, 2);

@@ -177,7 +177,7 @@ Test(settings, syntax_error_is_reported_with_its_place)
     cr_expect_null(flags("-c", "nowhere.conf", NULL));
     cr_expect_eq(action, SETTINGS_EXIT_FAILURE);
     cr_expect_str_eq(err_text,
-                     "natter-node: cannot open 'nowhere.conf': No such file or directory\n");
+                     "natter-node: cannot read 'nowhere.conf': No such file or directory\n");
 }
 
 Test(settings, error_in_an_included_file_names_that_file)
@@ -383,7 +383,7 @@ Test(settings, bare_seconds_are_accepted_with_a_warning)
 
     cr_assert_not_null(o);
     cr_expect_eq(o->ping_interval_ns, 20000000000);
-    cr_expect_eq(o->write_deadline_ns, 2000000000000000);
+    cr_expect_eq(o->write_deadline_ns, 120000000000);
     cr_expect_not_null(
         strstr(err_text, "warning: n.conf:1:16: ping_interval: a number is taken as seconds;"));
 }
