@@ -4,6 +4,7 @@
 module.exports = {
     ...require("./wait.js"),
     ...require("./network.js"),
+    ...require("./client.js"),
     ...require("./files.js"),
     ...require("./process.js"),
     ...require("./server.js"),

@@ -1,9 +1,9 @@
 "use strict";
-// callout: an auth callout service for tests, and logins over raw connections.
+// callout: an auth callout service for tests.
 
 const { connect } = require("@nats-io/transport-node");
 const { payloadOf, signToken } = require("./operator.js");
-const { dial, listen } = require("../harness");
+const { logIn } = require("../harness");
 
 // The members of an answer that admits the user of <request>. <outer> has "aud" without an operator.
 const admit = (request, signer, outer, nats = {}) => ({
@@ -38,18 +38,6 @@ async function startService(options, signer, decide, xkey) {
     });
     await nc.flush();
     return Object.assign(nc, { requests, last: () => requests.at(-1).nats });
-}
-
-// Returns the socket once the server has decided. <members> for CONNECT may be a function of the nonce.
-async function logIn(port, members) {
-    const socket = listen(dial(port));
-    await socket.hears(/^INFO .*\r\n/);
-    const { nonce } = JSON.parse(socket.text.slice(5));
-    socket.write(
-        `CONNECT ${JSON.stringify({ verbose: false, ...(members.call?.(null, nonce) ?? members) })}\r\nPING\r\n`,
-    );
-    await socket.hears(/PONG\r\n|-ERR/);
-    return Object.assign(socket.unref(), { isIn: !socket.text.includes("-ERR") });
 }
 
 module.exports = { admit, logIn, startService };

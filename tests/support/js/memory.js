@@ -3,7 +3,7 @@
 
 const fs = require("node:fs");
 const path = require("node:path");
-const { dial, file } = require("../harness");
+const { connectLine, file, natsClient } = require("../harness");
 const { tokenOf } = require("./tokens.js");
 
 const guide = fs.readFileSync(path.join(__dirname, "../../../docs/guides/browsers.md"), "utf8");
@@ -22,29 +22,13 @@ const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
 const pub = (subject, size) => `PUB ${subject} ${size}\r\n${"x".repeat(size)}\r\n`;
 
 // Sends <text> and a PING. Returns false if the node closes the connection instead of answering.
-function say(socket, text = "") {
-    return new Promise((resolve) => {
-        if (socket.destroyed) resolve(false);
-        socket.onAnswer = resolve;
-        socket.write(`${text}PING\r\n`);
-    });
-}
+const say = (client, text) => client.say(text);
 
-// Returns a NATS connection. <isIn> says whether the node has accepted it, and <tail> has the last bytes received.
+// Returns a natsClient() that keeps only its <tail>. <isIn> says whether the node has accepted it.
 async function join(node, login = BACKEND, text = "") {
-    const socket = Object.assign(dial(node.port).unref(), { tail: "" });
-    socket
-        .on("error", () => {})
-        .on("close", () => socket.onAnswer(false))
-        .on("data", (data) => {
-            const text = data.toString("latin1");
-            const recent = socket.tail.slice(-5) + text;
-            socket.tail = (socket.tail + text.slice(-50)).slice(-50);
-            if (recent.includes("PING\r\n")) socket.write("PONG\r\n");
-            if (recent.includes("PONG\r\n")) socket.onAnswer(true);
-        });
-    socket.isIn = await say(socket, `CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n${text}`);
-    return socket;
+    const client = natsClient(node.port, { keepsText: false }).unref();
+    client.isIn = await client.say(connectLine(login) + text);
+    return client;
 }
 
 // Calls <connect> with 0, 1, 2 and so on, until the node refuses a client or <max> are in. Returns the accepted ones.
