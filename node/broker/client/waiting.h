@@ -8,7 +8,7 @@
  *   one message for each subject in that interval.
  * - The subscription is *paused*, because it receives stored messages first (stored.h).
  *
- * delivery/receivers.c chooses between two ways:
+ * delivery/receivers_special.c chooses between two ways:
  *
  *     message --> outbox                                           (waiting_may_pass())
  *             --> queue of its subscription and rule --> outbox    (waiting_add(), waiting_refill())

@@ -1,23 +1,7 @@
 /* leaf_session: what each protocol operation between a leaf node and its hub does.
  *
- *     leaf node                            hub
- *               <-------------------- INFO
- *       CONNECT -------------------->
- *               <-------------------- INFO with the hub's account
- *               <---- LS+, LS-, LMSG, PING ---->
- *
- * TLS begins after the first INFO, or before it if both sides are configured so.
- *
- * leafnode/leaf.h explains who learns of what. LMSG continues in delivery/delivery.h.
- *
- * The file serves both roles, and a struct leaf always describes the other side:
- *
- * - This node has accepted the connection (<dial> is NULL): on_connect(), login_check(), accept_leaf().
- * - This node has dialled it: handle_info(), send_connect(), enter_remote_account().
- *
- * Both ways end in enter_account(), so <account> is NULL during the handshake. <is_hub> says that the other side is the
- * hub. That is usually the dialled side, but the configuration of a remote can swap the roles. <view> has the facts
- * that decide which interest the other side learns. A *restricted* leaf node is one whose user has permissions.
+ * leaf_handshake.h handles INFO and CONNECT, and defines the roles. leafnode/leaf.h explains who learns of what. LMSG
+ * continues in delivery/delivery.h.
  *
  * Leaf connections must not form a *ring*, in which messages would circle. To detect one, servers announce interest in
  * unique *loop subjects* ("$LDS.<id>"), and close the connection on which their own subject comes back.

@@ -409,6 +409,11 @@ uint64_t receipts_expire(struct work_account *all, uint64_t now_ns);
 /* Frees all receipts without answering their senders. */
 void receipts_free(struct work_account *all);
 
+/* --- dispatch.c ------------------------------------------------------------------------------- */
+
+/* Gives waiting jobs to the workers with room, and tells the owner of new credit. */
+void workers_dispatch(struct work_queue *q);
+
 /* --- workers.c -------------------------------------------------------------------------------- */
 
 /* Returns a worker that is in no list, or NULL when out of memory. Any shard. */
@@ -422,6 +427,9 @@ void worker_dismiss(struct job_worker *w);
 /* Call it when the worker's room may have changed. */
 void worker_wake(struct job_worker *w);
 uint64_t worker_room(const struct job_worker *w);
+
+/* Updates the load of the worker and its client, by which dispatch.c compares workers. */
+void worker_update_load(struct job_worker *w);
 
 /* Whether any worker has subscribed to the job. */
 bool workers_match(const struct work_queue *q, const struct job *job);
@@ -445,9 +453,6 @@ uint64_t workers_move_clients(struct work_account *all, uint64_t now_ns);
 
 /* Enlists and dismisses the workers that workers_on_member() has noted. */
 void workers_take_changes(struct work_queue *q);
-
-/* Gives waiting jobs to the workers with room, and tells the owner of new credit. */
-void workers_dispatch(struct work_queue *q);
 
 /* The part of receipts_answer() for a client of this node. */
 void workers_tell_publisher(struct shard *home, struct account *account, struct job_sender sender,

@@ -29,12 +29,6 @@
 /* A busy client that must move still gets jobs for this long. Otherwise one long job would idle all its workers. */
 #define MOVING_NS (30 * CLOCK_NS_PER_SEC)
 
-/* choose_worker() compares at most this many workers for one job. */
-#define CHOICES_MAX 128
-
-/* Added to the load of the workers at a draining node, so that they come last. */
-#define DRAINING_LOAD (UINT64_C(1) << 48)
-
 /* --- clients ---------------------------------------------------------------------------------- */
 
 static bool is_same_client(const void *item, const void *key)
@@ -99,7 +93,7 @@ static void free_if_unused(struct job_worker *w)
     free(w);
 }
 
-static void update_load(struct job_worker *w)
+void worker_update_load(struct job_worker *w)
 {
     uint64_t max = (uint64_t)w->queue->rule.max_in_flight;
 
@@ -113,7 +107,7 @@ void worker_wake(struct job_worker *w)
     struct work_account *all = w->queue->owned_by;
     struct worker_client *c = w->client;
 
-    update_load(w);
+    worker_update_load(w);
     if ((c->last_job_ns != 0 || all->node->moves_workers) && w->node == NULL && c->in_flight == 0 &&
         c->close_ns == 0) {
         c->close_ns = queue_now_ns(w->queue) + QUIET_NS;
@@ -553,7 +547,7 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
     QUEUE_ADD(&q->flying, job);
     w->in_flight++;
     w->client->in_flight++;
-    update_load(w);
+    worker_update_load(w);
     q->stats.in_flight++;
     q->stats.handed_over++;
     note_send(home, w->shard,
@@ -782,98 +776,5 @@ void workers_on_note(struct shard *shard, const struct note *note)
         take_back(job, note);
     } else {
         add_job(shard, note, LOSS_NONE);
-    }
-}
-
-/* --- choosing --------------------------------------------------------------------------------- */
-
-/* Returns the oldest job that the worker accepts, or NULL. The cursor remembers the jobs that it has skipped, so that
- * the next search does not check them again. */
-static struct job *find_job(struct job_worker *w)
-{
-    struct work_queue *q = w->queue;
-    struct job *job = w->cursor == NULL ? q->waiting.oldest : w->cursor->newer;
-
-    for (; job != NULL && !worker_accepts(w, job); job = job->newer) {
-        w->cursor = job;
-        if (!queue_has_time(q)) {
-            job = NULL;
-            break;
-        }
-    }
-    if (w->cursor != NULL)
-        q->has_marks = w->cursor->is_marked = true;
-    return job;
-}
-
-/* False if the worker has room, but gets no job. */
-static bool give_job(struct job_worker *w)
-{
-    struct work_queue *q = w->queue;
-    struct job *job = find_job(w);
-
-    if (job == NULL)
-        return false;
-    if (w->node != NULL)
-        return queue_owner_send(q, w->node, w, job);
-    job_unlink(q, job);
-    worker_hand_over(w, job);
-    return true;
-}
-
-/* Returns the ready worker whose client has the fewest jobs; among equals, the one that has waited longest. */
-static struct job_worker *choose_worker(struct work_queue *q)
-{
-    struct job_worker *w = q->ready.oldest;
-    struct job_worker *best = w;
-    uint64_t least = UINT64_MAX;
-
-    for (int i = 0; w != NULL && least > 0 && i < CHOICES_MAX; i++, w = w->newer) {
-        uint64_t rank = w->node == NULL ? q->owned_by->node->rank : w->node->rank;
-        uint64_t load = w->client->load + (rank <= RANK_DRAINING ? DRAINING_LOAD : 0);
-
-        if (load < least) {
-            best = w;
-            least = load;
-        }
-    }
-    /* If the search has stopped at CHOICES_MAX, rotate the list, so that the next job compares the other workers. */
-    for (struct job_worker *seen; w != NULL && least > 0 && (seen = q->ready.oldest) != w;) {
-        QUEUE_REMOVE(&q->ready, seen);
-        QUEUE_ADD(&q->ready, seen);
-    }
-    return best;
-}
-
-void workers_dispatch(struct work_queue *q)
-{
-    struct worker_list idle = {0};
-    struct job_worker *w;
-
-    if (q->owner != NULL && queue_owner_is_joining(q))
-        return;
-    while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
-        bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;
-
-        if (q->owner == NULL)
-            w = choose_worker(q);
-        QUEUE_REMOVE(&q->ready, w);
-        w->is_ready = !has_owner_elsewhere && worker_room(w) > 0;
-        if (has_owner_elsewhere) {
-            queue_owner_tell_credit(w);
-        } else if (w->is_ready && give_job(w)) {
-            update_load(w);
-            w->is_ready = worker_room(w) > 0;
-            if (w->is_ready)
-                QUEUE_ADD(&q->ready, w);
-        } else if (w->is_ready) {
-            QUEUE_ADD(&idle, w);
-        }
-        if (!queue_has_time(q))
-            break;
-    }
-    while ((w = idle.oldest) != NULL) {
-        QUEUE_REMOVE(&idle, w);
-        QUEUE_ADD(&q->ready, w);
     }
 }

@@ -13,8 +13,7 @@
  *              subscriber those that its rule lets it drop.
  *              An end user loses connections earlier, once its own backlog takes 1/8 of the budget.
  *
- * Eviction happens at the end of a turn. A turn cannot add much before that, because a plan limits the copies that
- * one batch makes (plan.h).
+ * pressure.c measures the memory, and eviction.h closes the connections.
  *
  * Sockets: the kernel can keep 4 MiB for each peer that does not read, and 6 MiB or more for each that the node does
  * not read. Control groups of version 2 count this too, so 30 such peers would fill a container of 256 MiB. There, all
@@ -131,5 +130,28 @@ void pressure_end_fini(struct pressure_end *end);
 
 /* Call this at the end of each turn. Updates the sums, and closes connections if necessary. */
 void pressure_turn(struct pressure_end *end, struct worker *worker);
+
+/* --- for eviction.c --- */
+
+/* Messages that take this part of the budget are a large backlog: see struct shard_memory. */
+#define PRESSURE_BACKLOG_PART 8
+
+#define PRESSURE_SAMPLE_NS_MIN (5 * CLOCK_NS_PER_MS)
+
+/* Reports the memory of this shard, and updates shard->memory from that of the whole node. */
+void pressure_measure(struct pressure_end *end, struct shard *shard);
+
+/* Returns the memory above the budget. */
+uint64_t pressure_excess_bytes(const struct pressure_end *end);
+
+/* Gives the other shards a turn, even idle ones, since their clients may hold the memory that others lack. */
+void pressure_wake_workers(struct pressure *pressure, const struct pressure_end *except);
+
+/* Returns free memory to the system, and measures again. It empties the shard's pools first: their small items are
+ * spread over the heap, and each keeps a page resident. */
+void pressure_trim_now(struct pressure_end *end, struct shard *shard);
+
+/* Subtracts from one of the sums in struct pressure, but not below 0. */
+void pressure_subtract(_Atomic uint64_t *sum, uint64_t bytes);
 
 #endif
