@@ -101,12 +101,14 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
         if (q->message_count > 0)
             drop_oldest(client_of_queue(q), q);
     }
+    /* The first subscription that has to wait copies a large payload, and the others share that copy. */
     if (is_shared && what->payloads[at] == NULL)
         what->payloads[at] = is_whole
                                  ? batch_render_alone(what->form, m, &shard->blocks)
                                  : waiting_copy_to_block(shard, end - m->size - 2, m->size + 2);
     if (is_shared && what->payloads[at] == NULL)
         return false;
+    /* An older entry of the subject keeps its place in the queue. Its memory is reused if the size is about right. */
     if (e == NULL)
         e = waiting_add_entry(q, what->subject, room, 0);
     else if (e->cap < room || e->cap > 2 * room + SPARE_BYTES_MAX)
@@ -136,6 +138,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
     if (is_unsubscribed(c, what->sub))
         return;
     q = waiting_get_queue(c, what);
+    /* All messages have one subject, so a queue of latest values needs only the last of them. */
     at = q != NULL && q->keeps_latest ? what->count - 1 : 0;
     if (q != NULL)
         count_loss(c, LOSS_REPLACED, at, what->subject);
@@ -145,6 +148,7 @@ void waiting_add(struct client *c, const struct waiting_messages *what)
     }
     if (q != NULL)
         waiting_settle_queue(c, q);
+    /* A rule has kept its queue within the limits. Messages without one must not be dropped, so the client goes. */
     if (at < what->count) {
         lost_count(c->peer.shard, &(struct lost){.reason = LOSS_OUT_OF_MEMORY,
                                                  .count = what->count - at,
@@ -194,6 +198,7 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
         return false;
     c->waiting->rule_id = rule->id;
     c->peer.has_slow_rule = true;
+    /* Under a rule, messages pass only while the client keeps up, since the outbox cannot drop them later. */
     if (is_behind || !socket_keeps_up(c, what->bytes))
         return false;
     return rule->every_ns == 0 ||
@@ -236,11 +241,13 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting
         if (rest.len > 0) /* MQTT gets nothing from a block that has only headers */
             pieces[rendered.piece_count++] = rest;
     }
+    /* After a change of the user, skip a message that the client may no longer receive. */
     has_memory =
         (c->waiting->has_new_user && !client_may_receive(q->state->sub, subject)) ||
         subscriber_append(q->state->sub, &subject, &rendered,
                           &(struct selection){.count = 1, .payload_bytes = e->payload_bytes});
     block_unref(block);
+    /* If a part of the message is in the outbox, nothing else may follow it. */
     if (!has_memory) {
         c->waiting->is_broken = c->peer.outbox.pending > pending;
         if (c->waiting->is_broken)
@@ -262,6 +269,7 @@ static bool send_next(struct client *c, struct waiting_queue *q)
 
     if (!send_entry(c, q, e))
         return false;
+    /* With `every`, the empty entry stays to time the next interval. */
     if (q->every_ns == 0) {
         waiting_remove_entry(q, e);
     } else {
@@ -269,6 +277,7 @@ static bool send_next(struct client *c, struct waiting_queue *q)
         if (e->cap > SPARE_BYTES_MAX)
             waiting_replace_entry(q, e, 0);
     }
+    /* The queue goes to the end of the line, so that a busy subscription cannot starve the others. */
     QUEUE_REMOVE(c->waiting, q);
     q->has_turn = false;
     waiting_settle_queue(c, q);
@@ -359,6 +368,7 @@ void waiting_on_due(struct deadline *deadline, uint64_t now_ns)
 
     if (c->peer.is_closing)
         return;
+    /* An entry that is still empty at the end of its interval is freed, so the next message passes at once. */
     while ((e = q->delayed.oldest) != NULL && e->due_ns <= now_ns) {
         if (has_message(e))
             waiting_set_due(q, e, 0);

@@ -188,6 +188,7 @@ static enum status accept_leaf(struct leaf *leaf)
              text_or_empty(connect->remote_account));
     if (!leaf_login_set_permissions(leaf))
         return STATUS_OUT_OF_MEMORY;
+    /* The account sends interest and messages in the form that the leaf node understands, so note that first. */
     leaf->peer.headers = connect->common.headers && !shard->options->no_header_support;
     leaf->link.has_connected = true;
     leaf->is_natter = link_check_protocol(&leaf->link, connect->natter_proto);
@@ -198,6 +199,7 @@ static enum status accept_leaf(struct leaf *leaf)
     st = enter_account(leaf, account, cluster);
     if (st != STATUS_OK)
         return st;
+    /* An earlier connection of this leaf node goes first, so that it does not count against the limits below. */
     if (!close_duplicates(leaf))
         return STATUS_SHUTDOWN;
     st = leaf_login_enter(leaf);
@@ -311,6 +313,7 @@ static enum status send_connect(struct leaf *leaf, const struct server_info *inf
 
     if (!is_from_leaf_port(info))
         return STATUS_NO_LEAF_PORT;
+    /* CONNECT contains the credentials, so TLS must begin before it. */
     if ((info->tls_required || leaf->needs_tls) && !leaf->by_websocket &&
         leaf->peer.tls_version == NULL && !start_tls(leaf))
         return STATUS_TLS_HANDSHAKE;

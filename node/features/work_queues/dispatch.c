@@ -76,6 +76,7 @@ void workers_dispatch(struct work_queue *q)
     while ((w = q->ready.oldest) != NULL && (q->waiting.oldest != NULL || q->owner != NULL)) {
         bool has_owner_elsewhere = w->node == NULL && q->owner != NULL;
 
+        /* Only the owner chooses among workers. On other nodes, each worker just reports its credit. */
         if (q->owner == NULL)
             w = choose_worker(q);
         QUEUE_REMOVE(&q->ready, w);
@@ -93,6 +94,7 @@ void workers_dispatch(struct work_queue *q)
         if (!queue_has_time(q))
             break;
     }
+    /* Workers with room that found no job were set aside, or the loop above would have chosen them for ever. */
     while ((w = idle.oldest) != NULL) {
         QUEUE_REMOVE(&idle, w);
         QUEUE_ADD(&q->ready, w);

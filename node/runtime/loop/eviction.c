@@ -294,8 +294,10 @@ static void evict_excess(struct pressure_end *end, struct worker *worker)
 
     if (pressure_excess_bytes(end) == 0 || !is_still_full(end, shard))
         return;
+    /* A search visits every connection. After one in vain, wait unless the growing excess has lowered the threshold. */
     if (shard->now_ns < end->search_due_ns && victim_rank_min(end) >= end->searched_rank_min)
         return;
+    /* The cause may be at another shard, or the node may only be late with writing. Try both before closing anyone. */
     pressure_wake_workers(end->pressure, end);
     write_early(end, worker);
     if (pressure_excess_bytes(end) == 0)
@@ -309,6 +311,7 @@ static void evict_excess(struct pressure_end *end, struct worker *worker)
         struct connection *conn = end->victims[evicted++].conn;
         struct client *c = conn->peer == nullptr ? nullptr : client_of(conn->peer);
 
+        /* A subscriber whose rule allows drops loses old messages instead of its connection. */
         if (c == nullptr || c->waiting == nullptr || !waiting_drop_spare(c))
             evict_connection(end->pressure, conn);
     }
