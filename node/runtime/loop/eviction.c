@@ -12,6 +12,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/runtime/loop/connection.h"
+#include "node/runtime/loop/ending.h"
 #include "node/runtime/loop/input.h"
 #include "node/runtime/loop/pressure.h"
 #include "node/runtime/loop/worker.h"
