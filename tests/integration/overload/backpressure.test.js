@@ -62,6 +62,17 @@ if (isTimed) {
         }
     }
 
+    it("memory pressure holds twelve publishers before the separate backlogs of their readers fill the node", () => {
+        const subjects = Array.from({ length: 12 }, (_, i) => `feed${10 + i}`);
+        return assertHarmless("twenty_publishers", {
+            maxMemoryMib: 48,
+            messageBytes: 4000,
+            seconds: 4,
+            publishers: subjects.map((subject) => ({ node: 0, subject, bytes: 30 * MB })),
+            subscribers: subjects.map((subject) => ({ node: 0, subject, bytesPerSec: 8 * MB })),
+        });
+    });
+
     it("a service answers local requests while its events saturate a leaf connection", () =>
         assertHarmless("service_events_over_leaf"));
 }
