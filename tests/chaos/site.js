@@ -11,7 +11,7 @@ const path = require("node:path");
 const { promisify } = require("node:util");
 const nats = require("@nats-io/transport-node");
 const { environment, find, mount, parse } = require("../deploy/chart/render.js");
-const { Process, TIMEOUT_MS, pause, until } = require("../support/harness");
+const { Process, TIMEOUT_MS, connectLine, pause, until } = require("../support/harness");
 const { runLivenessProbe } = require("../support/js/health_checks.js");
 const { BACKEND } = require("./clients.js");
 const { ADDRESSES, DAEMON, HOST, NODE, Platform, inside, podsOf } = require("./platform.js");
@@ -210,7 +210,7 @@ class Site {
         const stalled = Array(STALL.subscribers).fill({ destroyed: true });
         const stall = (i) => {
             const socket = net.connect(4222, node.ip).on("error", () => {});
-            socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...BACKEND })}\r\n`);
+            socket.write(connectLine({ ...BACKEND }));
             socket.write(`SUB reports 1\r\nSUB exports.${i} 2\r\n`);
             return socket;
         };

@@ -2,6 +2,7 @@
 // malicious: one end user attacks backends and other end users, who all share an account.
 
 const net = require("node:net");
+const { connectLine } = require("../../support/harness");
 const { REQUEST_TIMEOUT_MS, connectNats, inTime, makeToken, openStream, several } = require("../clients.js");
 const { Feed } = require("../feed.js");
 
@@ -16,10 +17,7 @@ const ATTACKS = [
 // Returns a socket that ends after a while. A node that stops may end it earlier.
 function attack(site, endUser, text) {
     const socket = net.connect(...site.nats.split(":").reverse()).on("error", () => {});
-    socket.write(
-        `CONNECT {"verbose":false,"headers":true,"auth_token":"${makeToken(site, endUser)}"}\r\n${text}PING\r\n`,
-        "latin1",
-    );
+    socket.write(`${connectLine({ headers: true, auth_token: makeToken(site, endUser) })}${text}PING\r\n`, "latin1");
     setTimeout(() => socket.destroy(), REQUEST_TIMEOUT_MS / 2);
     return socket;
 }

@@ -10,7 +10,16 @@ const { join } = require("node:path");
 const { createInterface } = require("node:readline");
 const { after, describe, it } = require("node:test");
 const { stringify } = require("yaml");
-const { freePort, spawnChild, startProcess, until, withCluster } = require("../../support/harness");
+const {
+    connectLine,
+    freePort,
+    joinRaw,
+    natsClient,
+    spawnChild,
+    startProcess,
+    until,
+    withCluster,
+} = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const {
     chart,
@@ -1395,21 +1404,10 @@ describe("a pod", () => {
 
     /** Returns a function that sends lines, and returns all that the node has sent so far. */
     function logIn(test, node, login = { auth_token: token }) {
-        let text = "",
-            pings = 0;
-        const socket = connect(node.port, "127.0.0.1")
-            .on("data", (data) => {
-                text += data;
-            })
-            .on("error", () => {});
-        test.after(() => socket.destroy());
-        socket.write(`CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n`);
-        return async (...lines) => {
-            socket.write([...lines, "PING", ""].join("\r\n"));
-            pings++;
-            await until(() => text.split("PONG\r\n").length > pings);
-            return text;
-        };
+        const client = natsClient(node.port);
+        test.after(() => client.destroy());
+        client.write(connectLine(login));
+        return (...lines) => client.ask([...lines, ""].join("\r\n"));
     }
     const urlOf = (node, name) => `http://127.0.0.1:${node.log.match(`for=${name} .*port=(\\d+)`)[1]}`;
     const billing = tokenOf("system:serviceaccount:billing:api", {
@@ -1495,22 +1493,9 @@ describe("a pod", () => {
             const monitoring = `http://127.0.0.1:${node.log.match(/for=monitoring .*port=(\d+)/)[1]}`;
             const varz = async () => (await fetch(`${monitoring}/varz`)).json();
             const startPod = async (count, { auth_token = token, prefix = "web.item" } = {}) => {
-                let text = "";
-                const socket = connect(node.port, "127.0.0.1")
-                    .on("data", (data) => {
-                        text += data;
-                    })
-                    .on("error", () => {});
-                socket.write(
-                    [
-                        `CONNECT ${JSON.stringify({ verbose: false, auth_token })}`,
-                        ...Array.from({ length: count }, (_, sid) => `SUB ${prefix}.${sid} ${sid}`),
-                        "PING",
-                        "",
-                    ].join("\r\n"),
-                );
-                await until(() => text.includes("PONG\r\n"));
-                return { socket, errors: text.match(/^-ERR.*/gm) ?? [] };
+                const subs = Array.from({ length: count }, (_, sid) => `SUB ${prefix}.${sid} ${sid}\r\n`);
+                const socket = await joinRaw(node.port, { auth_token }, subs.join(""));
+                return { socket, errors: socket.text.match(/^-ERR.*/gm) ?? [] };
             };
 
             let replicas = [];
@@ -1567,22 +1552,8 @@ describe("a pod", () => {
                 "_INBOX.a.1",
                 "_R_.>",
             ];
-            let text = "";
-            const socket = connect(node.port, "127.0.0.1")
-                .on("data", (data) => {
-                    text += data;
-                })
-                .on("error", () => {});
-            socket.write(
-                [
-                    `CONNECT ${JSON.stringify({ verbose: false, auth_token: token })}`,
-                    ...[...allowed, ...denied].map((words, sid) => `SUB ${words} ${sid}`),
-                    "PING",
-                    "",
-                ].join("\r\n"),
-            );
-            await until(() => text.includes("PONG\r\n"));
-            socket.destroy();
+            const subs = [...allowed, ...denied].map((words, sid) => `SUB ${words} ${sid}\r\n`);
+            const { text } = (await joinRaw(node.port, { auth_token: token }, subs.join(""))).destroy();
             assert.deepEqual(
                 [...text.matchAll(/Subscription to "(.*)"/g)].map(([, words]) => words.replace('" using queue "', " ")),
                 denied,

@@ -18,7 +18,7 @@
 
 const net = require("node:net");
 const { connect, StringCodec } = require("nats");
-const { pause } = require("../../support/harness");
+const { connectLine, natsClient, pause } = require("../../support/harness");
 
 const REQUEST_TIMEOUT_MS = 2000;
 const PAUSE_MS = 1000; // between two requests of a client
@@ -98,17 +98,11 @@ class RawClient {
     // After a disconnect, the client returns to the Service. If that fails, it tries an address that a node announced.
     open(url) {
         const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(url ?? this.service.host);
-        const socket = net.connect({ host, port });
-        let input = "";
+        const onOperation = (operation) => this.read(operation);
+        const socket = natsClient(net.connect({ host, port, noDelay: true }), { onOperation, keepsText: false });
         this.socket = socket;
         this.hasGreeted = false;
-        socket.setNoDelay(true);
-        socket.setEncoding("latin1");
         socket.setTimeout(20_000, () => socket.destroy());
-        socket.on("error", () => {});
-        socket.on("data", (data) => {
-            input = this.read(input + data);
-        });
         socket.on("close", () => {
             const wasConnected = this.isConnected;
             this.isConnected = false;
@@ -128,42 +122,26 @@ class RawClient {
         this.urls = info.connect_urls ?? [];
         if (this.hasGreeted) return;
         this.hasGreeted = true;
-        this.socket.write(
-            `CONNECT {"verbose":false,"protocol":1,"lang":"raw","name":"raw-${this.id}","headers":true,"no_responders":true}\r\n` +
-                `SUB all 1\r\nSUB work workers 2\r\nSUB _IN.${this.id}.* 3\r\nPING\r\n`,
-        );
+        const members = { protocol: 1, lang: "raw", name: `raw-${this.id}`, headers: true, no_responders: true };
+        const subscriptions = `SUB all 1\r\nSUB work workers 2\r\nSUB _IN.${this.id}.* 3\r\n`;
+        this.socket.flush(connectLine(members) + subscriptions, (pong) => {
+            if (pong === undefined) return;
+            this.isConnected = true;
+            this.onConnected();
+        });
     }
 
-    // Handles all complete operations, and returns the rest.
-    read(input) {
-        for (;;) {
-            const end = input.indexOf("\r\n");
-            if (end < 0) return input;
-            const words = input.slice(0, end).split(" ");
-            let rest = input.slice(end + 2);
-            if (words[0] === "MSG" || words[0] === "HMSG") {
-                const length = Number(words.at(-1));
-                if (rest.length < length + 2) return input;
-                this.receive(words, rest.slice(0, length));
-                rest = rest.slice(length + 2);
-            } else if (words[0] === "INFO") {
-                this.hear(JSON.parse(input.slice("INFO ".length, end)));
-            } else if (words[0] === "PING") {
-                this.socket.write("PONG\r\n");
-            } else if (words[0] === "PONG") {
-                this.isConnected = true;
-                this.onConnected();
-            }
-            input = rest;
-        }
+    read(operation) {
+        if (operation.verb === "INFO") this.hear(JSON.parse(operation.line.slice("INFO ".length)));
+        else if (operation.verb.endsWith("MSG")) this.receive(operation.message);
     }
 
-    receive([operation, subject, sid, reply], payload) {
+    receive({ subject, sid, reply, header, payload }) {
         if (sid === "1") this.socket.write(`PUB ${reply} ${String(this.id).length}\r\n${this.id}\r\n`);
         if (sid === "2") this.socket.write(`PUB ${reply} ${payload.length}\r\n${payload}\r\n`);
         if (sid === "3")
             this.waiting.get(subject)?.(
-                operation === "HMSG" ? Object.assign(new Error("no responders"), { code: NO_RESPONDERS }) : null,
+                header !== "" ? Object.assign(new Error("no responders"), { code: NO_RESPONDERS }) : null,
             );
     }
 

@@ -5,6 +5,7 @@ const { spawnSync } = require("node:child_process");
 const { readFileSync } = require("node:fs");
 const { connect } = require("node:net");
 const { join } = require("node:path");
+const { connectLine, natsClient } = require("../../support/harness");
 const harness = require("../../support/harness");
 const { chart, here, parse } = require("./render.js");
 
@@ -47,20 +48,12 @@ function logIn(test, host, namespace, name, audience = "natter") {
         "--bound-object-kind=Pod",
         `--bound-object-name=${name}`,
     ]).trim();
-    let text = "",
-        pings = 0;
-    const socket = connect(4222, host)
-        .on("data", (data) => {
-            text += data;
-        })
-        .on("error", () => {});
-    test.after(() => socket.destroy());
-    socket.write(`CONNECT ${JSON.stringify({ verbose: false, auth_token: token })}\r\n`);
+    const client = natsClient(connect(4222, host));
+    test.after(() => client.destroy());
+    client.write(connectLine({ auth_token: token }));
     return async (...lines) => {
-        socket.write([...lines, "PING", ""].join("\r\n"));
-        pings++;
-        await until(() => text.split("PONG\r\n").length > pings || socket.destroyed);
-        return text;
+        await client.say([...lines, ""].join("\r\n"));
+        return client.text;
     };
 }
 

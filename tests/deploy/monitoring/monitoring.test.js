@@ -9,7 +9,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const net = require("node:net");
 const path = require("node:path");
-const { Cluster, freePort, makeKeys, until } = require("../../support/harness");
+const { Cluster, connectLine, freePort, joinRaw, makeKeys, natsClient, until } = require("../../support/harness");
 const { Operator } = require("../../support/js/operator");
 const { Prometheus, deploy, panelQueries } = require("./prometheus.js");
 
@@ -21,21 +21,9 @@ const dashboard = JSON.parse(read(path.join(deploy, "dashboard.json")));
 
 // Connects to a node and sends <lines>. Resolves when the node has processed them. The client then reads no more if
 // <isStopped>.
-function client(port, lines, isStopped = false) {
-    return new Promise((resolve, reject) => {
-        const socket = net.connect(port, "127.0.0.1", () =>
-            socket.write(`CONNECT {"verbose":false}\r\n${lines}PING\r\n`),
-        );
-        let text = "";
-        socket.on("error", reject);
-        socket.on("data", (data) => {
-            text += data;
-            if (!text.includes("PONG\r\n")) return;
-            socket.removeAllListeners("error").on("error", () => {}); // the node may close it later
-            if (isStopped) socket.pause();
-            resolve(socket);
-        });
-    });
+async function client(port, lines, isStopped = false) {
+    const socket = await joinRaw(port, {}, lines, { answersPings: false, keepsText: false });
+    return isStopped ? socket.pause() : socket;
 }
 
 const message = (subject, bytes) => `PUB ${subject} ${bytes}\r\n${"x".repeat(bytes)}\r\n`;
@@ -348,10 +336,7 @@ describe("monitoring", { timeout: 280_000 }, () => {
     it("NatterAccountsFail and NatterLoginsAtRisk: the resolver does not answer", async () => {
         const { jwt } = await (await operator.account("shop")).user("ann", { bearer_token: true });
         resolver.removeAllListeners("request").on("request", (_, response) => response.writeHead(503).end());
-        net.connect(nodes.resolver.port, "127.0.0.1")
-            .on("error", () => {})
-            .resume()
-            .write(`CONNECT ${JSON.stringify({ jwt })}\r\nPING\r\n`);
+        natsClient(nodes.resolver.port).say(connectLine({ jwt }));
         await prometheus.fires("NatterAccountsFail resolver");
         await prometheus.fires("NatterLoginsAtRisk resolver");
     });

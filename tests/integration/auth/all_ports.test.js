@@ -8,8 +8,16 @@ const { once } = require("node:events");
 const fs = require("node:fs");
 const https = require("node:https");
 const mqtt = require("../../support/js/mqtt.js");
-const { file, listenToWebSocket, programs, startMember, startNode, tlsBlock, until } = require("../../support/harness");
-const { logIn } = require("../../support/js/callout.js");
+const {
+    file,
+    listenToWebSocket,
+    logIn,
+    programs,
+    startMember,
+    startNode,
+    tlsBlock,
+    until,
+} = require("../../support/harness");
 const { guideConfig } = require("../../support/js/tokens.js");
 
 const USERS =

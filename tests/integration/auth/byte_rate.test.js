@@ -3,8 +3,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { startNode } = require("../../support/harness");
-const { logIn } = require("../../support/js/callout.js");
+const { logIn, startNode } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
 it("delays an end user's large messages, and loses none", async (t) => {

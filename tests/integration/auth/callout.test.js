@@ -9,15 +9,17 @@ const path = require("node:path");
 const { createCurve } = require("@nats-io/nkeys");
 const { connect, credsAuthenticator } = require("@nats-io/transport-node");
 const {
+    connectLine,
     file,
     isReference,
     listenToWebSocket,
+    logIn,
     startNode,
     startProcess,
     tlsBlock,
     until,
 } = require("../../support/harness");
-const { admit, logIn, startService } = require("../../support/js/callout.js");
+const { admit, startService } = require("../../support/js/callout.js");
 const { Key, Operator, scope } = require("../../support/js/operator.js");
 const { operatorServer } = require("../../support/js/resolvers.js");
 
@@ -124,7 +126,7 @@ describe("without an operator", () => {
     it("asks about a WebSocket client", async () => {
         const socket = listenToWebSocket(`ws://127.0.0.1:${node.websocketPort}`);
         await socket.hears(/INFO/);
-        socket.send('CONNECT {"user":"ann","pass":"sesame"}\r\nPING\r\n');
+        socket.send(`${connectLine({ user: "ann", pass: "sesame" })}PING\r\n`);
         await socket.hears(/PONG/);
         socket.close();
         assert.equal(service.last().client_info.type, "websocket");

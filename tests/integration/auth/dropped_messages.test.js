@@ -4,7 +4,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { dial, listen, programs, run, startNode, until } = require("../../support/harness");
+const { connectLine, dial, listen, programs, run, startNode, until } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
 
@@ -133,7 +133,7 @@ it("a NATS client that is not verbose learns of a denial behind an import, and s
     const node = await startNode(CONFIG, "no_tls: true, http: true", { stopAfter: t });
     const socket = listen(dial(node.port));
     t.after(() => socket.destroy());
-    socket.write('CONNECT {"user":"web","pass":"x","verbose":false,"pedantic":false}\r\nSUB back 1\r\n');
+    socket.write(`${connectLine({ user: "web", pass: "x", pedantic: false })}SUB back 1\r\n`);
     socket.write(`PUB ${BROKEN} 0\r\n\r\nPUB back 0\r\n\r\nPING\r\n`);
     await socket.hears(/PONG/);
     assert.match(String(socket.text.match(/-ERR.*/g)), /^-ERR 'Permissions Violation for Publish to "back"[^']*'$/);

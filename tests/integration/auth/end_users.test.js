@@ -10,8 +10,8 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const nats = require("nats");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
-const { dial, listen, startMember, until } = require("../../support/harness");
-const { admit, logIn, startService } = require("../../support/js/callout.js");
+const { dial, listen, logIn, startMember, until } = require("../../support/harness");
+const { admit, startService } = require("../../support/js/callout.js");
 const { Key } = require("../../support/js/operator.js");
 const { encode, guideConfig, tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 

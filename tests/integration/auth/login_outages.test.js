@@ -9,8 +9,19 @@ const fs = require("node:fs");
 const http = require("node:http");
 const jose = require("jose");
 const mqtt = require("../../support/js/mqtt.js");
-const { dial, file, freePort, listen, programs, startMember, startProcess, until } = require("../../support/harness");
-const { admit, logIn, startService } = require("../../support/js/callout.js");
+const {
+    connectLine,
+    dial,
+    file,
+    freePort,
+    listen,
+    logIn,
+    programs,
+    startMember,
+    startProcess,
+    until,
+} = require("../../support/harness");
+const { admit, startService } = require("../../support/js/callout.js");
 const { Key, Operator, payloadOf, signToken } = require("../../support/js/operator.js");
 const { accountWithUsers, ask, login, operatorServer } = require("../../support/js/resolvers.js");
 
@@ -20,7 +31,7 @@ const CALLOUT = `accounts { AUTH { users: [ { user: auth, password: x } ] }, APP
 
 async function assertUnavailable(port, members) {
     const socket = listen(dial(port));
-    socket.write(`CONNECT ${JSON.stringify(members)}\r\nPING\r\n`);
+    socket.write(`${connectLine(members)}PING\r\n`);
     await socket.closes();
     assert.match(socket.text, /^INFO .*\r\n$/);
 }
@@ -48,7 +59,7 @@ it("calls no login wrong while the callout service is absent", async (t) => {
 
 it("sends nats.py an error if its login cannot be checked, because it takes silence for success", async (t) => {
     const socket = listen(dial((await startMember(t, CALLOUT)).port));
-    socket.write('CONNECT {"user":"ann","pass":"x","lang":"python3"}\r\nPING\r\n');
+    socket.write(`${connectLine({ user: "ann", pass: "x", lang: "python3" })}PING\r\n`);
     await socket.closes();
     assert.match(socket.text, /-ERR 'Authentication Timeout'\r\n$/);
 });
@@ -58,7 +69,7 @@ it("sends the service 500 requests at once", async (t) => {
     const service = await logIn(node.port, { user: "auth", pass: "x" });
     service.write("SUB $SYS.REQ.USER.AUTH 1\r\nPING\r\n");
     await service.hears(/PONG[^]*PONG/);
-    for (let i = 0; i < 500; i++) listen(dial(node.port)).write('CONNECT {"user":"ann"}\r\n');
+    for (let i = 0; i < 500; i++) listen(dial(node.port)).write(connectLine({ user: "ann" }));
     await until(() => service.text.match(/^MSG /gm)?.length === 500);
 });
 

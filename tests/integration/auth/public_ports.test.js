@@ -5,8 +5,17 @@ const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const http = require("node:http");
-const { logIn } = require("../../support/js/callout.js");
-const { dial, listen, startMember, startNode, startServer, until, withCluster } = require("../../support/harness");
+const {
+    connectLine,
+    dial,
+    listen,
+    logIn,
+    startMember,
+    startNode,
+    startServer,
+    until,
+    withCluster,
+} = require("../../support/harness");
 const { guideConfig, tokenOf } = require("../../support/js/tokens.js");
 const { join } = require("../../support/js/memory.js");
 const mqtt = require("../../support/js/mqtt.js");
@@ -118,7 +127,7 @@ it("bounds the logins that wait for an auth callout service", { skip }, async (t
             auth_callout { issuer: AD6TMW24VXHX7VZCTRG2SYLHBLHOO6ONJ2XV5SKIVMSDFZIEIG652QVA, auth_users: [ auth ] } }`,
     );
     const service = await join(node, { user: "auth", pass: "x" }, "SUB $SYS.REQ.USER.AUTH 1\r\n");
-    await assertBounded(node.pid, node.port, `CONNECT {"auth_token":"${LONG}"}\r\n`, 6000, (MEMORY_MB * 4) / 3);
+    await assertBounded(node.pid, node.port, connectLine({ auth_token: LONG }), 6000, (MEMORY_MB * 4) / 3);
     service.destroy();
 });
 
@@ -186,7 +195,7 @@ it("admits 3,000 end users with large tokens who arrive at the same moment", { s
     const sockets = tokens.map(() => listen(dial(node.port)));
     await until(() => sockets.every(({ text }) => text !== ""));
     node.signal("SIGSTOP");
-    for (const [i, socket] of sockets.entries()) socket.write(`CONNECT {"auth_token":"${tokens[i]}"}\r\nPING\r\n`);
+    for (const [i, socket] of sockets.entries()) socket.write(`${connectLine({ auth_token: tokens[i] })}PING\r\n`);
     node.signal("SIGCONT");
     await until(() => sockets.every(({ text }) => text.includes("PONG")));
     t.diagnostic(`${peakMbOf(node.pid).toFixed()} MB`);

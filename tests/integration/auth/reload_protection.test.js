@@ -3,7 +3,7 @@
 
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
-const { logIn } = require("../../support/js/callout.js");
+const { logIn } = require("../../support/harness");
 const harness = require("../../support/harness");
 
 const { file, freePort, programs, run, startProcess, startServer, tlsBlock, until, writeFile } = harness;

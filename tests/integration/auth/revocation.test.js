@@ -11,17 +11,19 @@ const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
 const {
     clusterBlock,
+    connectLine,
     dial,
     file,
     listen,
     listenToWebSocket,
+    logIn,
+    natsClient,
     programs,
     startMember,
     startNode,
     startServer,
     until,
 } = require("../../support/harness");
-const { logIn } = require("../../support/js/callout.js");
 const { encode, guideConfig, tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
 const REVOCABLE = guideConfig("revocable: true");
@@ -76,7 +78,7 @@ const readers = {
     async websocket(node, token) {
         const socket = listenToWebSocket(`ws://127.0.0.1:${node.websocketPort}`);
         await socket.hears(/INFO/);
-        socket.send(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\nSUB news.a 1\r\nPING\r\n`);
+        socket.send(`${connectLine({ auth_token: token })}SUB news.a 1\r\nPING\r\n`);
         await socket.hears(/PONG/);
         return () => socket;
     },
@@ -151,7 +153,7 @@ it("refuses the token at each port, in a second CONNECT and after a reload, with
     await assert.rejects(readers.redis(node, token));
     const socket = await logIn(node.port, { auth_token: laterToken("ann") });
     assert.ok(socket.isIn);
-    socket.write(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\n`);
+    socket.write(connectLine({ auth_token: token }));
     await until(() => socket.isClosed);
 });
 
@@ -334,9 +336,8 @@ it("reaches a node that starts later, which refuses tokens until then", async (t
         config: (node) => `${REVOCABLE} ${clusterBlock(node, [first.routePort])}`,
     });
     const answerTo = async (text) => {
-        const socket = listen(dial(second.port));
-        socket.write(`CONNECT {"verbose":false,"auth_token":"${text}"}\r\nPING\r\n`);
-        await until(() => socket.isClosed || socket.text.includes("PONG"));
+        const socket = natsClient(second.port);
+        await socket.say(connectLine({ auth_token: text }));
         socket.destroy();
         return socket.text;
     };

@@ -14,7 +14,9 @@ const path = require("node:path");
 const jose = require("jose");
 const {
     TIMEOUT_MS,
+    connectLine,
     freePort,
+    logIn,
     makeKeys,
     newFolder,
     onFreePorts,
@@ -22,7 +24,6 @@ const {
     startServer,
     until,
 } = require("../../support/harness");
-const { logIn: stayConnected } = require("../../support/js/callout.js");
 
 const ACCEPTED = "PONG";
 const REFUSED = "-ERR 'Authorization Violation'";
@@ -98,9 +99,9 @@ async function nodeWithKeys(name, ...entries) {
 }
 
 // Returns the line after INFO. <sent> receives the socket.
-function logIn(node, token, sent = () => {}) {
+function firstAnswer(node, token, sent = () => {}) {
     return new Promise((resolve, reject) => {
-        const connect = `CONNECT ${JSON.stringify({ verbose: false, auth_token: token })}\r\nPING\r\n`;
+        const connect = `${connectLine({ auth_token: token })}PING\r\n`;
         const socket = net.connect(node.port, "127.0.0.1", () => socket.write(connect, () => sent(socket)));
         let text = "";
         socket.setTimeout(TIMEOUT_MS, () => {
@@ -159,9 +160,9 @@ describe("keys in files", () => {
 
     it("accept the tokens of jose, and refuse those of other keys", async () => {
         for (const key of keys) {
-            assert.equal(await logIn(node, await sign(key, key.alg)), ACCEPTED, key.alg);
-            assert.equal(await logIn(node, await sign(key, "set")), key.jwk ? ACCEPTED : REFUSED, key.alg);
-            assert.equal(await logIn(node, await sign(makeKey(key.alg, key.kid), key.alg)), REFUSED, key.alg);
+            assert.equal(await firstAnswer(node, await sign(key, key.alg)), ACCEPTED, key.alg);
+            assert.equal(await firstAnswer(node, await sign(key, "set")), key.jwk ? ACCEPTED : REFUSED, key.alg);
+            assert.equal(await firstAnswer(node, await sign(makeKey(key.alg, key.kid), key.alg)), REFUSED, key.alg);
         }
     });
 
@@ -175,7 +176,7 @@ for key in json.load(sys.stdin):
             const input = JSON.stringify(all.map(({ alg, secret }) => ({ alg, secret })));
             const tokens = execFileSync(PYTHON, ["-c", script], { input, encoding: "utf8" }).trim().split("\n");
             assert.deepEqual(
-                await Promise.all(tokens.map((token) => logIn(node, token))),
+                await Promise.all(tokens.map((token) => firstAnswer(node, token))),
                 all.map(() => ACCEPTED),
             );
         },
@@ -210,7 +211,7 @@ for key in json.load(sys.stdin):
                 [protectedHeader.kid, payload.exp - payload.iat, payload.teams, payload.name],
                 ["k", 7200, ["red"], "Ali B."],
             );
-            assert.equal(await logIn(node, made.trim()), ACCEPTED, key.alg);
+            assert.equal(await firstAnswer(node, made.trim()), ACCEPTED, key.alg);
             const shown = natter(["show", flag, inFolder(key.alg)], made);
             assert.match(
                 shown.stdout,
@@ -266,11 +267,11 @@ describe("sources of keys", { concurrency: true }, () => {
         write("secrets", "damaged");
         await node.logs(/token_keys\.failed.*weak key.*kept=1/);
         assert.match(await node.metrics(), /\nnatter_token_keys_failing 1\n/);
-        assert.equal(await logIn(node, await sign(old)), ACCEPTED);
+        assert.equal(await firstAnswer(node, await sign(old)), ACCEPTED);
         write("secrets", fresh.shared);
         await until(async () => (await node.metrics()).includes("\nnatter_token_keys_failing 0\n"));
         assert.deepEqual(
-            [await logIn(node, await sign(old)), await logIn(node, await sign(fresh))],
+            [await firstAnswer(node, await sign(old)), await firstAnswer(node, await sign(fresh))],
             [REFUSED, ACCEPTED],
         );
         await node.stop();
@@ -291,17 +292,17 @@ describe("sources of keys", { concurrency: true }, () => {
         );
         const node = await nodeWithKeys("first", { jwks_url: `${web.url}?key=hunter2` });
         const token = await sign(key);
-        await logIn(node, token, (socket) => socket.destroy());
-        const first = await logIn(node, token, release);
+        await firstAnswer(node, token, (socket) => socket.destroy());
+        const first = await firstAnswer(node, token, release);
         // On a very slow machine the first fetch runs out of time.
         if (!/in time/.test(await node.logs(/token_keys\./).then(() => node.log))) assert.equal(first, ACCEPTED);
-        await until(async () => (await logIn(node, token)) === ACCEPTED);
+        await until(async () => (await firstAnswer(node, token)) === ACCEPTED);
         web.answer = (request, response) => response.writeHead(500).end(jwksOf(makeKey("ES256")));
         configure("first", { jwks_url: `${web.url}?key=hunter2`, permissions: { subscribe: ["b"] } });
         node.signal("SIGHUP");
         await node.logs(/token_keys\.failed.*(status 500|in time).*kept=1/);
-        assert.equal(await logIn(node, token), ACCEPTED);
-        assert.equal(await logIn(node, await sign(makeKey("ES256"))), CLOSED);
+        assert.equal(await firstAnswer(node, token), ACCEPTED);
+        assert.equal(await firstAnswer(node, await sign(makeKey("ES256"))), CLOSED);
         assert.match(await node.metrics(), /\nnatter_token_key_failures_total [1-9]/);
         assert.doesNotMatch(node.log, /hunter2/);
         await node.stop();
@@ -336,12 +337,13 @@ describe("sources of keys", { concurrency: true }, () => {
         );
         await Promise.all(
             cases.map(async ([reason, web], i) => {
-                if (reason !== "in time") assert.equal(await logIn(node, await sign(key, `i${i}`)), CLOSED, reason);
+                if (reason !== "in time")
+                    assert.equal(await firstAnswer(node, await sign(key, `i${i}`)), CLOSED, reason);
                 await node.logs(new RegExp(`token_keys\\.failed.*${web.url}.*(${reason}|in time).*kept=0`));
             }),
         );
         const token = await sign(key, `i${cases.length - 1}`);
-        await new Promise((resolve) => logIn(node, token, resolve));
+        await new Promise((resolve) => firstAnswer(node, token, resolve));
         await node.stop(); // while a login waits
     });
 
@@ -358,7 +360,7 @@ describe("sources of keys", { concurrency: true }, () => {
             const web = await serve((request, response) => response.end(jwksOf(key)));
             const began = Date.now();
             const node = await nodeWithKeys(`new-${alg}`, { jwks_url: web.url });
-            const answerTo = (token) => until(() => logIn(node, token));
+            const answerTo = (token) => until(() => firstAnswer(node, token));
             const old = await sign(key);
             assert.equal(await answerTo(old), ACCEPTED);
             key = keyOf(alg);
@@ -418,7 +420,7 @@ describe("sources of keys", { concurrency: true }, () => {
                     .end("grant_type=client_credentials");
             });
         // Like a client, which tries again unless it gets an error.
-        const answerTo = (token) => until(() => logIn(node, token));
+        const answerTo = (token) => until(() => firstAnswer(node, token));
 
         useKey(makeKey("RS256"));
         const began = Date.now();
@@ -447,7 +449,7 @@ describe("sources of keys", { concurrency: true }, () => {
 
 describe("the removal of a key", { concurrency: true }, () => {
     async function connect(node, token) {
-        const socket = await stayConnected(node.port, { auth_token: await token });
+        const socket = await logIn(node.port, { auth_token: await token });
         assert.ok(socket.isIn);
         return socket;
     }
@@ -512,7 +514,7 @@ describe("the removal of a key", { concurrency: true }, () => {
         let expiry;
         const pod = await until(async () => {
             expiry = Math.floor(Date.now() / 1000) + 2;
-            const socket = await stayConnected(node.port, { auth_token: await sign(old, "shop", expiry) });
+            const socket = await logIn(node.port, { auth_token: await sign(old, "shop", expiry) });
             return socket.isIn && socket;
         });
         const unexpired = await connect(node, sign(old));
@@ -541,12 +543,12 @@ it("the API server of Kubernetes gets the current token of the node, and no othe
     write("token", own);
     write("ca.crt", fs.readFileSync(inFolder("ca.pem")));
     const node = await nodeWithKeys("kubernetes", { issuer: undefined, kubernetes: folder }, { jwks_url: other.url });
-    assert.equal(await logIn(node, own), ACCEPTED);
-    assert.equal(await logIn(node, await sign(key)), ACCEPTED);
-    assert.equal(await logIn(node, await sign(key, "another cluster")), REFUSED);
+    assert.equal(await firstAnswer(node, own), ACCEPTED);
+    assert.equal(await firstAnswer(node, await sign(key)), ACCEPTED);
+    assert.equal(await firstAnswer(node, await sign(key, "another cluster")), REFUSED);
     write("token", (own = await sign(next, "cluster")));
     keys = jwksOf(next);
-    await until(async () => (await logIn(node, own)) === ACCEPTED);
+    await until(async () => (await firstAnswer(node, own)) === ACCEPTED);
 });
 
 it("an entry does not get the keys that another has fetched with a different CA, even at a reload", async () => {
@@ -563,9 +565,9 @@ it("an entry does not get the keys that another has fetched with a different CA,
         }));
     const node = await nodeWithKeys("two-cas", ...entries("first"));
     await node.logs(/token_keys\.loaded/);
-    assert.equal(await logIn(node, token), CLOSED);
+    assert.equal(await firstAnswer(node, token), CLOSED);
     configure("two-cas", ...entries("second"));
     node.signal("SIGHUP");
     await node.logs(/token_keys\.loaded[^]*token_keys\.loaded/);
-    assert.equal(await logIn(node, token), CLOSED);
+    assert.equal(await firstAnswer(node, token), CLOSED);
 });

@@ -9,6 +9,7 @@ const ws = require("ws");
 const {
     TIMEOUT_MS,
     clusterBlock,
+    connectLine,
     freePort,
     listenToWebSocket,
     newFolder,
@@ -211,7 +212,7 @@ async function updateWithIdlePages(t, proxy) {
 
 // Opens a WebSocket that never reconnects.
 async function openSocket(t, url) {
-    const greeting = 'CONNECT {"user":"backend","pass":"example","protocol":1}\r\nPING\r\n';
+    const greeting = `${connectLine({ user: "backend", pass: "example", protocol: 1 })}PING\r\n`;
     const socket = listenToWebSocket(`${url}/subscribe`, { greeting });
     t.after(() => socket.close());
     await socket.hears(/PONG/);

@@ -2,11 +2,9 @@
 // End users with ES256 tokens at two nodes: many logins at once, and closing the connections of one end user.
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
-const { once } = require("node:events");
 const fs = require("node:fs");
-const net = require("node:net");
 const { after, before, test } = require("node:test");
-const { endAll, newFolder, until } = require("../../support/harness");
+const { endAll, logIn, newFolder, until } = require("../../support/harness");
 const { run, startLookupd } = require("../../support/harness/cli.js");
 const { Cluster, natterNode } = require("./cluster.js");
 
@@ -43,13 +41,9 @@ function tokenOf(sub, { privateKey } = key) {
 }
 
 /** Resolves when the node has accepted or refused the token. */
-async function logIn(server, token) {
-    const socket = net.connect(cluster.servers[server].port, "127.0.0.1").on("error", () => {});
+async function logInWith(server, token) {
+    const socket = await logIn(cluster.servers[server].port, { auth_token: token });
     sockets.push(socket);
-    socket.heard = "";
-    socket.on("data", (data) => (socket.heard += data));
-    socket.write(`CONNECT {"verbose":false,"auth_token":"${token}"}\r\nPING\r\n`);
-    while (!/PONG|-ERR/.test(socket.heard)) await once(socket, "data", { signal: AbortSignal.timeout(45_000) });
     return socket;
 }
 
@@ -59,8 +53,8 @@ const post = (query, headers = { authorization: `Basic ${btoa("op:pw")}` }) =>
 
 test("many end users log in at once among forged tokens, and no log or page shows a token", async () => {
     const tokens = Array.from({ length: 60 }, (_, i) => tokenOf(`p${i}`, i % 3 ? key : newKey()));
-    const answers = await Promise.all(tokens.map((token) => logIn(0, token)));
-    answers.forEach(({ heard }, i) => assert.match(heard, i % 3 ? /PONG/ : /Authorization Violation/));
+    const answers = await Promise.all(tokens.map((token) => logInWith(0, token)));
+    answers.forEach(({ text }, i) => assert.match(text, i % 3 ? /PONG/ : /Authorization Violation/));
     const [server] = cluster.servers;
     await server.logs(/client.unauthorized .*reason=".*signature/);
     const page = await (await fetch(`http://${server.http}/connz?auth=1&state=any`)).text();
@@ -70,8 +64,8 @@ test("many end users log in at once among forged tokens, and no log or page show
 
 test("account kick closes one end user at all nodes, who can come back", async () => {
     const token = tokenOf("eve@example.com");
-    const eves = [await logIn(0, token), await logIn(1, token), await logIn(1, token)];
-    const bob = await logIn(1, tokenOf("bob"));
+    const eves = [await logInWith(0, token), await logInWith(1, token), await logInWith(1, token)];
+    const bob = await logInWith(1, tokenOf("bob"));
     const kick = (account) => run(["account", "kick", account, "eve@example.com", ...cluster.admin]);
 
     assert.equal((await run(["account", "kick", "SHOP", "bob", "-s", cluster.servers[0].url])).status, 1);
@@ -79,12 +73,12 @@ test("account kick closes one end user at all nodes, who can come back", async (
     assert.match((await kick("SHOP")).stderr, /closed [123] connection/);
     await until(() => !eves.some(isOpen), "the end of all connections");
     assert.ok(isOpen(bob));
-    assert.match((await logIn(0, token)).heard, /PONG/);
+    assert.match((await logInWith(0, token)).text, /PONG/);
 });
 
 test("a lookup daemon does the same for its operators", async () => {
     const token = tokenOf("mallory");
-    const both = [await logIn(0, token), await logIn(1, token)];
+    const both = [await logInWith(0, token), await logInWith(1, token)];
     await until(async () => (await (await post("account=SHOP&user=nobody")).json()).answered === 2, "two nodes");
 
     assert.equal((await post("account=SHOP&user=mallory", {})).status, 401);

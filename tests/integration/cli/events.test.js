@@ -1,9 +1,8 @@
 "use strict";
 // natter events, with a real cluster.
 const assert = require("node:assert/strict");
-const net = require("node:net");
 const { after, test } = require("node:test");
-const { endAll, until } = require("../../support/harness");
+const { connectLine, endAll, joinRaw, natsClient, until } = require("../../support/harness");
 const { Broker, linesWithin, run, runOnTerminal, start } = require("../../support/harness/cli.js");
 const { Cluster, natsServer, natterNode } = require("./cluster.js");
 const { fakeLookupd, page } = require("./lookupd.js");
@@ -27,28 +26,15 @@ async function connectClients(port, program) {
     let hasEnded = false;
     program.finally(() => (hasEnded = true));
     while (!hasEnded) {
-        const socket = net.connect(port, "127.0.0.1");
-        socket.write(`CONNECT {"name":"${"long-name".repeat(9)}"}\r\nPING\r\n`);
-        await new Promise((resolve) => {
-            socket.on("error", resolve);
-            socket.on("data", (data) => /PONG/.test(data) && resolve());
-        });
+        const socket = natsClient(port);
+        await socket.say(connectLine({ name: "long-name".repeat(9) }));
         socket.destroy();
     }
 }
 
 /** A subscriber that never reads. */
-function stalledSubscriber(port) {
-    return new Promise((resolve) => {
-        const socket = net.connect(port, "127.0.0.1");
-        socket.on("error", () => {});
-        socket.write('CONNECT {"name":"stalled"}\r\nSUB flood 1\r\nPING\r\n');
-        socket.on("data", (data) => {
-            if (!/PONG\r/.test(data)) return;
-            socket.pause();
-            resolve(socket);
-        });
-    });
+async function stalledSubscriber(port) {
+    return (await joinRaw(port, { name: "stalled" }, "SUB flood 1\r\n")).pause();
 }
 
 /** Starts again if a busy server did not answer in time. */

@@ -2,9 +2,8 @@
 // natter server list, info, ping, report and check, with real clusters.
 const assert = require("node:assert/strict");
 const { createServer } = require("node:http");
-const { connect } = require("node:net");
 const { after, test } = require("node:test");
-const { endAll, freePort, until, writeFile } = require("../../support/harness");
+const { connectLine, endAll, freePort, joinRaw, natsClient, until, writeFile } = require("../../support/harness");
 const { Program, run, runOnTerminal, start } = require("../../support/harness/cli.js");
 const { Cluster, natsServer, natterNode } = require("./cluster.js");
 
@@ -174,11 +173,10 @@ test("lost messages are reported with advice, and each account sees only its own
     const cluster = await Cluster.start(natterNode, "max_payload: 1000");
     const [one, two] = cluster.servers;
     assert.equal((await run(["server", "report", "lost", ...cluster.admin])).stderr, "natter: no lost messages\n");
-    const { connect } = require("node:net");
     for (const user of ["ann", "admin"]) {
-        const socket = connect(two.port, "127.0.0.1").resume();
-        socket.write(`CONNECT {"user":"${user}","pass":"pw"}\r\nPUB large 1001\r\n`);
-        await new Promise((resolve) => socket.on("close", resolve));
+        const socket = natsClient(two.port);
+        socket.write(`${connectLine({ user, pass: "pw" })}PUB large 1001\r\n`);
+        await socket.closes();
     }
     const report = async (...how) => (await run(["server", "report", "lost", "--sort", "account", ...how])).stdout;
     const all = await report(...cluster.admin);
@@ -313,10 +311,7 @@ test("monitoring ports show the same", async () => {
 test("long names are shortened in the middle, unless --wide is given", async () => {
     const cluster = await Cluster.start(natterNode);
     const name = "orders-service-in-a-pod-with-a-very-long-name-7f9c";
-    const { connect } = require("node:net");
-    const socket = connect(cluster.servers[0].port, "127.0.0.1");
-    socket.write(`CONNECT {"name":"${name}"}\r\nPING\r\n`);
-    await new Promise((resolve) => socket.on("data", (data) => /PONG/.test(data) && resolve()));
+    const socket = await joinRaw(cluster.servers[0].port, { name });
     const how = ["server", "report", "connections", "--http", cluster.http];
     const shown = await runOnTerminal(how);
     assert.match(shown.stdout, / orders-\S*\.\.\.\S*7f9c +east-1 /);
@@ -414,14 +409,7 @@ test("the reports show the option unrouted, and mark a lame duck", async () => {
     assert.match(await ask("account", "SHOP"), /^Unrouted messages\n.*\norders\.> +lost\.> /m);
 
     // Without a client, the node would exit at once.
-    const client = connect(cluster.servers[1].port, "127.0.0.1").on("error", () => {});
-    let heard = "";
-    client
-        .on("data", (data) => {
-            heard += data;
-        })
-        .write("CONNECT {}\r\nPING\r\n");
-    await until(() => heard.includes("PONG"));
+    const client = await joinRaw(cluster.servers[1].port);
     process.kill(cluster.servers[1].pid, "SIGUSR2");
     await until(async () => /^east-1 +- .*\neast-2 +draining /m.test(await ask("list")), "the mark");
     client.destroy();

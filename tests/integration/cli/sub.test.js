@@ -6,7 +6,7 @@ const { connect } = require("node:net");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { after, before, test } = require("node:test");
-const { endAll, until } = require("../../support/harness");
+const { connectLine, endAll, until } = require("../../support/harness");
 const { Broker, runOnTerminal } = require("../../support/harness/cli.js");
 
 let broker;
@@ -62,7 +62,7 @@ test("messages that libnats cannot read do not end the command", async () => {
             `HPUB odd.one ${text.length} ${text.length + Buffer.byteLength(payload)}\r\n${text}${payload}\r\n`,
         );
     };
-    socket.write('CONNECT {"verbose":false,"headers":true}\r\n');
+    socket.write(connectLine({ headers: true }));
     says(" 503", "");
     says("\r\nA: ", "empty");
     says("\r\nA: b", "a\u009b31m");
@@ -105,7 +105,7 @@ test("messages of several subjects are printed in the order of their arrival", a
     assert.match(sub.stderr, /listening on a\.\*, b\.>, c\n/);
     const socket = connect(broker.port, "127.0.0.1");
     const subjects = ["a.1", "c", "b.2.3"];
-    let said = 'CONNECT {"verbose":false}\r\n';
+    let said = connectLine();
     for (let i = 0; i < 300; i++) said += `PUB ${subjects[i % 3]} ${String(i).length}\r\n${i}\r\n`;
     socket.write(said);
     await sub.ends();
@@ -198,7 +198,7 @@ test("--timeout exits with 0, or with 5 if --count was not reached", async () =>
 
     const short = await broker.listen(["sub", "some", "--raw", "-n", "2", "-t", "5s"]);
     // Starting natter pub could take longer than that on a busy machine.
-    connect(broker.port, "127.0.0.1").resume().end('CONNECT {"verbose":false}\r\nPUB some 8\r\nonly one\r\n');
+    connect(broker.port, "127.0.0.1").resume().end(`${connectLine()}PUB some 8\r\nonly one\r\n`);
     await short.ends();
     assert.equal(short.status, 5);
     assert.equal(short.stdout, "only one\n");

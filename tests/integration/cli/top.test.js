@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const net = require("node:net");
 const { after, before, test } = require("node:test");
-const { endAll, freePort } = require("../../support/harness");
+const { connectLine, endAll, freePort } = require("../../support/harness");
 const { Broker, TerminalProgram, run, start } = require("../../support/harness/cli.js");
 const { Cluster, natsServer } = require("./cluster.js");
 
@@ -93,7 +93,9 @@ test("on a terminal, keys change the table, and q gives the terminal back", asyn
 });
 
 test("top shows subjects, publishers, and messages without subscribers", async () => {
-    net.connect(two.port, "127.0.0.1").end('CONNECT {"name":"rogue"}\r\nPUB typo.\x1b[31m 0\r\n\r\n').resume();
+    net.connect(two.port, "127.0.0.1")
+        .end(`${connectLine({ name: "rogue" })}PUB typo.\x1b[31m 0\r\n\r\n`)
+        .resume();
     const top = new Live("--http", `${one.http},${two.http}`, "--subjects", "--delay", "100ms");
     await top.says("stdout", /Subjects in the last \d+ s[^]*\nload +\$G +\d+ [^]*by msgs/);
     await top.press("p", /Publishers in [^]*\nbench [^\n]* one /);

@@ -6,9 +6,9 @@ const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const WebSocket = require("ws");
-const { file, listen, startNode, tlsBlock, until } = require("../../support/harness");
+const { connectLine, file, listen, startNode, tlsBlock, until } = require("../../support/harness");
 
-const CONNECT = 'CONNECT {"verbose":false,"auth_token":"secret"}\r\n';
+const CONNECT = connectLine({ auth_token: "secret" });
 const OPTIONS = "authorization { token: secret, timeout: 45 }";
 
 async function open(url, options = {}) {

@@ -5,10 +5,10 @@ const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const WebSocket = require("ws");
-const { dial, file, freePort, listen, startNode, startProcess, until } = require("../../support/harness");
+const { connectLine, dial, file, freePort, listen, startNode, startProcess, until } = require("../../support/harness");
 
 const STREAM_MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so";
-const HELLO = 'CONNECT {"verbose":false}\r\nPING\r\n';
+const HELLO = `${connectLine()}PING\r\n`;
 
 // <ports> are pairs: the balancer's port, and the node's.
 const balancers = {

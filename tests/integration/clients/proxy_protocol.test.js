@@ -8,9 +8,9 @@ const fs = require("node:fs");
 const net = require("node:net");
 const tls = require("node:tls");
 const WebSocket = require("ws");
-const { dial, file, listen, startNode, tlsBlock, until } = require("../../support/harness");
+const { connectLine, dial, file, listen, startNode, tlsBlock, until } = require("../../support/harness");
 
-const HELLO = 'CONNECT {"verbose":false,"protocol":1,"auth_token":"secret"}\r\nPING\r\n';
+const HELLO = `${connectLine({ protocol: 1, auth_token: "secret" })}PING\r\n`;
 const OPTIONS = "proxy_protocol: true\nauthorization { token: secret, timeout: 45 }\n";
 const header = (ip) => `PROXY TCP4 ${ip} 127.0.0.1 40000 4222\r\n`;
 

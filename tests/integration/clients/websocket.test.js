@@ -10,6 +10,7 @@ const tls = require("node:tls");
 const WebSocket = require("ws");
 const {
     TIMEOUT_MS,
+    connectLine,
     isReference,
     makeKeys,
     newFolder,
@@ -111,7 +112,7 @@ describe("the WebSocket port", () => {
         const leaves = await conversation(server.websocketPort, (socket) => socket.close(1000, "enough"));
         assert.deepEqual([leaves.code, leaves.reason], [1000, "enough"]);
         const stopped = conversation(server.websocketPort, (socket) => {
-            socket.send('CONNECT {"user":"a","pass":"b","verbose":true}\r\n');
+            socket.send(connectLine({ user: "a", pass: "b", verbose: true }));
             socket.once("message", () => server.stop());
         });
         assert.ok([1001, 1006].includes((await stopped).code));
@@ -123,7 +124,7 @@ describe("the WebSocket port", () => {
         const count = 8;
         const payload = "x".repeat(1_000_000);
         const { messages, code } = await conversation(server.websocketPort, (socket) => {
-            socket.send('CONNECT {"verbose":false}\r\nSUB a 1\r\n');
+            socket.send(`${connectLine()}SUB a 1\r\n`);
             for (let i = 0; i < count; i++) socket.send(`PUB a ${payload.length}\r\n${payload}\r\n`);
             socket.send("PING\r\n");
             socket.close(1000);
@@ -141,7 +142,7 @@ describe("the WebSocket port", () => {
             socket.ping("are you there?");
             socket.once("pong", (data) => {
                 assert.equal(String(data), "are you there?");
-                socket.send('CONNECT {"verbose":false}\r\nPI', { binary: false, fin: false });
+                socket.send(`${connectLine()}PI`, { binary: false, fin: false });
                 socket.send("NG\r\n", { binary: false, fin: true });
                 socket.once("message", () => socket.close());
             });

@@ -9,6 +9,7 @@ const nats = require("@nats-io/transport-node");
 const {
     accepts,
     assertInTime,
+    connectLine,
     dial,
     listen,
     listenToWebSocket,
@@ -42,11 +43,11 @@ function send(port, text) {
 }
 
 const openWebSocket = (port) =>
-    listenToWebSocket(`ws://127.0.0.1:${port}/subscribe`, { greeting: "CONNECT {}\r\nPING\r\n" });
+    listenToWebSocket(`ws://127.0.0.1:${port}/subscribe`, { greeting: `${connectLine()}PING\r\n` });
 
 // Clients that neither ping nor leave by themselves.
 const CLIENTS = {
-    NATS: { port: "port", open: (port) => send(port, "CONNECT {}\r\nPING\r\n"), answer: /PONG/ },
+    NATS: { port: "port", open: (port) => send(port, `${connectLine()}PING\r\n`), answer: /PONG/ },
     WebSocket: { port: "websocketPort", open: openWebSocket, answer: /PONG/ },
     SSE: { port: "websocketPort", open: (port) => send(port, STREAM), answer: /^HTTP\/1.1 200/ },
     MQTT: { port: "mqttPort", open: (port) => send(port, mqtt.encode.connect()), answer: /^\x20\x02\0\0/ },
@@ -180,7 +181,7 @@ describe("neither HAProxy nor the kubelet takes the clients of a node", { concur
 
     it("that is out of file descriptors", (t) =>
         expectNoLoss(t, { filesMax: 200 }, async (node) => {
-            const sockets = Array.from({ length: 300 }, () => send(node.port, "CONNECT {}\r\n"));
+            const sockets = Array.from({ length: 300 }, () => send(node.port, connectLine()));
             await until(() => sockets.some(({ isClosed }) => isClosed), "the node refuses clients");
         }));
 
@@ -194,12 +195,12 @@ describe("neither HAProxy nor the kubelet takes the clients of a node", { concur
 it("neither HAProxy nor the kubelet takes the clients of a flooded node", (t) =>
     expectNoLoss(t, {}, async (node) => {
         await Promise.all(
-            Array.from({ length: 50 }, () =>
-                send(node.port, 'CONNECT {"verbose":false}\r\nSUB flood 1\r\nPING\r\n'),
-            ).map(async (socket) => {
-                await socket.hears(/PONG/);
-                socket.removeAllListeners("data").resume();
-            }),
+            Array.from({ length: 50 }, () => send(node.port, `${connectLine()}SUB flood 1\r\nPING\r\n`)).map(
+                async (socket) => {
+                    await socket.hears(/PONG/);
+                    socket.removeAllListeners("data").resume();
+                },
+            ),
         );
         for (let i = 0; i < 4; i++)
             startProcess(t, "bash", ["-c", `exec yes $'PUB flood 0\\r\\n\\r' >/dev/tcp/127.0.0.1/${node.port}`]);

@@ -10,7 +10,7 @@ const {
     clusterBlock,
     dial,
     freePort,
-    listen,
+    joinRaw,
     startMember,
     startNode,
     startServer,
@@ -40,10 +40,8 @@ async function slowWayTo(t, port) {
 it("lets its first client wait until it has all interest of the other node", async (t) => {
     const patience = "authorization { timeout: 45 }";
     const old = await startMember(t, "", [], patience);
-    const subscriber = listen(dial(old.port));
     const others = Array.from({ length: SUBSCRIPTIONS }, (_, i) => `SUB user.${i}.orders ${i}\r\n`).join("");
-    subscriber.write(`CONNECT {"verbose":false}\r\nSUB news first\r\n${others}PING\r\n`); // the oldest is sent last
-    await subscriber.hears(/PONG/);
+    const subscriber = await joinRaw(old.port, {}, `SUB news first\r\n${others}`); // the oldest is sent last
 
     // It has no MQTT port. With one, it would also wait for the retained messages, which follow the interest.
     const { port } = (await slowWayTo(t, old.routePort)).address();
@@ -57,10 +55,8 @@ it("lets its first client wait until it has all interest of the other node", asy
 it("lets its first client wait until it has the last values of the other node", async (t) => {
     const [rule, patience] = ['last_value: [ "price.*" ]', "authorization { timeout: 45 }"];
     const old = await startMember(t, rule, [], patience);
-    const publisher = listen(dial(old.port));
     const values = Array.from({ length: 200 }, (_, i) => `PUB price.${i} 50000\r\n${"x".repeat(50_000)}\r\n`).join("");
-    publisher.write(`CONNECT {"verbose":false}\r\n${values}PING\r\n`);
-    await publisher.hears(/PONG/);
+    await joinRaw(old.port, {}, values);
 
     const node = await startMember(t, rule, [old.routePort], patience);
     assert.equal((await post(node)).status, 204);

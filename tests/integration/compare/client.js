@@ -2,6 +2,7 @@
 // client: performs the steps of one client, and reports what it receives.
 
 const net = require("node:net");
+const { connectLine } = require("../../support/harness");
 const { Connection } = require("./connection");
 const { accountNamed } = require("./tokens");
 
@@ -24,14 +25,13 @@ function textOfStep(step) {
 function greeting(setup, { name, hasEcho }, login = { user: name, pass: "secret" }) {
     const options = {
         ...login,
-        verbose: false,
         headers: true,
         no_responders: true,
         echo: hasEcho,
         protocol: 1,
     };
     const hasInbox = setup.steps.some((step) => step.client === name && step.isRequest);
-    return `CONNECT ${JSON.stringify(options)}\r\n${hasInbox ? `SUB _INBOX.${name}.* ${INBOX_SID}\r\n` : ""}`;
+    return connectLine(options) + (hasInbox ? `SUB _INBOX.${name}.* ${INBOX_SID}\r\n` : "");
 }
 
 // Describes a message without the parts that differ from run to run.
@@ -60,7 +60,7 @@ class Client {
         this.isLeaving = false;
         this.connection = new Connection(
             net.connect(port, "127.0.0.1"),
-            (line, body) => this.read(line, body),
+            (operation) => this.read(operation),
             () => {
                 if (!this.isLeaving) this.observe({ kind: "client", client: name }, "closed");
             },
@@ -106,8 +106,8 @@ class Client {
         return text !== "";
     }
 
-    read(line, body) {
-        const [operation, ...words] = line.split(/ +/);
+    read(received) {
+        const { line, verb: operation } = received;
         if (operation === "PING") return this.connection.send("PONG\r\n");
         if (operation === "INFO") return this.onInfo(JSON.parse(line.slice(5)));
         this.onTraffic(`${this.client.server} > ${this.client.name}: ${line}`);
@@ -124,12 +124,11 @@ class Client {
                     .replace(/ \(sid .*\)/, ""),
             );
 
-        words.pop();
-        const headerSize = operation === "HMSG" ? Number(words.pop()) : 0;
-        this.readMessage(words, body.slice(0, headerSize), body.slice(headerSize).trimEnd());
+        this.readMessage(received.message);
     }
 
-    readMessage([subject, sid, reply], header, payload) {
+    readMessage({ subject, sid, reply, header, payload: padded }) {
+        const payload = padded.trimEnd();
         const { name: client } = this.client;
         const [, letter, id] = /^([ma])(\d+)$/.exec(payload) ?? [];
         if (!letter) return this.readMessageOfServer(subject, Number(sid), header, payload);

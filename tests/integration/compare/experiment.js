@@ -141,7 +141,7 @@ class Experiment {
         const { login, requests } = pushesOf(this.tokens.after[server.site]);
         const answers = [];
         let onAnswer = () => {};
-        const read = (line, body) => {
+        const read = ({ line, body }) => {
             if (line === "PING") admin.send("PONG\r\n");
             if (line.startsWith("MSG")) onAnswer(answers.push(JSON.parse(body)));
         };

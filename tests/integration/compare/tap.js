@@ -47,7 +47,7 @@ class Tap {
         const connect = (end, i) =>
             new Connection(
                 end,
-                (line, _, text) => this.ends === ends && this.pass(i, line, text),
+                (received) => this.ends === ends && this.pass(i, received),
                 () => this.ends === ends && this.onClose(i),
             );
         const ends = [socket, net.connect(this.targetPort, "127.0.0.1")].map(connect);
@@ -55,10 +55,10 @@ class Tap {
     }
 
     // Passes on an operation of the dialling server (0), or of the listening one (1).
-    pass(from, line, text) {
+    pass(from, received) {
+        const { line, text, verb: operation } = received;
         const names = [this.link.from, this.link.to];
-        const operation = line.split(" ", 1)[0];
-        this.ends[1 - from].forward(line, text);
+        this.ends[1 - from].forward(received);
         if (operation !== "PING" && operation !== "PONG")
             this.onTraffic(`${names[from]} > ${names[1 - from]}: ${line}`);
         if (operation === "HMSG" && isLargeByToken(line, text)) this.hasPassedLargeToken = true;

@@ -3,6 +3,7 @@
 //
 // Each site has an operator of its own. An account has the same key at all sites, but not the same token.
 
+const { connectLine } = require("../../support/harness");
 const { named, operatorOf, rulesAt, usersOf } = require("./setup");
 
 const ISSUED = { before: 1_700_000_000, after: 1_700_000_100 };
@@ -179,7 +180,7 @@ const credsFiles = (setup, tokens) =>
 function pushesOf({ admin, accounts }) {
     const push = ({ jwt }) => `PUB $SYS.REQ.CLAIMS.UPDATE _INBOX.push ${jwt.length}\r\n${jwt}\r\n`;
     return {
-        login: `CONNECT ${JSON.stringify({ verbose: false, jwt: admin.jwt })}\r\nSUB _INBOX.push 1\r\n`,
+        login: `${connectLine({ jwt: admin.jwt })}SUB _INBOX.push 1\r\n`,
         requests: [...accounts.values()].map(push),
     };
 }

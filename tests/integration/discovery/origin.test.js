@@ -8,7 +8,7 @@ const net = require("node:net");
 const path = require("node:path");
 const { connect } = require("nats");
 const connectWebSocket = require("nats.ws").connect;
-const { TIMEOUT_MS, freePort, until, withCluster } = require("../../support/harness");
+const { TIMEOUT_MS, freePort, joinRaw, until, withCluster } = require("../../support/harness");
 
 const GUIDE = path.join(__dirname, "../../../docs/guides/service-discovery.md");
 const ACCOUNTS = "accounts { SHOP { users: [ { user: shop, password: x } ] } }\n";
@@ -33,33 +33,16 @@ async function runService(t, url, name, { metadata, ...options } = {}) {
 async function runRawClient(t, node, login, subscriptions, claim) {
     const socket = net.connect({ port: node.port, host: "127.0.0.1", localAddress: "127.0.0.9" });
     const answer = JSON.stringify({ name: claim, id: "1", version: "6.6.6", endpoints: [] });
-    const client = { heard: "", inboxes: [] };
-    let pongs = 0;
+    const inboxes = [];
+    const onOperation = (operation) => {
+        if (operation.verb !== "MSG") return;
+        inboxes.push(operation.message.reply);
+        socket.write(`PUB ${inboxes.at(-1)} ${answer.length}\r\n${answer}\r\n`);
+    };
+    const subs = subscriptions.map((words, sid) => `SUB ${words} ${sid}\r\n`).join("");
 
     t.after(() => socket.destroy());
-    socket.on("error", () => {});
-    require("node:readline")
-        .createInterface({ input: socket })
-        .on("error", () => {})
-        .on("line", (line) => {
-            const [operation, , , inbox] = line.split(" ");
-            client.heard += `${line}\n`;
-            if (operation === "PONG") pongs++;
-            if (operation === "PING") socket.write("PONG\r\n");
-            if (operation !== "MSG") return;
-            client.inboxes.push(inbox);
-            socket.write(`PUB ${inbox} ${answer.length}\r\n${answer}\r\n`);
-        });
-    client.say = (text) => {
-        const before = pongs;
-        socket.write(`${text}PING\r\n`);
-        return until(() => pongs > before, "the node answers a PING");
-    };
-    await client.say(
-        `CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n` +
-            subscriptions.map((words, sid) => `SUB ${words} ${sid}\r\n`).join(""),
-    );
-    return client;
+    return Object.assign(await joinRaw(socket, login, subs, { onOperation }), { inboxes });
 }
 
 async function instancesOf(daemon, name, account = "$G") {
@@ -129,8 +112,8 @@ describe("an instance", { concurrency: true }, () => {
                         user,
                     );
                     assert.equal((await instanceWith(daemon, user, status)).address, "127.0.0.9");
-                    await client.say("");
-                    assert.doesNotMatch(client.heard, status === "ok" ? /-ERR/ : /-ERR|MSG /);
+                    await client.ask();
+                    assert.doesNotMatch(client.text, status === "ok" ? /-ERR/ : /-ERR|MSG /);
                 }),
             );
         }),
@@ -228,8 +211,8 @@ describe("an instance", { concurrency: true }, () => {
                 "mute",
             );
             await instanceWith(daemon, "mute", "silent", { account: "SHOP" });
-            await client.say("");
-            assert.doesNotMatch(client.heard, /-ERR|MSG /);
+            await client.ask();
+            assert.doesNotMatch(client.text, /-ERR|MSG /);
         }),
     );
 
@@ -262,10 +245,10 @@ describe("an instance", { concurrency: true }, () => {
                 [...denied, "$SRV.PING.web.1", "$SRV.*.web.*", "$SRV.*"],
                 "billing",
             );
-            assert.equal(thief.heard.match(/Permissions Violation for Subscription/g).length, denied.length);
+            assert.equal(thief.text.match(/Permissions Violation for Subscription/g).length, denied.length);
             await until(() => thief.inboxes.length > 0, "the daemon asks the thief");
-            await thief.say(`PUB ${thief.inboxes[0].replace(/[^.]*$/, "0123456789abcdef")} 2\r\n{}\r\n`);
-            assert.match(thief.heard, /Permissions Violation for Publish/);
+            await thief.ask(`PUB ${thief.inboxes[0].replace(/[^.]*$/, "0123456789abcdef")} 2\r\n{}\r\n`);
+            assert.match(thief.text, /Permissions Violation for Publish/);
             await until(
                 async () => (await instancesOf(daemon, "web")).some((i) => i.status !== "new"),
                 "its answer has arrived",

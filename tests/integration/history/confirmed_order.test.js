@@ -7,11 +7,11 @@ process.env.NATTER_SHARDS = "4";
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
-const { clusterBlock, dial, listen, startMember, startNode, until } = require("../../support/harness");
+const { clusterBlock, connectLine, dial, listen, startMember, startNode, until } = require("../../support/harness");
 
 const COUNT = 3000;
 const POOL = 4;
-const QUIET = 'CONNECT {"verbose":false}\r\n';
+const QUIET = connectLine();
 
 const pub = (n) => `PUB price.a ${n.length}\r\n${n}\r\n`;
 const ways = {
@@ -20,7 +20,7 @@ const ways = {
         send: (n) => `POST /publish/price.a HTTP/1.1\r\nHost: a\r\nContent-Length: ${n.length}\r\n\r\n${n}`,
     },
     PONG: { port: "port", hello: QUIET, send: (n) => `${pub(n)}PING\r\n` },
-    "+OK": { port: "port", hello: 'CONNECT {"verbose":true}\r\n', send: pub },
+    "+OK": { port: "port", hello: connectLine({ verbose: true }), send: pub },
 };
 
 async function open(t, port, hello) {

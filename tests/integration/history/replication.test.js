@@ -7,7 +7,7 @@ const { once } = require("node:events");
 const http = require("node:http");
 const net = require("node:net");
 const readline = require("node:readline");
-const { clusterBlock, startNode, until } = require("../../support/harness");
+const { clusterBlock, joinRaw, startNode, until } = require("../../support/harness");
 const { Operator } = require("../../support/js/operator.js");
 const { accountWithUsers, login, operatorServer } = require("../../support/js/resolvers.js");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
@@ -252,15 +252,7 @@ async function nodeWithPeople(t) {
 
 // Sends <operations> on a new connection of Eve, which stays open. Returns the answers.
 async function sayAsEve(node, operations) {
-    let answers = "";
-    net.connect(node.port, "127.0.0.1")
-        .on("error", () => {})
-        .on("data", (data) => {
-            answers += data;
-        })
-        .write(`CONNECT {"verbose":false,"pedantic":false,"auth_token":"${tokenOf("eve")}"}\r\n${operations}PING\r\n`);
-    await until(() => answers.includes("PONG"));
-    return answers;
+    return (await joinRaw(node.port, { pedantic: false, auth_token: tokenOf("eve") }, operations)).text;
 }
 
 it("the many connections of one end user leave room for the presence of others", async (t) => {

@@ -10,7 +10,15 @@ const net = require("node:net");
 const tls = require("node:tls");
 const WebSocket = require("ws");
 const { connect, headers } = require("@nats-io/transport-node");
-const { file, startServer, tcpResponse, tlsBlock, until, webSocketConversation } = require("../../support/harness");
+const {
+    connectLine,
+    file,
+    startServer,
+    tcpResponse,
+    tlsBlock,
+    until,
+    webSocketConversation,
+} = require("../../support/harness");
 
 // Starts a node with <more> in its "websocket" block.
 async function httpNode(more, others = "") {
@@ -251,7 +259,7 @@ describe("HTTP with users", () => {
             (
                 await webSocketConversation(
                     new WebSocket(`ws://127.0.0.1:${server.websocketPort}`, { headers: { Cookie, Origin } }),
-                    (socket) => socket.send('CONNECT {"verbose":false}\r\nPUB a 0\r\n\r\nEND\r\n'),
+                    (socket) => socket.send(`${connectLine()}PUB a 0\r\n\r\nEND\r\n`),
                 )
             ).messages.join("");
         assert.equal((await server.post("/publish/a", "", { Cookie, Origin: server.webUrl })).status, 204);

@@ -3,7 +3,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { dial, freePort, listen, startServer } = require("../../support/harness");
+const { dial, freePort, joinRaw, startServer } = require("../../support/harness");
 
 const STREAMS = 500;
 const VALUES = 1000;
@@ -15,10 +15,8 @@ async function statusesOfCrowd(t, { handshakeMs = 100_000, loginMs = 100_000 }) 
         websocket { listen: "127.0.0.1:${port}", no_tls: true, http: true, handshake_timeout: "${handshakeMs}ms" }
         last_value: [ "price.*" ]`;
     const node = await startServer({ killAfter: t, config });
-    const backend = listen(dial(node.port));
     const prices = Array.from({ length: VALUES }, (_, i) => `PUB price.${i} 1\r\n7\r\n`).join("");
-    backend.write(`CONNECT {"verbose":false,"auth_token":"secret"}\r\n${prices}PING\r\n`);
-    await backend.hears(/PONG/);
+    await joinRaw(node.port, { auth_token: "secret" }, prices);
     await node.reloadAndWait(loginMs / 1000);
 
     node.signal("SIGSTOP"); // so each request is complete before its timeout starts

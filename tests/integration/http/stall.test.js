@@ -10,6 +10,7 @@ const {
     dial,
     file,
     freePort,
+    joinRaw,
     listen,
     pause,
     startNode,
@@ -33,9 +34,7 @@ async function storingNode(t, websocket = "no_tls: true") {
         `http: true\n${websocket}`,
         { killAfter: t },
     );
-    const watcher = listen(dial(node.port));
-    watcher.write('CONNECT {"verbose":false}\r\nSUB > 1\r\nPING\r\n');
-    await watcher.hears(/PONG/);
+    const watcher = await joinRaw(node.port, {}, "SUB > 1\r\n");
     const published = () => [...watcher.text.matchAll(/^MSG (\S+)/gm)].map((match) => match[1]).sort();
     const dropped = async () =>
         Number(
@@ -78,9 +77,7 @@ describe("a node that has stalled", { concurrency: true }, () => {
 
     it("drops the presence values of browsers that have moved to another node", async (t) => {
         const node = await storingNode(t);
-        const client = listen(dial(node.port));
-        client.write('CONNECT {"verbose":false,"publish_acks":true}\r\nPING\r\n');
-        await client.hears(/PONG/);
+        const client = await joinRaw(node.port, { publish_acks: true });
         const stream = (name) =>
             `GET /subscribe?subject=a&presence=online.${name}&presence_value=away HTTP/1.1\r\nHost: a\r\n\r\n`;
         await stall(node, async () => {

@@ -4,8 +4,8 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const { startServer, until } = require("../../support/harness");
-const { admit, logIn, startService } = require("../../support/js/callout.js");
+const { logIn, startServer, until } = require("../../support/harness");
+const { admit, startService } = require("../../support/js/callout.js");
 const { Key } = require("../../support/js/operator.js");
 
 const natsServer = process.env.NATTER_NATS_SERVER;

@@ -13,7 +13,7 @@ const {
     clusterBlock,
     dial,
     file,
-    listen,
+    joinRaw,
     pause,
     programs,
     startMember,
@@ -25,12 +25,7 @@ const {
 const BOTH = Object.entries({ natter: programs.node, "nats-server": programs.nats });
 const count = (text, word) => text.split(word).length - 1;
 
-async function join(server, text = "") {
-    const socket = listen(dial(server.port)).unref();
-    socket.write(`CONNECT {"verbose":false,"headers":true}\r\n${text}PING\r\n`);
-    await socket.hears(/PONG/);
-    return socket;
-}
+const join = async (server, text) => (await joinRaw(server.port, { headers: true }, text)).unref();
 
 // Returns a port that accepts connections, and passes them on to <port> only after wake().
 async function hungPeer(t, port) {

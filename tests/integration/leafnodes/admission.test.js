@@ -3,13 +3,13 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { clusterBlock, dial, listen, startServer, until } = require("../../support/harness");
+const { clusterBlock, connectLine, dial, listen, startServer, until } = require("../../support/harness");
 
 const hubConfig = (hub) => `http: "127.0.0.1:${hub.httpPort}"
     accounts { A { users: [ { user: free, password: x }, { user: site, password: x, permissions { subscribe: "a.>" } } ] } }
     leafnodes { listen: "127.0.0.1:${hub.leafPort}", authorization { timeout: 45 } }`;
 const startHub = (t) => startServer({ killAfter: t, config: hubConfig });
-const connectLine = (name, user = "site") => `CONNECT ${JSON.stringify({ name, user, pass: "x" })}\r\n`;
+const leafLogin = (name, user = "site") => connectLine({ name, user, pass: "x" });
 
 async function startTwoNodes(t) {
     const start = (routes) =>
@@ -30,7 +30,7 @@ async function accepts(socket, text) {
 
 async function join(hub, name, user) {
     const socket = listen(dial(hub.leafPort));
-    assert.ok(await accepts(socket, connectLine(name, user)), socket.text);
+    assert.ok(await accepts(socket, leafLogin(name, user)), socket.text);
     await socket.hears(/\$LDS/);
     return socket;
 }
@@ -50,7 +50,7 @@ it("admits 600 leaf nodes that connect at once", async (t) => {
     const hub = await startHub(t);
     const sockets = Array.from({ length: 600 }, () => listen(dial(hub.leafPort)));
     await until(() => sockets.every(({ text, isClosed }) => text !== "" || isClosed));
-    const results = await Promise.all(sockets.map((socket, i) => accepts(socket, connectLine(`leaf${i}`))));
+    const results = await Promise.all(sockets.map((socket, i) => accepts(socket, leafLogin(`leaf${i}`))));
     assert.equal(results.filter(Boolean).length, 600);
 });
 

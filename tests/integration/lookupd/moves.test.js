@@ -3,23 +3,14 @@
 
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
-const net = require("node:net");
 const nats = require("nats");
-const { until, withCluster } = require("../../support/harness");
+const { joinRaw, until, withCluster } = require("../../support/harness");
 
 const bestPort = async (daemon) => Number((await daemon.json("/connect?n=1")).urls[0].split(":").pop());
 
 async function connectToBestNode(daemon) {
     const port = await bestPort(daemon);
-    const socket = net.connect(port, "127.0.0.1", () => socket.write('CONNECT {"verbose":false}\r\nPING\r\n'));
-    await new Promise((resolve, reject) => {
-        let received = "";
-        socket.once("error", reject);
-        socket.on("data", (data) => {
-            if ((received += data).includes("PONG\r\n")) resolve();
-        });
-    });
-    return { port, socket };
+    return { port, socket: await joinRaw(port) };
 }
 
 describe("a lookup daemon", () => {

@@ -5,7 +5,7 @@ const { describe, it, before } = require("node:test");
 const assert = require("node:assert/strict");
 const path = require("node:path");
 const { Operator } = require("../../support/js/operator.js");
-const { accepts, dial, freePort, listen, makeKeys, newFolder, until, withCluster } = require("../../support/harness");
+const { accepts, freePort, joinRaw, makeKeys, newFolder, until, withCluster } = require("../../support/harness");
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -76,10 +76,8 @@ describe("readiness", { concurrency: true }, () => {
         "a node that starts without a daemon serves no incomplete store",
         withCluster(async (cluster, t) => {
             const connect = async (node, operations) => {
-                const client = listen(dial(node.port));
+                const client = await joinRaw(node.port, {}, operations);
                 t.after(() => client.destroy());
-                client.write(`CONNECT {"verbose":false}\r\n${operations}PING\r\n`);
-                await client.hears(/PONG/);
                 return client;
             };
             const rule = 'last_value: "p.>"';

@@ -5,7 +5,7 @@
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
 const nats = require("nats");
-const { OPERATOR, TIMEOUT_MS, until, withCluster } = require("../../support/harness");
+const { OPERATOR, TIMEOUT_MS, connectLine, until, withCluster } = require("../../support/harness");
 
 const USERS = `authorization { users: [
     { user: ann, password: sesame, permissions: { publish: "orders.>", subscribe: "orders.>" } }, { user: root, password: toor } ] }`;
@@ -18,7 +18,7 @@ const send = (
     fetch(`${daemon.url}/relay?${new URLSearchParams({ listen })}`, {
         method: "POST",
         signal,
-        body: `CONNECT ${JSON.stringify({ name: "natter-lookupd", verbose: false, headers: true, no_responders: true, ...user })}\r\n${operations}`,
+        body: `${connectLine({ name: "natter-lookupd", headers: true, no_responders: true, ...user })}${operations}`,
         headers: { ...(login ? { authorization: `Basic ${btoa(login)}` } : {}), ...headers },
     });
 

@@ -4,6 +4,7 @@
 // A client does not parse messages. It looks for the marker at the end of each payload.
 
 const net = require("node:net");
+const { connectLine } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
 const { BACKEND, tokenOfPerson } = require("../../support/js/memory.js");
@@ -15,9 +16,9 @@ const readBuffer = Buffer.alloc(65_536);
 const payloadOf = (number, size = 0) => `~${String(number).padStart(6, "0")}~`.padStart(size, "x");
 
 function natsHello({ token, subjects, firstSid }, prefix = "") {
-    const options = { verbose: false, headers: true, protocol: 1, ...(token ? { auth_token: token } : BACKEND) };
+    const options = { headers: true, protocol: 1, ...(token ? { auth_token: token } : BACKEND) };
     const subs = subjects.map((subject, i) => `SUB ${prefix}${subject} ${firstSid + i}\r\n`);
-    return `CONNECT ${JSON.stringify(options)}\r\n${subs.join("")}PING\r\n`;
+    return `${connectLine(options)}${subs.join("")}PING\r\n`;
 }
 
 const authorization = (token) =>

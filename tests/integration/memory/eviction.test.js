@@ -6,7 +6,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { assertInTime, pause, startMember, until } = require("../../support/harness");
+const { assertInTime, connectLine, pause, startMember, until } = require("../../support/harness");
 const { BACKEND, join, person, pub, say, times } = require("../../support/js/memory.js");
 const { tokenEntry } = require("../../support/js/tokens.js");
 const { Client, natsPublish, payloadOf } = require("./clients.js");
@@ -31,9 +31,9 @@ const BATCH = 100;
 
 // Returns a subscriber of "feed": a backend, or an end user with a WebSocket.
 async function subscribe(node, sid, isBrowser) {
-    const login = JSON.stringify({ verbose: false, ...(isBrowser ? person(`u${sid}`) : BACKEND) });
+    const login = connectLine(isBrowser ? person(`u${sid}`) : BACKEND);
     const client = new Client({ node, protocol: isBrowser ? "browser" : "nats", subjects: [], isBackend: true });
-    client.connect(`CONNECT ${login}\r\nSUB feed ${sid}\r\nPING\r\n`);
+    client.connect(`${login}SUB feed ${sid}\r\nPING\r\n`);
     await until(() => client.isSubscribed);
     return client;
 }

@@ -7,7 +7,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { startMember, until } = require("../../support/harness");
+const { connectLine, startMember, until } = require("../../support/harness");
 const { join, pub, say, times } = require("../../support/js/memory.js");
 const mqtt = require("../../support/js/mqtt.js");
 const { Client, LAST_NUMBER, natsPublish, payloadOf } = require("./clients.js");
@@ -21,7 +21,7 @@ const numbered = (count, size) => times(count, (i) => natsPublish("feed", payloa
 
 // Each of these connects a reader of "feed" with the sid or subscription id <id>.
 const connect = (node, protocol, hello) => new Client({ node, protocol, subjects: [], isBackend: true }).connect(hello);
-const natsHello = (id, group = "") => `CONNECT {"verbose":false}\r\nSUB feed ${group} ${id}\r\nPING\r\n`;
+const natsHello = (id, group = "") => `${connectLine()}SUB feed ${group} ${id}\r\nPING\r\n`;
 const natsReader = (node, id) => connect(node, "nats", natsHello(id));
 const queueMember = (node, id) => connect(node, "nats", natsHello(id, `g${id}`));
 const webSocketReader = (node, id) => connect(node, "browser", natsHello(id));
@@ -98,8 +98,8 @@ it("delivers a burst to 1,200 queue groups", (t) => burstReachesAll(t, { ...FROM
 // Neighbouring groups need different texts. A copy for each would take 60 MB per message.
 const LONG = { limitMib: 32, count: 300, messages: 2, size: 200_000 };
 function mixedMember(node, id, login = {}, subject = "feed") {
-    const options = JSON.stringify({ verbose: false, headers: id % 2 === 0, ...login });
-    return connect(node, "nats", `CONNECT ${options}\r\nSUB ${subject} g${id} ${id}\r\nPING\r\n`);
+    const greeting = connectLine({ headers: id % 2 === 0, ...login });
+    return connect(node, "nats", `${greeting}SUB ${subject} g${id} ${id}\r\nPING\r\n`);
 }
 
 it("delivers long messages to queue groups with and without support for headers", (t) =>

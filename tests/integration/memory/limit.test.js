@@ -6,6 +6,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const {
     assertInTime,
+    connectLine,
     dial,
     listen,
     programs,
@@ -152,7 +153,7 @@ it(
                     .on("error", () => {})
                     .resume(),
             );
-            clients.at(-1).write('CONNECT {"verbose":false}\r\n');
+            clients.at(-1).write(connectLine());
             return clients.length > files && /out of file descriptors/.test(await problems());
         }, "the daemon reports the problem");
         assert.doesNotMatch(await problems(), /memory/);
@@ -185,10 +186,7 @@ it("refuses end users first, then backends, but no operator, node or request", a
     await addNode(t, [node], options);
     await post(node, "user.u0.news", "hello");
     await until(() => people[0].tail.includes("hello"));
-    assert.ok(
-        await say(people[0], `CONNECT ${JSON.stringify({ verbose: false, ...person("u0") })}\r\n`),
-        "a new token",
-    );
+    assert.ok(await say(people[0], connectLine({ ...person("u0") })), "a new token");
 
     await notify(backends[0], 100_000, 200, people.length); // the store still has its room
     const { last_values: store } = await condition(node);

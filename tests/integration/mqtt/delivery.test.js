@@ -4,7 +4,7 @@
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
 const mqtt = require("../../support/js/mqtt.js");
-const { delayingProxy, dial, freePort, listen, startNode, until } = require("../../support/harness");
+const { delayingProxy, freePort, joinRaw, startNode, until } = require("../../support/harness");
 
 const [NO_LOCAL, KEEP_FLAG, IF_NEW, NO_RETAINED] = [0x04, 0x08, 0x10, 0x20];
 const takesAtMost = (bytes) => ({ level: 5, properties: `\x27\0\0${String.fromCharCode(bytes >> 8, bytes & 255)}` });
@@ -25,15 +25,8 @@ async function mqttNode(t, options = "") {
         return device;
     };
     node.nats = async (user) => {
-        const socket = listen(dial(node.port));
-        let pings = 0;
+        const socket = await joinRaw(node.port, { headers: true, user, pass: user }, "", { answersPings: false });
         sockets.push(socket);
-        socket.say = (operations) => {
-            socket.write(`${operations}PING\r\n`, "latin1");
-            pings++;
-            return until(() => socket.text.split("PONG\r\n").length > pings);
-        };
-        await socket.say(`CONNECT ${JSON.stringify({ verbose: false, headers: true, user, pass: user })}\r\n`);
         return socket;
     };
     return node;
@@ -73,7 +66,7 @@ describe("filters", () => {
             devices[filter] = await node.device();
             assert.deepEqual(await devices[filter].subscribe([filter, "$end"], { options: 1 }), [0, 0]);
         }
-        await nats.say(
+        await nats.ask(
             ["foo", "foo./", "foo.a.b", "$x.y", "a//b", "foo.a+", "foo.#", "foo.\xff", "/", "$end"]
                 .map((s) => pub(s, ""))
                 .join(""),
@@ -114,7 +107,7 @@ describe("filters", () => {
         ];
         assert.deepEqual(await old.subscribe(filters), [0, 128, 128, 128, 128, 128, 128, 0, 0, 128, 0, 128]);
         assert.deepEqual(await device.subscribe(filters), [0, 0x87, 0x87, 0x8f, 0x8f, 0x8f, 0x87, 0, 0, 0x97, 0, 0x97]);
-        await nats.say(["ok", "ok.secret", "b.x", "ok.x"].map((subject) => pub(subject, "1")).join(""));
+        await nats.ask(["ok", "ok.secret", "b.x", "ok.x"].map((subject) => pub(subject, "1")).join(""));
         assert.deepEqual(await take(device, 1), ["ok/x 1"]);
     });
 
@@ -158,7 +151,7 @@ describe("filters", () => {
             payloads,
             Array.from({ length: 100 }, (_, i) => `${i}`),
         );
-        await nats.say(pub("a", "last"));
+        await nats.ask(pub("a", "last"));
         assert.deepEqual(await take(device, 1), ["a last #2"]);
     });
 });
@@ -188,7 +181,7 @@ describe("messages", () => {
         const node = await mqttNode(t, "max_payload: 4MB");
         const [old, device, member] = [await node.device(), await node.device({ level: 5 }), await node.device()];
         await Promise.all([old.subscribe("a"), device.subscribe("a"), member.subscribe("$share/g/a")]);
-        await (await node.nats()).say(all);
+        await (await node.nats()).ask(all);
         await Promise.all([expectAll(old, 4), expectAll(device, 5), expectAll(member, 4)]);
     });
 
@@ -202,7 +195,7 @@ describe("messages", () => {
             await device.subscribe("a");
             device.socket.pause();
         }
-        await (await node.nats()).say(all + all + all);
+        await (await node.nats()).ask(all + all + all);
         for (const device of devices) device.socket.resume();
         for (let i = 0; i < 3; i++) await Promise.all(devices.map((device) => expectAll(device, device.level)));
     });
@@ -237,7 +230,7 @@ describe("messages", () => {
             await node.nats("a"),
         ];
         await Promise.all([own.subscribe("news/+"), importer.subscribe("#")]);
-        await nats.say(`SUB trace 1\r\n${hpub("news.x", "Nats-Trace-Dest: trace", "hi")}`);
+        await nats.ask(`SUB trace 1\r\n${hpub("news.x", "Nats-Trace-Dest: trace", "hi")}`);
         assert.deepEqual([await take(own, 1), await take(importer, 1)], [["news/x hi"], ["a/news/x hi"]]);
         await nats.hears(/"sub":\s*"news\.\*"/);
     });
@@ -259,7 +252,7 @@ describe("the options of MQTT 5", () => {
     it("decide when stored values are sent", async (t) => {
         const node = await mqttNode(t, 'last_value: [ "v.>" ]');
         const device = await node.device({ level: 5 });
-        await (await node.nats()).say(pub("v.a", "1"));
+        await (await node.nats()).ask(pub("v.a", "1"));
         for (const [filter, options, count] of [
             ["v/a", 0, 1],
             ["v/a", 0, 1],
@@ -296,11 +289,11 @@ describe("the options of MQTT 5", () => {
             await node.nats(),
         ];
         const sizes = async (device, count) => (await take(device, count)).map((text) => text.split(" ")[1].length);
-        await nats.say(pub("stored", "x".repeat(100)));
+        await nats.ask(pub("stored", "x".repeat(100)));
         await small.subscribe(["fast", "slow", "$share/g/some", "stored"]);
         await large.subscribe("fast");
         for (const subject of ["fast", "slow", "some"]) {
-            await nats.say([92, 91, 150, 1].map((size) => pub(subject, "x".repeat(size))).join(""));
+            await nats.ask([92, 91, 150, 1].map((size) => pub(subject, "x".repeat(size))).join(""));
             assert.deepEqual(await sizes(small, 2), [91, 1]);
         }
         assert.deepEqual(await sizes(large, 4), [92, 91, 150, 1]);
@@ -313,7 +306,7 @@ describe("shared subscriptions", () => {
         const node = await mqttNode(t, "work_queues: [ { subject: jobs, group: g, max_in_flight: 1, max_wait: 10m } ]");
         const device = await node.device();
         await device.subscribe("$share/g/jobs");
-        await (await node.nats()).say(pub("jobs", "1") + pub("jobs", "2", "reply"));
+        await (await node.nats()).ask(pub("jobs", "1") + pub("jobs", "2", "reply"));
         assert.deepEqual(await take(device, 2), ["jobs 1", "jobs 2"]);
     });
 
@@ -338,7 +331,7 @@ describe("shared subscriptions", () => {
             assert.deepEqual(await take(device, 1), [`early/${i} 1`]);
         }
         await device.subscribe("$share/g/w/#");
-        await nats.say(`SUB w g 1\r\n${Array.from({ length: last + 1 }, (_, i) => pub("w", `<${i}>`)).join("")}`);
+        await nats.ask(`SUB w g 1\r\n${Array.from({ length: last + 1 }, (_, i) => pub("w", `<${i}>`)).join("")}`);
         const numbers = (text) => text.match(/<\d+>/g) ?? [];
         await until(() => numbers(device.unread + nats.text).length > last);
         assert.equal(new Set(numbers(device.unread + nats.text)).size, last + 1);

@@ -12,7 +12,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const WebSocket = require("ws");
 const nkeys = require("@nats-io/nkeys");
-const { file, startServer, tcpResponse, until } = require("../../support/harness");
+const { connectLine, file, natsClient, startServer, tcpResponse, until } = require("../../support/harness");
 const { findAccepted, forgeUsers } = require("../../support/js/forged_users.js");
 const { Key, Operator, scope } = require("../../support/js/operator.js");
 
@@ -26,57 +26,45 @@ const now = () => Math.floor(Date.now() / 1000);
 // A client, or a leaf node. <user> has login(nonce), which returns the members for CONNECT.
 class Peer {
     constructor(socket, user, more = {}) {
-        Object.assign(this, { socket, text: "", pings: 0, isClosed: false });
-        const receive = (data) => {
-            this.text += data;
-            if (this.info === undefined && this.text.includes("\r\n")) {
-                this.info = JSON.parse(this.text.slice(5, this.text.indexOf("\r\n")));
-                this.connect(user, more);
-            }
-            this.wake?.();
+        const onOperation = ({ verb }) => {
+            if (verb !== "INFO" || this.info !== undefined) return;
+            this.info = this.client.info;
+            this.connect(user, more);
         };
-        socket.on(socket instanceof WebSocket ? "message" : "data", receive).on("error", () => {});
-        socket.on("close", () => {
-            this.isClosed = true;
-            this.wake?.();
-        });
+        this.client = natsClient(socket, { onOperation, answersPings: false });
+    }
+
+    get text() {
+        return this.client.text;
+    }
+    get error() {
+        return this.client.error;
+    }
+    get isClosed() {
+        return this.client.isClosed;
     }
 
     send(text) {
-        this.socket instanceof WebSocket ? this.socket.send(text) : this.socket.write(text);
+        this.client.post(text);
     }
     close() {
-        this.socket instanceof WebSocket ? this.socket.terminate() : this.socket.destroy();
-    }
-    get error() {
-        return this.text.match(/-ERR '(.*)'/)?.[1];
+        this.client instanceof WebSocket ? this.client.terminate() : this.client.destroy();
     }
 
     connect(user, more) {
-        this.send(
-            `CONNECT ${JSON.stringify({ verbose: false, protocol: 1, ...user.login(this.info.nonce), ...more })}\r\n`,
-        );
+        this.send(connectLine({ protocol: 1, ...user.login(this.info.nonce), ...more }));
     }
 
-    async until(isTrue) {
-        const timer = setTimeout(() => {
-            this.text += "-ERR 'timeout of the test'";
-            this.close();
-        }, 45_000);
-        while (!isTrue() && !this.isClosed)
-            await new Promise((resolve) => {
-                this.wake = resolve;
-            });
-        clearTimeout(timer);
+    // Also ends when the connection closes.
+    until(isTrue) {
+        return until(() => isTrue() || this.isClosed, String(isTrue));
     }
 
     // Sends <text> and a PING. Returns what arrives until the PONG or the end.
     async ask(text = "") {
         await this.until(() => this.info !== undefined);
         const from = this.text.length;
-        this.pings++;
-        if (!this.isClosed) this.send(`${text}PING\r\n`);
-        await this.until(() => this.text.split("PONG\r\n").length > this.pings);
+        await this.client.ask(text).catch((error) => assert.ok(this.isClosed, error));
         return this.text.slice(from);
     }
 
@@ -88,7 +76,7 @@ class Peer {
 
     // Waits until the node closes it, and returns the error or 'closed'.
     async end() {
-        await this.until(() => false);
+        await this.client.closes();
         return this.error ?? "closed";
     }
 }
@@ -205,8 +193,8 @@ describe("a node with a memory resolver", () => {
         for (const first of [
             "",
             "CONNECT {}\r\n",
-            'CONNECT {"user":"a","pass":"b"}\r\n',
-            `CONNECT {"jwt":"${user.jwt}"}\r\n`,
+            connectLine({ user: "a", pass: "b", verbose: true }),
+            connectLine({ jwt: user.jwt, verbose: true }),
         ])
             assert.match(
                 await tcpResponse(server.port, first + publish),
@@ -268,7 +256,6 @@ describe("a node with a memory resolver", () => {
         assert.doesNotMatch(await peer.ask("SUB b 1\r\nPUB a 0\r\n\r\n"), /-ERR/);
         peer.connect(operator.admin); // its subscription cannot follow to another account
         assert.match(await peer.end(), /^Permissions Violation/); // the error from above, and no further one
-        assert.doesNotMatch(peer.text, /timeout of the test/);
         const other = await join(server.port, bob);
         other.connect(sending({ jwt: ann.jwt }));
         assert.equal(await other.end(), VIOLATION);

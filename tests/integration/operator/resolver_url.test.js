@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
 const net = require("node:net");
-const { dial, file, freePort, listen, tlsBlock, until } = require("../../support/harness");
+const { connectLine, dial, file, freePort, listen, tlsBlock, until } = require("../../support/harness");
 const { Key, Operator, signToken } = require("../../support/js/operator.js");
 const { accountWithUsers, forgeries, isAccepted, login, operatorServer } = require("../../support/js/resolvers.js");
 
@@ -141,7 +141,7 @@ describe("resolver with a URL", { concurrency: 3 }, () => {
                 { sub: new Key("U").public, nats: { type: "user", version: 2, bearer_token: true } },
                 new Key("A"),
             );
-            socket.write(`CONNECT ${JSON.stringify({ jwt })}\r\nPING\r\n`);
+            socket.write(`${connectLine({ jwt })}PING\r\n`);
             t.after(() => socket.destroy());
             return socket;
         };

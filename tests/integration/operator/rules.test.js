@@ -3,8 +3,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const net = require("node:net");
-const { until } = require("../../support/harness");
+const { connectLine, natsClient, until } = require("../../support/harness");
 const { Operator } = require("../../support/js/operator.js");
 const { accountWithUsers, login, operatorServer } = require("../../support/js/resolvers.js");
 
@@ -56,18 +55,10 @@ it("a node that loads an account later gets the last values of that account, and
 it("a job that follows the first CONNECT of an account at once waits for a worker of that account", async (t) => {
     const { accounts, first, second } = await twoNodes(t);
     for (const account of accounts) {
-        const socket = net.connect(first.port, "127.0.0.1");
-        let text = "";
-        t.after(() => socket.destroy());
-        socket
-            .on("error", () => {})
-            .on("data", (data) => {
-                text += data;
-            });
-        await until(() => text.includes("\r\n"), "INFO arrives");
-        const connect = { verbose: false, ...account.ann.login(/"nonce":"(.*?)"/.exec(text)[1]) };
-        socket.write(`CONNECT ${JSON.stringify(connect)}\r\nPUB jobs.a 4\r\n${account.name}\r\nPING\r\n`);
-        await until(() => text.includes("PONG"), "the node has taken the job");
+        const client = natsClient(first.port);
+        t.after(() => client.destroy());
+        const { nonce } = await until(() => client.info, "INFO arrives");
+        await client.ask(`${connectLine(account.ann.login(nonce))}PUB jobs.a 4\r\n${account.name}\r\n`);
     }
     for (const account of accounts) {
         const jobs = collect(await login(t, second, account.bob), "jobs.>", "workers");

@@ -1,11 +1,11 @@
 "use strict";
 // A node does not pause legitimate clients whose messages are expensive, and one end user cannot displace the others.
 
+const net = require("node:net");
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
-const net = require("node:net");
-const { assertInTime, listen, pause, startMember, until } = require("../../support/harness");
+const { assertInTime, connectLine, listen, natsParser, pause, startMember, until } = require("../../support/harness");
 const { BACKEND, GUIDE, fill, join, person, pub, say, times } = require("../../support/js/memory.js");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
@@ -35,20 +35,14 @@ function countingSubscriber(node, login, subscription) {
         const socket = net
             .connect({ port: node.port, host: "127.0.0.1", onread: { buffer: readBuffer, callback } })
             .unref();
-        socket
-            .on("error", reject)
-            .write(`CONNECT ${JSON.stringify({ verbose: false, ...login })}\r\n${subscription}PING\r\n`);
+        socket.on("error", reject).write(`${connectLine(login)}${subscription}PING\r\n`);
     });
 }
 
 // Calls <onMessage> with the subject of each message that <socket> receives.
 function onSubjects(socket, onMessage) {
-    let rest = "";
-    socket.on("data", (data) => {
-        const lines = (rest + data.toString("latin1")).split("\r\n");
-        rest = lines.pop();
-        for (const line of lines.filter((text) => text.startsWith("MSG "))) onMessage(line.split(" ")[1]);
-    });
+    const onOperation = (operation) => operation.verb === "MSG" && onMessage(operation.message.subject);
+    socket.on("data", natsParser(onOperation, true));
 }
 
 it("does not delay an end user who writes to a large room within the browser guide's limits", async (t) => {

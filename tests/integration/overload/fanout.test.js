@@ -6,7 +6,7 @@ const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
-const { TIMEOUT_MS, dial, listen, startMember, until } = require("../../support/harness");
+const { TIMEOUT_MS, connectLine, dial, listen, startMember, until } = require("../../support/harness");
 
 const READERS = Number(process.env.NATTER_READERS ?? (process.env.NATTER_SANITIZED ? 2000 : 15_000));
 const BURST = Number(process.env.NATTER_BURST ?? 200);
@@ -18,8 +18,8 @@ const USERS = `authorization { timeout: 60 }
         OTHER { users: [ { user: other, password: x } ] }
     }`;
 
-const connectLine = (user) => `CONNECT {"verbose":false,"user":"${user}","pass":"x"}\r\n`;
-const natsHello = `${connectLine("reader")}SUB news.> 1\r\nPING\r\n`;
+const loginOf = (user) => connectLine({ user, pass: "x" });
+const natsHello = `${loginOf("reader")}SUB news.> 1\r\nPING\r\n`;
 const webSocketFrame = (text) => `\x82${String.fromCharCode(0x80 + text.length)}\0\0\0\0${text}`;
 
 // For each protocol: its port, what a reader sends, and the confirmation of its subscription.
@@ -67,7 +67,7 @@ function openReader(node, [port, hello, confirmation]) {
 async function logIn(t, node, user) {
     const client = listen(dial(node.port));
     t.after(() => client.destroy());
-    client.write(`${connectLine(user)}PING\r\n`);
+    client.write(`${loginOf(user)}PING\r\n`);
     await client.hears(/PONG/);
     return client;
 }

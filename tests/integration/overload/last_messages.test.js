@@ -4,9 +4,9 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { it } = require("node:test");
-const { dial, listen, startServer, until } = require("../../support/harness");
+const { connectLine, dial, listen, startServer, until } = require("../../support/harness");
 
-const CONNECT = 'CONNECT {"verbose":false}\r\n';
+const CONNECT = connectLine();
 const MESSAGES = 20;
 
 async function open(port, text) {

@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
-const { assertInTime, startMember, until } = require("../../support/harness");
+const { assertInTime, connectLine, startMember, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
 const CONNECTIONS = 40;
@@ -30,7 +30,7 @@ const pattern = (n, wildcard = "*", dot = ".") =>
     ["a", ...times(10, (bit) => ((n >> bit) & 1 ? wildcard : "b"))].join(dot);
 const SUBJECT = pattern(0);
 
-const natsLogin = (headers) => `CONNECT ${JSON.stringify({ verbose: false, headers, auth_token: TOKEN })}\r\n`;
+const natsLogin = (headers) => connectLine({ headers, auth_token: TOKEN });
 const natsHello = (numbers, headers) =>
     `${natsLogin(headers)}${numbers.map((n) => `SUB ${SUBJECT} ${n}\r\n`).join("")}PING\r\n`;
 const mqttHello = (level, filters) =>

@@ -9,7 +9,7 @@ const assert = require("node:assert/strict");
 const { describe, it } = require("node:test");
 const { wsconnect } = require("@nats-io/nats-core");
 const { connect } = require("@nats-io/transport-node");
-const { TIMEOUT_MS, clusterBlock, dial, listen, pause, startNode, until } = require("../../support/harness");
+const { TIMEOUT_MS, clusterBlock, joinRaw, pause, startNode, until } = require("../../support/harness");
 const { times } = require("../../support/js/memory.js");
 const { limitRate, prepareLoopback } = require("./rate_limit.js");
 
@@ -425,10 +425,8 @@ function remedyTests() {
         const publisher = await client(t, node);
         const pauses = async () => (await node.page("varz")).stalled_clients;
         async function feedSlowReader(subject) {
-            const reader = listen(dial(node.port));
+            const reader = await joinRaw(node.port, {}, `SUB ${subject} 1\r\n`);
             t.after(() => reader.destroy());
-            reader.write(`CONNECT {"verbose":false}\r\nSUB ${subject} 1\r\nPING\r\n`);
-            await reader.hears(/PONG/);
             const liftLimit = limitRate(reader.localPort, 1, LINK_BYTES_PER_SEC); // nothing uses port 1
             for (let i = 0; i < 1500; i++) publisher.publish(subject, "x".repeat(MESSAGE_BYTES));
             publisher.publish(subject, "last");

@@ -12,6 +12,7 @@
 
 const http = require("node:http");
 const net = require("node:net");
+const { connectLine, natsParser } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
 const { tokenOf } = require("../../support/js/tokens.js");
@@ -61,6 +62,8 @@ class SocketDriver extends Driver {
 }
 
 class Nats extends SocketDriver {
+    #parse = natsParser((operation) => this.#handle(operation));
+
     open(node) {
         this.dial(node.port);
         this.login();
@@ -69,8 +72,7 @@ class Nats extends SocketDriver {
     login() {
         const { name, user, password } = this;
         const credentials = user.isEndUser ? { auth_token: password } : { user: user.name, pass: password };
-        const options = { name, verbose: false, pedantic: false, headers: true, ...credentials };
-        this.send(`CONNECT ${JSON.stringify(options)}`);
+        this.send(connectLine({ name, pedantic: false, headers: true, ...credentials }).trimEnd());
     }
 
     send(line) {
@@ -95,25 +97,23 @@ class Nats extends SocketDriver {
     }
 
     read(text) {
-        const start = text.indexOf("\r\n") + 2;
-        if (start < 2) return 0;
-        const [verb, subject, ...words] = text.slice(0, start).trim().split(/ +/);
+        this.#parse(Buffer.from(text, "latin1"));
+        return text.length;
+    }
+
+    #handle(operation) {
+        const { verb, line } = operation;
         if (verb === "PING") this.send("PONG");
         if (verb === "PONG") this.pongs.shift()?.();
-        if (verb === "-ERR" && subject === "'Permissions") this.onRefusal();
-        if (!verb.endsWith("MSG")) return start;
-        const end = start + Number(words.pop());
-        if (text.length < end + 2) return 0;
-        const headerEnd = start + (verb === "HMSG" ? Number(words.pop()) : 0);
-        const isStored = text.slice(start, headerEnd).includes("Nats-Last-Value-Age");
-        this.deliver({ subject, payload: text.slice(headerEnd, end), isStored }, words);
-        return end + 2;
+        if (line.startsWith("-ERR 'Permissions ")) this.onRefusal();
+        if (!verb.endsWith("MSG")) return;
+        const { subject, words, header, payload } = operation.message;
+        this.deliver({ subject, payload, isStored: header.includes("Nats-Last-Value-Age") }, words);
     }
 }
 
 class WebSocket extends Nats {
     isUpgraded = false;
-    unframed = "";
 
     async open(node) {
         this.dial(node.websocketPort);
@@ -143,8 +143,7 @@ class WebSocket extends Nats {
         const extended = { 126: [4, head.readUInt16BE(2)], 127: [10, head.readUInt32BE(6)] };
         const [start, size] = extended[head[1]] ?? [2, head[1]];
         if (text.length < start + size) return 0;
-        if ((head[0] & 8) === 0) this.unframed += text.slice(start, start + size);
-        for (let length; (length = super.read(this.unframed)) > 0;) this.unframed = this.unframed.slice(length);
+        if ((head[0] & 8) === 0) super.read(text.slice(start, start + size));
         return start + size;
     }
 }

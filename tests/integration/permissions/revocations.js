@@ -1,8 +1,8 @@
 "use strict";
 // revocations: each attempt of the setup tries to revoke a victim of its own. A login then shows whether it has.
 
+const { logIn } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
-const { logIn } = require("../../support/js/callout.js");
 const { tokenOf } = require("../../support/js/tokens.js");
 const { mayRevoke } = require("./model.js");
 

@@ -4,7 +4,7 @@
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
 const resp = require("../../support/js/resp.js");
-const { dial, listen, startNode, until } = require("../../support/harness");
+const { joinRaw, startNode, until } = require("../../support/harness");
 
 const NOPERM = "-NOPERM No permissions to access a channel";
 
@@ -25,17 +25,10 @@ async function redisNode(t, options = "", redis = "") {
         return client;
     };
     node.nats = async (user) => {
-        const socket = listen(dial(node.port));
-        let pings = 0;
+        const socket = await joinRaw(node.port, { headers: true, no_responders: true, user, pass: user }, "", {
+            answersPings: false,
+        });
         sockets.push(socket);
-        socket.say = (operations) => {
-            socket.write(`${operations}PING\r\n`, "latin1");
-            pings++;
-            return until(() => socket.text.split("PONG\r\n").length > pings);
-        };
-        await socket.say(
-            `CONNECT ${JSON.stringify({ verbose: false, headers: true, no_responders: true, user, pass: user })}\r\n`,
-        );
         return socket;
     };
     return node;
@@ -109,7 +102,7 @@ describe("the subscriptions of a Redis client", () => {
         assert.equal(await client.call("SUBSCRIBE", "a.1", "a.2", "a.3"), "-ERR too many subscriptions");
         client.send("PSUBSCRIBE", "a.s*", "a.s*", "a.s*");
         assert.deepEqual(await take(client, 3), Array(3).fill(["psubscribe", "a.s*", 1]));
-        await (await node.nats("u")).say(pub("a.secret", "no") + pub("a.small", "yes"));
+        await (await node.nats("u")).ask(pub("a.secret", "no") + pub("a.small", "yes"));
         assert.deepEqual(await client.next(), ["pmessage", "a.s*", "a.small", "yes"]);
     });
 
@@ -144,8 +137,8 @@ describe("messages for Redis clients", () => {
             }
         }
         const large = "x".repeat(100_000);
-        await nats.say("SUB a.b ca.b\r\n"); // the same sid
-        await nats.say(
+        await nats.ask("SUB a.b ca.b\r\n"); // the same sid
+        await nats.ask(
             ["", "hi", large]
                 .map((p) => pub("a.b", p) + pub("a.b", p, "r") + hpub("a.b", "A: b", p) + hpub("a.b", "A: b", p, "r"))
                 .join(""),
@@ -162,10 +155,10 @@ describe("messages for Redis clients", () => {
         const [client, nats] = [await node.redis(), await node.nats()];
         await client.call("HELLO", 3);
         await client.call("SUBSCRIBE", "a");
-        await nats.say(pub("a", "1"));
+        await nats.ask(pub("a", "1"));
         assert.match(await client.nextText(), /^>3/);
         await client.call("HELLO", 2);
-        await nats.say(pub("a", "2"));
+        await nats.ask(pub("a", "2"));
         assert.match(await client.nextText(), /^\*3/);
     });
 
@@ -209,7 +202,7 @@ describe("messages for Redis clients", () => {
             await wide.call("PSUBSCRIBE", pattern);
             for (const [channel, subject] of names) {
                 await exact.call("SUBSCRIBE", channel);
-                await nats.say(`${pub(subject, "out")}SUB ${subject} ${subject}\r\n`);
+                await nats.ask(`${pub(subject, "out")}SUB ${subject} ${subject}\r\n`);
                 assert.deepEqual(await exact.next(), ["message", channel, "out"]);
                 if (channel !== "") assert.deepEqual(await wide.next(), ["pmessage", pattern, channel, "out"]);
                 assert.equal(await publisher.call("PUBLISH", channel, "in"), channel === "" ? 2 : 3);
@@ -225,12 +218,12 @@ describe("messages for Redis clients", () => {
         const [client, nats] = [await node.redis(), await node.nats()];
         const subjects = Array.from({ length: 3000 }, (_, i) => `n.${i}`);
         await client.call("PSUBSCRIBE", "n.*[05]");
-        await nats.say(["n.50~0", "n.~2A0", "n.*.0", ...subjects].map((subject) => pub(subject, subject)).join(""));
+        await nats.ask(["n.50~0", "n.~2A0", "n.*.0", ...subjects].map((subject) => pub(subject, subject)).join(""));
         assert.deepEqual(
             await take(client, 600),
             subjects.filter((s) => /[05]$/.test(s)).map((s) => ["pmessage", "n.*[05]", s, s]),
         );
-        await nats.say(`SUB reply 1\r\n${pub("n.1", "", "reply")}`);
+        await nats.ask(`SUB reply 1\r\n${pub("n.1", "", "reply")}`);
         await nats.hears(/NATS\/1.0 503/);
     });
 
@@ -274,7 +267,7 @@ describe("messages for Redis clients", () => {
         ]);
         await own.call("SUBSCRIBE", "news.t");
         await own.call("PSUBSCRIBE", "news.t*");
-        await nats.say("SUB news.* q 1\r\nSUB news.* q 2\r\nSUB news.> 3\r\n");
+        await nats.ask("SUB news.* q 1\r\nSUB news.* q 2\r\nSUB news.> 3\r\n");
         assert.deepEqual([await count("news.t"), await count("news.u"), await count("other")], [4, 2, 0]);
     });
 
@@ -302,15 +295,15 @@ describe("messages for Redis clients", () => {
     it("include neither stored values nor notices", async (t) => {
         const node = await redisNode(t, 'last_value: [ "v.>", { subject: "p.*", presence: true, grace: 100ms } ]');
         const [client, publisher, nats] = [await node.redis(), await node.redis(), await node.nats()];
-        await nats.say(pub("v.a", "stored"));
+        await nats.ask(pub("v.a", "stored"));
         await publisher.call("PUBLISH", "p.ann", "online");
         await client.call("HELLO", 3);
         assert.deepEqual(await client.call("PSUBSCRIBE", "v.a*"), ["psubscribe", "v.a*", 1]);
         assert.deepEqual(await client.call("SUBSCRIBE", "p.ann"), ["subscribe", "p.ann", 2]);
-        await nats.say("SUB p.ann 1\r\n");
+        await nats.ask("SUB p.ann 1\r\n");
         publisher.close();
         await until(() => nats.text.includes("client_gone"));
-        await nats.say(pub("v.a", "live"));
+        await nats.ask(pub("v.a", "live"));
         assert.deepEqual(await client.next(), ["pmessage", "v.a*", "v.a", "live"]);
     });
 
@@ -349,7 +342,7 @@ describe("messages for Redis clients", () => {
         const node = await redisNode(t);
         const [client, nats] = [await node.redis(), await node.nats()];
         await client.call("PSUBSCRIBE", "a.b*");
-        await nats.say(`SUB trace 1\r\n${hpub("a.b", "Nats-Trace-Dest: trace", "hi")}`);
+        await nats.ask(`SUB trace 1\r\n${hpub("a.b", "Nats-Trace-Dest: trace", "hi")}`);
         assert.deepEqual(await client.next(), ["pmessage", "a.b*", "a.b", "hi"]);
         await nats.hears(/"sub":\s*"a\.(>|\\u003e)"/);
     });

@@ -1,11 +1,11 @@
 "use strict";
 // tenants: two nodes with three accounts and little traffic. The users shop, store and web have the password "sesame".
 
+const net = require("node:net");
 const fs = require("node:fs");
 const { createHmac } = require("node:crypto");
-const net = require("node:net");
 const { connect } = require("nats");
-const { until } = require("../../support/harness");
+const { connectLine, until } = require("../../support/harness");
 
 const TICK_MS = 100;
 const CONFIG = `max_pending: 2MB, slow_subscribers: [ { subject: "rates.>", keep: latest, every: 1s } ], accounts { ${["shop", "store", "web"].map((user) => `${user.toUpperCase()} { users: [ { user: ${user}, password: sesame } ] }`).join(", ")} }`;
@@ -75,9 +75,7 @@ async function startTenants(cluster) {
                 .connect(a.port, "127.0.0.1")
                 .on("error", () => {})
                 .pause();
-            socket.write(
-                `CONNECT ${JSON.stringify({ user: "shop", pass: "sesame", name, verbose: false })}\r\nSUB large 1\r\n`,
-            );
+            socket.write(`${connectLine({ user: "shop", pass: "sesame", name })}SUB large 1\r\n`);
             await until(async () => {
                 for (let i = 0; i < 8; i++) checkout.publish("large", new Uint8Array(500_000));
                 await checkout.flush();

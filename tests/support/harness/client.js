@@ -74,8 +74,8 @@ function natsParser(onOperation, skipsBodies = false) {
 //     isClosed, closes()
 //     hears(pattern)      waits for a pattern in <text>
 //     post(text)          sends Latin-1 text, unless the connection is closed
-//     flush(text, then)   posts <text> and a PING. Calls <then> with true at the PONG, or with false at the close
-//     say(text)           the same as a promise
+//     flush(text, then)   posts <text> and a PING. Calls <then> with the PONG, or without one at the close
+//     say(text)           the same as a promise of true or false
 //     ask(text)           the same, but it fails if the PONG does not come in time. Resolves to all input so far
 //     feed(buffer)        takes the input of a socket that has `onread`
 // <onOperation> gets each operation but the PONGs of flush(), and the PINGs that the client answers.
@@ -89,7 +89,7 @@ function natsClient(socket, { onOperation, answersPings = true, keepsText = true
         if (head.startsWith("INFO ")) client.info ??= JSON.parse(Buffer.from(head.slice(5), "latin1"));
         if (head.startsWith("-ERR ")) client.error ??= operation.line.slice(6, -1);
         if (head === "PING\r\n" && answersPings) client.post("PONG\r\n");
-        else if (head === "PONG\r\n" && pings.length > 0) pings.shift()(true);
+        else if (head === "PONG\r\n" && pings.length > 0) pings.shift()(operation);
         else onOperation?.(operation);
     }, skipsBodies);
 
@@ -109,11 +109,11 @@ function natsClient(socket, { onOperation, answersPings = true, keepsText = true
             else if (client.writable) client.write(text, "latin1");
         },
         flush(text, then) {
-            if (client.isClosed) return then(false);
+            if (client.isClosed) return then();
             client.post(`${text}PING\r\n`);
             pings.push(then);
         },
-        say: (text = "") => new Promise((resolve) => client.flush(text, resolve)),
+        say: (text = "") => new Promise((resolve) => client.flush(text, (pong) => resolve(pong !== undefined))),
         async ask(text) {
             const hasPong = await Promise.race([client.say(text), setTimeout(TIMEOUT_MS, false, { ref: false })]);
             assert.ok(hasPong, `no PONG after ${client.text.slice(-500) || client.tail}`);
@@ -125,7 +125,7 @@ function natsClient(socket, { onOperation, answersPings = true, keepsText = true
         .on("error", () => {}) // "close" follows
         .on("close", () => {
             client.isClosed = true;
-            for (const resolve of pings.splice(0)) resolve(false);
+            for (const then of pings.splice(0)) then();
         });
 }
 

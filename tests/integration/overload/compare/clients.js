@@ -4,10 +4,12 @@
 // Each group of clients has its own worker thread, so that bulk traffic does not delay the clients that measure
 // latency. The runner calls the methods of a group through startGroup().
 
+const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const net = require("node:net");
 const { setTimeout: pause } = require("node:timers/promises");
 const { Worker, isMainThread, parentPort, workerData } = require("node:worker_threads");
+const { connectLine, natsClient } = require("../../../support/harness");
 
 const CLIENT_PORT = 4222;
 const READ_BYTES = 256 * 1024;
@@ -15,7 +17,6 @@ const WRITE_BYTES = 64 * 1024;
 const READ_CREDIT_MS = 20; // how much a slow subscriber may catch up after a late timer
 const REQUEST_INTERVAL_MS = 10;
 const REQUEST_TIMEOUT_MS = 2000;
-const [LETTER_M, NEWLINE] = Buffer.from("M\n");
 
 const now = () => performance.now();
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
@@ -23,34 +24,28 @@ const sum = (items, valueOf) => items.reduce((total, item) => total + valueOf(it
 const pub = (subject, bytes) => Buffer.from(`PUB ${subject} ${bytes}\r\n${"x".repeat(bytes)}\r\n`);
 const repeat = (frame, count) => Buffer.alloc(frame.length * count, frame);
 
-// A NATS connection that skips all payloads. With <frameBytes>, the length of each MSG with its payload, it only counts
-// the messages. Otherwise it calls onMessage(subject, reply) at the start of each.
+// A NATS connection that counts messages and skips their payloads. It calls onMessage(subject, reply) for each.
 class Connection {
     received = 0;
-    isClosed = false;
-    #line = "";
-    #skipBytes = 0;
-    #pongWaiters = [];
 
-    constructor(address, { frameBytes, onMessage, onRead, readBytes = READ_BYTES } = {}) {
-        Object.assign(this, { frameBytes, onMessage });
+    constructor(address, { onMessage, onRead, readBytes = READ_BYTES } = {}) {
         const callback = (length, buffer) => {
-            this.#parse(buffer, length);
+            this.socket.feed(buffer.subarray(0, length));
             onRead?.(length);
         };
-        this.socket = net.connect({
-            host: address,
-            port: CLIENT_PORT,
-            noDelay: true,
-            onread: { buffer: Buffer.allocUnsafe(readBytes), callback },
-        });
-        this.socket
-            .on("error", () => {})
-            .on("close", () => {
-                this.isClosed = true;
-                this.#pongWaiters.splice(0).forEach((resolve) => resolve());
-            });
-        this.send('CONNECT {"verbose":false}\r\n');
+        const onOperation = (operation) => {
+            if (!operation.head.startsWith("MSG ")) return assert.match(operation.head, /^(INFO|-ERR) /);
+            this.received++;
+            onMessage?.(operation.message.subject, operation.message.reply);
+        };
+        const onread = { buffer: Buffer.allocUnsafe(readBytes), callback };
+        const socket = net.connect({ host: address, port: CLIENT_PORT, noDelay: true, onread });
+        this.socket = natsClient(socket, { onOperation, keepsText: false, skipsBodies: true });
+        this.send(connectLine());
+    }
+
+    get isClosed() {
+        return this.socket.isClosed;
     }
 
     // Resolves when the kernel has the data, or the connection is closed.
@@ -58,43 +53,8 @@ class Connection {
         return new Promise((resolve) => this.socket.write(data, resolve));
     }
 
-    // Sends <text>, and resolves when the server has processed it, or the connection is closed.
-    async flush(text = "") {
-        if (this.isClosed) return;
-        this.send(`${text}PING\r\n`);
-        await new Promise((resolve) => this.#pongWaiters.push(resolve));
-    }
-
-    #parse(buffer, length) {
-        for (let at = 0; at < length;) {
-            if (this.#skipBytes > 0) {
-                const skipped = Math.min(this.#skipBytes, length - at);
-                at += skipped;
-                this.#skipBytes -= skipped;
-                if (this.#skipBytes === 0) this.received++;
-            } else if (this.frameBytes && this.#line === "" && buffer[at] === LETTER_M) {
-                this.#skipBytes = this.frameBytes;
-            } else if (buffer[at] === NEWLINE) {
-                this.#handleLine(this.#line.trim().split(" "));
-                this.#line = "";
-                at++;
-            } else {
-                this.#line += String.fromCharCode(buffer[at++]);
-            }
-        }
-    }
-
-    #handleLine([verb, ...words]) {
-        if (verb === "MSG") {
-            this.#skipBytes = Number(words.at(-1)) + 2;
-            this.onMessage(words[0], words[2]);
-        } else if (verb === "PING") {
-            this.send("PONG\r\n");
-        } else if (verb === "PONG") {
-            this.#pongWaiters.shift()();
-        } else if (verb !== "INFO" && verb !== "-ERR") {
-            throw new Error(`unexpected line from the server: ${verb.slice(0, 80)}`);
-        }
+    flush(text) {
+        return this.socket.say(text);
     }
 }
 
@@ -177,18 +137,17 @@ class Subscribers extends Group {
     #isLimited = false;
 
     async connect() {
-        const sid = (i) => (this.hasOwnSid ? 10_000 + i : 1); // all have the same length
-        const frameBytes = `MSG ${this.subjectOf(0)} ${sid(0)} ${this.messageBytes}\r\n`.length + this.messageBytes + 2;
+        const sid = (i) => (this.hasOwnSid ? 10_000 + i : 1);
         this.connections = times(this.count, () => {
-            if (this.bytesPerSec) return this.#connectSlowly(frameBytes);
-            return new Connection(this.address, { frameBytes });
+            if (this.bytesPerSec) return this.#connectSlowly();
+            return new Connection(this.address);
         });
         const pattern = (i) => (this.rooms && !this.isStalled ? `${this.subject}.*` : this.subjectOf(i));
         const sub = (i) => `SUB ${pattern(i)} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
         await Promise.all(this.connections.map((connection, i) => connection.flush(sub(i))));
     }
 
-    #connectSlowly(frameBytes) {
+    #connectSlowly() {
         let nextReadAt = 0;
         const onRead = (length) => {
             if (!this.#isLimited) return;
@@ -199,7 +158,7 @@ class Subscribers extends Group {
             setTimeout(() => connection.socket.resume(), earlyMs);
         };
         const readBytes = Math.ceil(Math.min(READ_BYTES, this.bytesPerSec / 50));
-        const connection = new Connection(this.address, { frameBytes, onRead, readBytes });
+        const connection = new Connection(this.address, { onRead, readBytes });
         return connection;
     }
 
