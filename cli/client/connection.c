@@ -12,6 +12,7 @@
 #include "lib/base/minmax.h"
 #include "lib/base/random.h"
 #include "lib/base/secret.h"
+#include "lib/base/text_file.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
@@ -25,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define TLS_SCHEME "tls://"
@@ -479,11 +481,21 @@ static enum command_status explain_failure(const struct attempt *attempt, natsSt
 
 /* Returns false if <option> names a file that cannot be read, after reporting the error: libnats
  * does not report the reason. */
+/* OpenSSL reads the file later, but does not say what is wrong with it. */
 static bool check_file(const char *option, const char *name)
 {
-    if (name == NULL || access(name, R_OK) == 0)
+    TEXT_FILE_AUTO char *text = NULL;
+    const char *reason;
+    struct stat status;
+
+    if (name == NULL)
         return true;
-    return report_error("%s: cannot read %s: %s", option, name, strerror(errno));
+    if (stat(name, &status) != 0)
+        reason = strerror(errno);
+    else if (S_ISFIFO(status.st_mode) || /* it can be read only once */
+             (text = text_file_read(name, TEXT_FILE_PEM_BYTES_MAX, TEXT_FILE_ANY, &reason)) != NULL)
+        return true;
+    return report_error("%s: cannot read %s: %s", option, name, reason);
 }
 
 const char *connection_urls(const struct command_common *common)

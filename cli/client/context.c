@@ -6,8 +6,11 @@
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
 #include "lib/base/system_file.h"
+#include "lib/base/text.h"
+#include "lib/base/text_file.h"
 #include "lib/json/read.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,6 +22,7 @@
 #include <unistd.h>
 
 #define SUFFIX ".json"
+#define FILE_BYTES_MAX ((size_t)1 << 20)
 #define LINKS_MAX 40 /* in a chain, as in Linux */
 
 /* --- files ------------------------------------------------------------------------------------ */
@@ -169,20 +173,40 @@ static bool require_context(const char *name)
     return report_error("no context is called '%s'; see 'natter context list'", name);
 }
 
+/* The `nats` command ignores the case of keys. Returns a new object. */
+static json_t *with_lowercase_keys(json_t *object)
+{
+    json_t *copy = json_object();
+    const char *key;
+    json_t *value;
+
+    json_object_foreach(object, key, value)
+    {
+        char *lowercase = strdup(key);
+
+        for (char *at = lowercase; at != NULL && *at != '\0'; at++)
+            *at = (char)tolower((unsigned char)*at);
+        json_object_set(copy, lowercase, value);
+        free(lowercase);
+    }
+    return copy;
+}
+
 static json_t *read_context_file(const char *path)
 {
+    const char *reason = NULL;
+    TEXT_FILE_AUTO char *text = text_file_read(path, FILE_BYTES_MAX, TEXT_FILE_ANY, &reason);
     json_error_t error;
-    json_t *context = json_load_file(path, 0, &error);
+    json_auto_t *context = text == NULL ? NULL : json_loads(text, 0, &error);
 
     if (json_is_object(context))
-        return context;
+        return with_lowercase_keys(context);
     /* error.text quotes the file, which may contain a password. */
-    if (context == NULL && error.line > 0)
+    if (text != NULL && context == NULL)
         report_error("cannot read %s: line %d is not valid JSON", path, error.line);
     else
         report_error("cannot read %s: %s", path,
-                     context == NULL ? strerror(errno) : "it is not a JSON object {...}");
-    json_decref(context);
+                     text == NULL ? reason : "it is not a JSON object {...}");
     return NULL;
 }
 
@@ -236,14 +260,25 @@ json_t *context_names(void)
 
 const char *context_selected(void)
 {
-    static char name[CONTEXT_NAME_MAX + 2];
+    static char name[CONTEXT_NAME_MAX + 16];
     char path[PATH_MAX];
-    struct bytes text;
+    TEXT_FILE_AUTO char *text = NULL;
+    const char *reason;
+    struct bytes rest;
 
-    if (!find_in_dir(path, "context.txt") || !system_file_read(path, name, sizeof name - 1, &text))
+    if (!find_in_dir(path, "context.txt"))
         return NULL;
-    name[text.len] = '\0';
-    name[strcspn(name, "\r\n")] = '\0';
+    text = text_file_read(path, sizeof name - 1, TEXT_FILE_REGULAR, &reason);
+    if (text == NULL) {
+        /* A link to /dev/null selects nothing. */
+        if (errno != ENOENT && errno != ENOTDIR && !system_file_is_special(path))
+            report_notice("warning: no context is selected, because %s cannot be read: %s", path,
+                          reason);
+        return NULL;
+    }
+    rest = bytes_of_str(text);
+    name[0] = '\0';
+    text_copy(bytes_trim(text_take_line(&rest)), name, sizeof name);
     return *name != '\0' ? name : NULL;
 }
 
@@ -328,11 +363,10 @@ json_t *context_without_secrets(const json_t *context)
 static const char *file_of(json_t *context, const char *member)
 {
     const char *name = text_of(context, member);
-    const char *home = credentials_read_variable("HOME");
+    char room[PATH_MAX];
 
-    if (name == NULL || strncmp(name, "~/", 2) != 0 || home == NULL)
-        return name;
-    json_object_set_new(context, member, json_sprintf("%s%s", home, name + 1));
+    if (name != NULL && text_file_expand_home(name, room) != name)
+        json_object_set_new(context, member, json_string(room));
     return text_of(context, member);
 }
 
@@ -369,7 +403,16 @@ static void apply_to_server(struct command_common *common, json_t *context)
 static bool check_members(const char *name, const json_t *context)
 {
     static const char *const unsupported[] = {"nsc", "socks_proxy", "user_jwt"};
+    static const char *const texts[] = {"url",   "lookupd", "user", "password", "token",
+                                        "creds", "nkey",    "ca",   "cert",     "key"};
 
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        const json_t *value = json_object_get(context, texts[i]);
+
+        if (value != NULL && !json_is_string(value) && !json_is_null(value))
+            return report_error("in the context '%s', \"%s\" must be a string in quotes", name,
+                                texts[i]);
+    }
     for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
         if (text_of(context, unsupported[i]) != NULL)
             return report_error("the context '%s' uses \"%s\", which natter does not support", name,

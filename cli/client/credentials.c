@@ -3,13 +3,13 @@
 #include "cli/base/report.h"
 #include "lib/base/buffer.h"
 #include "lib/base/secret.h"
-#include "lib/base/system_file.h"
+#include "lib/base/text.h"
+#include "lib/base/text_file.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lib/jwt/jwt.h"
 #include "lib/nats/subject.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
@@ -77,38 +77,49 @@ static const struct user_key *current_key(void)
 
 bool credentials_read_key(struct user_key *key, const char *option, const char *name, bool has_jwt)
 {
-    static char text[USER_KEY_FILE_BYTES_MAX + 1];
-    FILE *file = fopen(name, "re");
-    size_t len = file != NULL ? fread(text, 1, sizeof text, file) : 0;
-    bool is_read = file != NULL && !ferror(file) && len < sizeof text;
-    const char *missing = is_read ? user_key_read(key, bytes_of(text, len), has_jwt) : NULL;
+    const char *reason;
+    TEXT_FILE_AUTO char *text =
+        text_file_read(name, USER_KEY_FILE_BYTES_MAX, TEXT_FILE_ANY, &reason);
 
-    if (!is_read)
-        report_error("%s: cannot read %s: %s", option, name,
-                     len == sizeof text ? "the file is too large" : strerror(errno));
-    if (file != NULL)
-        fclose(file);
-    explicit_bzero(text, len);
-    return missing == NULL ? is_read : report_error("%s: %s contains no %s", option, name, missing);
+    if (text == NULL)
+        return report_error("%s: cannot read %s: %s", option, name, reason);
+    reason = user_key_read(key, bytes_of_str(text), has_jwt);
+    return reason == NULL || report_error("%s: %s contains no %s", option, name, reason);
 }
 
-/* Returns the first word of the file, or the previous token while the file has none. libnats calls it at each connect,
- * and would not escape quotes. */
+/* The last usable content of --token-file. */
+static pthread_mutex_t latest_token_lock = PTHREAD_MUTEX_INITIALIZER;
+static char latest_token[TOKEN_BYTES_MAX + 1];
+
+/* Takes the first line of the file. Returns NULL, or why the token stays as it is. */
+static const char *load_token(const char *file, enum text_file_kind kind)
+{
+    const char *reason;
+    TEXT_FILE_AUTO char *text = text_file_read(file, TOKEN_BYTES_MAX, kind, &reason);
+    struct bytes rest = bytes_of_str(text != NULL ? text : "");
+    struct bytes token;
+
+    if (text == NULL || (reason = secret_take(&rest, &token)) != NULL)
+        return reason;
+    if (token.len == 0)
+        return "it is empty";
+    /* libnats would not escape them. */
+    if (!bytes_is_word(token) || strcspn(token.data, "\"\\") < token.len)
+        return "the token contains blanks, quotes or backslashes";
+    text_copy(token, latest_token, sizeof latest_token);
+    return NULL;
+}
+
+/* libnats calls this at each connect. */
 static const char *read_token(void *file)
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    static char latest[TOKEN_BYTES_MAX + 1];
-    static _Thread_local char token[sizeof latest]; /* several threads may be connecting */
-    char room[TOKEN_BYTES_MAX];
-    struct bytes text;
+    static _Thread_local char token[sizeof latest_token]; /* several threads may be connecting */
 
-    pthread_mutex_lock(&lock);
-    if (system_file_read(file, room, sizeof room, &text) && text.len > 0)
-        snprintf(latest, sizeof latest, "%.*s", (int)text.len, text.data);
-    memcpy(token, latest, sizeof token);
-    pthread_mutex_unlock(&lock);
-    token[strcspn(token, " \t\r\n")] = '\0';
-    return strpbrk(token, "\"\\") == NULL ? token : "";
+    pthread_mutex_lock(&latest_token_lock);
+    (void)load_token(file, TEXT_FILE_REGULAR);
+    memcpy(token, latest_token, sizeof token);
+    pthread_mutex_unlock(&latest_token_lock);
+    return token;
 }
 
 bool credentials_choose(struct command_common *c, bool url_has_user)
@@ -121,10 +132,18 @@ bool credentials_choose(struct command_common *c, bool url_has_user)
         c->user = credentials_read_variable("NATS_USER");
     if (c->password != NULL && c->user == NULL)
         return report_error("--password needs --user or NATS_USER");
-    if (c->token_file != NULL && *(c->token = read_token((void *)c->token_file)) == '\0') {
-        report_error("--token-file: cannot read a token without quotes or backslashes from %s",
-                     c->token_file);
-        return false;
+    if (c->token_file != NULL) {
+        const char *reason;
+
+        pthread_mutex_lock(&latest_token_lock);
+        if (latest_token[0] != '\0')
+            reason = NULL; /* a pipe can be read only once */
+        else
+            reason = load_token(c->token_file, TEXT_FILE_ANY);
+        pthread_mutex_unlock(&latest_token_lock);
+        if (reason != NULL)
+            return report_error("--token-file: cannot read %s: %s", c->token_file, reason);
+        c->token = read_token((void *)c->token_file);
     }
     if (c->nkey != NULL)
         return credentials_read_key(&identity.key, "--nkey", c->nkey, false);
@@ -192,14 +211,14 @@ static natsStatus set_user(const struct command_common *c, natsOptions *options)
 /* Reads <file> for each attempt to connect. If it is invalid now, or was a pipe, its first content counts. */
 static natsStatus copy_jwt(char **jwt, char **error, void *file)
 {
-    char room[USER_KEY_FILE_BYTES_MAX];
-    struct bytes text;
+    const char *reason;
+    TEXT_FILE_AUTO char *text =
+        text_file_read(file, USER_KEY_FILE_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
 
     (void)error;
     user_key_fini(&renewed);
-    if (system_file_read(file, room, sizeof room, &text))
-        user_key_read(&renewed, text, true);
-    explicit_bzero(room, sizeof room);
+    if (text != NULL)
+        user_key_read(&renewed, bytes_of_str(text), true);
     *jwt = strdup(current_key()->jwt); /* libnats frees it */
     return *jwt != NULL ? NATS_OK : NATS_NO_MEMORY;
 }

@@ -1,6 +1,7 @@
 #include "lib/base/secret.h"
 
 #include "lib/base/text.h"
+#include "lib/base/text_file.h"
 
 #include <fcntl.h>
 #include <stddef.h>
@@ -24,6 +25,21 @@ static bool is_equal(const char *expected, size_t expected_len, const char *give
 bool secret_is_equal(const char *expected, const char *given)
 {
     return is_equal(expected, strlen(expected), given, given == NULL ? 0 : strlen(given));
+}
+
+const char *secret_take(struct bytes *rest, struct bytes *out)
+{
+    struct bytes word;
+
+    *out = bytes_of("", 0);
+    while (out->len == 0 && rest->len > 0)
+        *out = bytes_trim(text_take_line(rest));
+    for (struct bytes words = *out; bytes_take_word(&words, &word);) {
+        if (word.data[0] == '#' || bytes_equal_str(word, "//"))
+            return "a line has a comment; remove it, or choose a secret that does not look like "
+                   "one";
+    }
+    return NULL;
 }
 
 /* Returns the next line, or NULL after the last one. An end behind the last line does not begin another. */

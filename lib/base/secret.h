@@ -4,14 +4,17 @@
 #ifndef NATTER_LIB_BASE_SECRET_H
 #define NATTER_LIB_BASE_SECRET_H
 
-#include <stdbool.h>
-#include <stddef.h>
+#include "lib/base/bytes.h"
 
 /* True if <given> equals <expected>; a NULL <given> counts as empty. The time depends only on the
  * length of <expected>, so it does not reveal how much of <given> was right. */
 bool secret_is_equal(const char *expected, const char *given);
 
 /* --- several passwords in one text, one on each line --- */
+
+/* Removes the next secret from the text of a file, skipping empty lines and the blanks around it. *out is empty if
+ * there is none left. Returns NULL, or why the line cannot be used: it has a comment, which anybody could guess. */
+const char *secret_take(struct bytes *rest, struct bytes *out);
 
 /* Whether <given> equals one of the lines. Line ends behind <given> do not count: they are easily added to a file by
  * accident, and password files ignore them. The time depends on <lines> and the length of <given> only. */

@@ -47,8 +47,9 @@ struct system_dirs {
 
 extern const struct system_dirs system_dirs_usual;
 
-/* Reads the file at <path> into <room>, as much as fits and up to the first NUL. *out is a view into
- * <room>, without the last newline. Returns false if the file does not exist or cannot be read. */
+/* Reads the beginning of a file of the kernel, or of a PID file; text_file.h reads those that users write. Puts
+ * into <room> as much as fits, up to the first NUL. *out is a view into <room>, without the last newline. Returns
+ * false if the file does not exist or cannot be read. */
 bool system_file_read(const char *path, char *room, size_t size, struct bytes *out);
 
 /* Like system_file_read(), from the beginning of an open file. */

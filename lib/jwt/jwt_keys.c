@@ -1,10 +1,10 @@
 #include "lib/jwt/jwt_keys.h"
 
 #include "lib/base/libcrypto.h"
-#include "lib/base/system_file.h"
+#include "lib/base/secret.h"
+#include "lib/base/text_file.h"
 #include "lib/json/read.h"
 
-#include <errno.h>
 #include <mbedtls/md.h>
 #include <pthread.h>
 #include <sodium.h>
@@ -104,12 +104,12 @@ static uint64_t fingerprint_of(const uint8_t *data, size_t len)
 static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
 {
     while (text.len > 0) {
-        struct bytes line = bytes_take_until(&text, '\n');
+        struct bytes line;
+        const char *reason = secret_take(&text, &line);
         struct key *key = &keys->keys[keys->count];
 
-        line.len -= line.len > 0 && line.data[line.len - 1] == '\r';
-        if (line.len == 0)
-            continue;
+        if (reason != NULL || line.len == 0)
+            return reason;
         if (bytes_start_with(line, bytes_of_str("-----")) ||
             memmem(line.data, line.len, "\"kty\"", 5))
             return "expected a secret, but got a key in PEM or JWK format";
@@ -175,6 +175,8 @@ static const char *read_pem(struct jwt_keys *keys, struct bytes text)
             sodium_base642bin(der, sizeof der, encoded.data, encoded.len, " \t\r\n", &len, NULL,
                               sodium_base64_VARIANT_ORIGINAL) == 0)
             set_public(key, libcrypto.d2i_PUBKEY(NULL, &at, (long)len));
+        if (key->public == NULL)
+            return "a key is damaged; copy it again, from its BEGIN line to its END line";
         if (key->type == UNSUPPORTED)
             return "expected a key of the type RSA, P-256, P-384, P-521 or Ed25519";
         if (key->is_weak)
@@ -307,19 +309,9 @@ struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text, 
 struct jwt_keys *jwt_keys_read_file(enum jwt_keys_format format, const char *path,
                                     const char **reason)
 {
-    size_t size = JWT_KEYS_BYTES_MAX + 2; /* so that a longer file is noticed */
-    char *room = malloc(size);
-    struct jwt_keys *keys = NULL;
-    struct bytes text;
+    TEXT_FILE_AUTO char *text = text_file_read(path, JWT_KEYS_BYTES_MAX, TEXT_FILE_REGULAR, reason);
 
-    if (room == NULL || !system_file_read(path, room, size, &text)) {
-        *reason = strerror(errno);
-    } else {
-        keys = jwt_keys_parse(format, text, reason);
-        sodium_memzero(room, text.len);
-    }
-    free(room);
-    return keys;
+    return text == NULL ? NULL : jwt_keys_parse(format, bytes_of_str(text), reason);
 }
 
 static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;

@@ -1,6 +1,7 @@
 #include "lib/nats/user_key.h"
 
 #include "lib/base/secret.h"
+#include "lib/base/text_file.h"
 
 #include <sodium.h>
 
@@ -12,16 +13,6 @@ _Static_assert(USER_KEY_SIGNATURE_SIZE ==
                                              sodium_base64_VARIANT_URLSAFE_NO_PADDING),
                "room for a signature");
 
-/* Removes the first line from *text, and returns it without blanks at its end. */
-static struct bytes take_line(struct bytes *text)
-{
-    struct bytes line = bytes_take_until(text, '\n');
-
-    while (line.len > 0 && !bytes_is_word(bytes_of(line.data + line.len - 1, 1)))
-        line.len--;
-    return line;
-}
-
 /* Finds the line "SU...", and derives the keys. */
 static bool read_seed(struct user_key *key, struct bytes text)
 {
@@ -30,7 +21,7 @@ static bool read_seed(struct user_key *key, struct bytes text)
     bool is_found = false;
 
     while (!is_found && text.len > 0)
-        is_found = nkey_decode_seed(NKEY_USER, take_line(&text), seed);
+        is_found = nkey_decode_seed(NKEY_USER, bytes_trim(text_take_line(&text)), seed);
     if (is_found) {
         crypto_sign_seed_keypair(public_key, key->secret_key, seed);
         nkey_encode(NKEY_USER, public_key, key->public_key);
@@ -47,8 +38,8 @@ static bool read_jwt(struct user_key *key, struct bytes text)
         title == NULL ? bytes_of("", 0) : bytes_after(text, (size_t)(title - text.data));
     struct bytes jwt;
 
-    take_line(&rest);
-    jwt = take_line(&rest);
+    text_take_line(&rest);
+    jwt = bytes_trim(text_take_line(&rest));
     if (jwt.len > 0 && bytes_is_word(jwt) && !bytes_start_with(jwt, bytes_of_str("SU")))
         key->jwt = bytes_dup(jwt);
     return key->jwt != NULL;

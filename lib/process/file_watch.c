@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/log.h"
+#include "lib/base/text_file.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -62,11 +63,12 @@ void file_watch_clear(struct file_watch *watch)
 
 void file_watch_add(struct file_watch *watch, const char *path)
 {
+    char room[PATH_MAX];
     char *copy;
 
     if (path == NULL || path[0] == '\0')
         return;
-    copy = strdup(path);
+    copy = strdup(text_file_expand_home(path, room));
     if (copy == NULL ||
         !array_grow(&watch->files, &watch->cap, watch->count + 1, sizeof *watch->files)) {
         free(copy);

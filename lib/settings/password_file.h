@@ -1,7 +1,6 @@
 /* password_file: reads a file with several passwords, so that they can change while servers run.
  *
- * Each line is a password. Lines end with LF or CR LF, and empty lines are ignored. Blanks belong to the password,
- * which causes a warning at the beginning and the end.
+ * Each line is a password. secret_take() has the rules for blanks and comments.
  *
  * Threads   one at a time. */
 #ifndef NATTER_LIB_SETTINGS_PASSWORD_FILE_H

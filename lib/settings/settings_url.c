@@ -75,6 +75,9 @@ const char *settings_url_read(struct bytes text, struct settings_url *out)
     static_assert(SETTINGS_URL_BYTES_MAX == 1023, "the message below says so");
     if (text.len > SETTINGS_URL_BYTES_MAX)
         return "the URL is longer than 1023 bytes";
+    if (bytes_equal_nocase(scheme, "http://") || bytes_equal_nocase(scheme, "https://"))
+        return "the URL must start with nats-route:// or nats://, and name the port for nodes "
+               "(4160 for a lookup daemon), not the HTTP port";
     if (scheme.len > 0 && !bytes_equal_nocase(scheme, "nats-route://") &&
         !bytes_equal_nocase(scheme, "nats://"))
         return "the URL must start with nats-route:// or nats://";

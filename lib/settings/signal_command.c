@@ -2,6 +2,7 @@
 
 #include "lib/base/system_file.h"
 #include "lib/base/text.h"
+#include "lib/base/text_file.h"
 #include "lib/settings/settings_show.h"
 
 #include <dirent.h>
@@ -59,12 +60,13 @@ static bool read_pid(struct bytes text, pid_t *out)
 
 static bool find_by_file(const char *path, pid_t *pid, char *problem)
 {
-    char room[32];
-    struct bytes text;
+    const char *reason;
+    TEXT_FILE_AUTO char *text = text_file_read(path, 32, TEXT_FILE_REGULAR, &reason);
+    struct bytes rest = bytes_of_str(text != NULL ? text : "");
 
-    if (!system_file_read(path, room, sizeof room, &text))
-        return fail_signal(problem, "cannot read the PID file '%.200s'", path);
-    if (!read_pid(text, pid))
+    if (text == NULL)
+        return fail_signal(problem, "cannot read the PID file '%.200s': %s", path, reason);
+    if (!read_pid(bytes_trim(text_take_line(&rest)), pid))
         return fail_signal(problem, "there is no process ID in '%.200s'", path);
     return true;
 }

@@ -1,6 +1,7 @@
 #include "node/auth/token_keys.h"
 
-#include "lib/base/system_file.h"
+#include "lib/base/text.h"
+#include "lib/base/text_file.h"
 
 enum jwt_result token_keys_verify(struct token_keys *keys, const struct jwt *jwt, uint64_t *signer)
 {
@@ -48,11 +49,13 @@ void token_keys_free(struct token_keys *first)
 
 struct bytes token_keys_read_own_token(const struct token_keys *keys, char *room)
 {
-    struct bytes token;
+    const char *reason;
+    TEXT_FILE_AUTO char *text =
+        keys->token_file == NULL
+            ? NULL
+            : text_file_read(keys->token_file, JWT_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
+    struct bytes rest = bytes_of_str(text != NULL ? text : "");
+    struct bytes token = text_take_line(&rest);
 
-    return keys->token_file != NULL &&
-                   system_file_read(keys->token_file, room, JWT_BYTES_MAX, &token) &&
-                   bytes_is_word(token)
-               ? token
-               : bytes_of("", 0);
+    return bytes_of_str(bytes_is_word(token) && text_copy(token, room, JWT_BYTES_MAX) ? room : "");
 }

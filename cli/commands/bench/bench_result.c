@@ -4,9 +4,9 @@
 #include "cli/base/report.h"
 #include "cli/print/output.h"
 #include "lib/base/clock.h"
+#include "lib/base/text_file.h"
 #include "lib/json/read.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -64,11 +64,12 @@ static json_t *make_document(const struct bench_result *r, const struct load_tar
 
 json_t *bench_result_read(const char *file)
 {
-    json_error_t error;
-    json_t *document = json_load_file(file, 0, &error);
+    const char *reason;
+    TEXT_FILE_AUTO char *text = text_file_read(file, (size_t)1 << 20, TEXT_FILE_ANY, &reason);
+    json_t *document = text == NULL ? NULL : json_loads(text, 0, NULL);
 
-    if (document == NULL && error.line < 1)
-        report_error("--compare: cannot read %s: %s", file, strerror(errno));
+    if (text == NULL)
+        report_error("--compare: cannot read %s: %s", file, reason);
     else if (!json_is_number(json_object_get(document, "messages_per_second"))) {
         report_error("--compare: %s is not a result of 'natter bench --json'", file);
         json_decref(document);

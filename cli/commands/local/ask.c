@@ -1,20 +1,33 @@
 #include "cli/commands/local/ask.h"
 
+#include "cli/base/report.h"
+#include "lib/base/text_file.h"
+
 #include <signal.h>
 #include <stdio.h>
 #include <termios.h>
 #include <unistd.h>
 
-void ask_read_line(char *out, size_t size)
+bool ask_read_line(char *out, size_t size)
 {
-    size_t len = 0;
-    char letter;
+    struct bytes line = bytes_of(out, 0);
 
-    while (read(STDIN_FILENO, &letter, 1) == 1 && letter != '\n') {
-        if (len + 1 < size)
-            out[len++] = letter;
+    while (line.len < size && read(STDIN_FILENO, out + line.len, 1) == 1 && out[line.len] != '\n')
+        line.len++;
+    if (line.len == size || memchr(out, '\0', line.len) != NULL) {
+        if (line.len == size)
+            report_error("the line of input is too long; the limit is %zu bytes", size - 1);
+        else
+            report_error("the input is not UTF-8 text (it contains a NUL byte)");
+        tcflush(STDIN_FILENO, TCIFLUSH); /* or the shell would run the rest */
+        explicit_bzero(out, size);
+        return false;
     }
-    out[len] = '\0';
+    bytes_skip(&line, TEXT_FILE_BOM);
+    line = text_take_line(&line);
+    memmove(out, line.data, line.len);
+    out[line.len] = '\0';
+    return true;
 }
 
 bool ask_yes(const char *question)

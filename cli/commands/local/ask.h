@@ -19,8 +19,9 @@ bool ask_yes(const char *question);
  * terminal. Overwrite *out after use. */
 bool ask_secret(const char *question, char out[ASK_SECRET_SIZE]);
 
-/* Reads a line of standard input, also without a terminal, and drops its line break and what does not
- * fit. Does not buffer, so that no copy stays in memory. */
-void ask_read_line(char *out, size_t size);
+/* Reads a line of standard input, also without a terminal, and drops its line break and a byte order mark. Does not
+ * buffer, so that no copy stays in memory. If the line does not fit or is not text, reports that, leaves <out> empty
+ * and returns false. */
+bool ask_read_line(char *out, size_t size);
 
 #endif

@@ -42,12 +42,12 @@ static bool read_password(const struct keys_options *o, char password[ASK_SECRET
 
     if (o->password != NULL)
         snprintf(password, ASK_SECRET_SIZE, "%s", o->password);
-    else if (!ask_secret("Password", password))
-        ask_read_line(password, ASK_SECRET_SIZE);
-    else if (*password != '\0')
-        is_same = ask_secret("Repeat the password", again) && strcmp(password, again) == 0;
+    else if (ask_secret("Password", password))
+        is_same = *password == '\0' ||
+                  (ask_secret("Repeat the password", again) && strcmp(password, again) == 0);
+    else if (!ask_read_line(password, ASK_SECRET_SIZE))
+        return false;
     explicit_bzero(again, sizeof again);
-    password[strcspn(password, "\r")] = '\0';
     if (!is_same || *password == '\0')
         return report_error("%s", is_same ? "the password is empty" : "the passwords differ");
     if (strlen(password) > PASSWORD_BYTES_MAX)

@@ -3,10 +3,10 @@
 #include "cli/commands/local/ask.h"
 #include "cli/print/output.h"
 #include "lib/base/buffer.h"
-#include "lib/base/system_file.h"
+#include "lib/base/secret.h"
+#include "lib/base/text_file.h"
 #include "lib/jwt/jwt_keys.h"
 
-#include <errno.h>
 #include <openssl/ec.h>
 #include <openssl/pem.h>
 #include <sodium.h>
@@ -32,28 +32,26 @@ static const struct token_options defaults = {.lifetime_ms = 3600000};
 /* Returns the key, and the name of its algorithm. NULL after reporting the error. */
 static EVP_PKEY *read_key(const char *path, bool is_secret, const char **algorithm)
 {
-    char room[JWT_BYTES_MAX];
+    const char *reason;
+    TEXT_FILE_AUTO char *file = text_file_read(path, JWT_KEYS_BYTES_MAX, TEXT_FILE_ANY, &reason);
+    struct bytes text = bytes_of_str(file != NULL ? file : "");
+    struct bytes secret = {};
     EVP_PKEY *key = NULL;
-    struct bytes text;
 
-    if (!system_file_read(path, room, sizeof room, &text)) {
-        report_error("cannot read %s: %s", path, strerror(errno));
+    if (file == NULL || (is_secret && (reason = secret_take(&text, &secret)) != NULL)) {
+        report_error("cannot read %s: %s", path, reason);
         return NULL;
     }
     if (is_secret) {
-        size_t len = 0;
-
-        while (len < text.len && room[len] != '\n' && room[len] != '\r')
-            len++;
-        if (len >= crypto_auth_hmacsha256_BYTES)
-            key = EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, (uint8_t *)room, len);
+        if (secret.len >= crypto_auth_hmacsha256_BYTES)
+            key = EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, NULL, (const uint8_t *)secret.data,
+                                               secret.len);
     } else {
         BIO *in = BIO_new_mem_buf(text.data, (int)text.len);
 
         key = in == NULL ? NULL : PEM_read_bio_PrivateKey(in, NULL, NULL, NULL);
         BIO_free(in);
     }
-    explicit_bzero(room, sizeof room);
     *algorithm = key == NULL                                                 ? NULL
                  : is_secret                                                 ? "HS256"
                  : EVP_PKEY_is_a(key, "RSA")                                 ? "RS256"
@@ -226,7 +224,7 @@ static void print_token(const struct jwt *jwt)
 static enum command_status run_show(const void *options)
 {
     const struct token_options *o = options;
-    char line[JWT_BYTES_MAX + 2] = "";
+    char line[JWT_BYTES_MAX + 8] = "";
     struct jwt_keys *keys = NULL;
     enum jwt_result result;
     const char *reason;
@@ -238,9 +236,9 @@ static enum command_status run_show(const void *options)
             (keys = jwt_keys_read_file(format, o->files[format], &reason)) == NULL)
             return report_failure(COMMAND_USAGE, "%s: %s", o->files[format], reason);
     }
-    if (o->operand == NULL)
-        ask_read_line(line, sizeof line);
-    result = jwt_parse(&jwt, bytes_of_str(o->operand != NULL ? o->operand : line));
+    if (o->operand == NULL && !ask_read_line(line, sizeof line))
+        return COMMAND_FAILED;
+    result = jwt_parse(&jwt, bytes_trim(bytes_of_str(o->operand != NULL ? o->operand : line)));
     if (result == JWT_OK) {
         print_token(&jwt);
         result = jwt_keys_verify(keys, &jwt);

@@ -7,6 +7,7 @@
 #include "cli/commands/messages/trace_tree.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
+#include "lib/base/text_file.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -18,6 +19,7 @@
 
 /* The server is asked to confirm messages that are this old, so a disconnect puts only the latest ones in doubt. */
 #define CONFIRM_MS 100
+#define READ_BYTES 65536
 
 struct pub_options {
     struct command_common common;
@@ -45,14 +47,6 @@ struct publisher {
     uint64_t unconfirmed_count; /* the latest messages */
     uint64_t confirm_ns;        /* when to confirm them */
     uint64_t doubtful_count;    /* were unconfirmed at a disconnect */
-};
-
-/* Standard input. stdio would not tell whether the next read blocks. */
-struct input {
-    char room[65536];
-    struct bytes unread;
-    bool has_ended;
-    enum command_status status;
 };
 
 /* Expands the templates for the next message. */
@@ -145,61 +139,64 @@ static size_t choose_line_max(const struct publisher *p)
     return max > 0 && max < PAYLOAD_BYTES_MAX ? (size_t)max : PAYLOAD_BYTES_MAX;
 }
 
-/* Returns EOF at the end, or after an error. Confirms the messages if it has to wait. */
-static int read_byte(struct publisher *p, struct input *in)
+/* Appends what standard input has, which is nothing at its end. Confirms the messages if it has to wait; stdio would
+ * not tell whether the next read blocks. */
+static enum command_status read_more(struct publisher *p, struct buffer *input)
 {
-    if (in->unread.len == 0 && !in->has_ended) {
-        ssize_t n = 0;
+    char *room = buffer_reserve(input, READ_BYTES);
+    enum command_status status = COMMAND_DONE;
+    ssize_t len;
 
-        if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, CONFIRM_MS) == 0)
-            in->status = confirm(p, false);
-        if (in->status == COMMAND_DONE &&
-            (n = TEMP_FAILURE_RETRY(read(STDIN_FILENO, in->room, sizeof in->room))) < 0)
-            in->status = report_failure(COMMAND_FAILED, "cannot read standard input");
-        in->has_ended = n <= 0;
-        in->unread = bytes_of(in->room, in->has_ended ? 0 : (size_t)n);
-    }
-    if (in->has_ended)
-        return EOF;
-    in->unread.len--;
-    return (unsigned char)*in->unread.data++;
-}
-
-/* Reads a line into <line>, without its line break, but at most <max> + 1 bytes: that is already too long. Returns
- * false at the end of standard input. */
-static bool read_line(struct publisher *p, struct input *in, char *line, size_t max, size_t *len)
-{
-    *len = 0;
-    while (*len <= max) {
-        int byte = read_byte(p, in);
-
-        if (byte == '\n')
-            return true;
-        if (byte == EOF)
-            return *len > 0 && in->status == COMMAND_DONE;
-        line[(*len)++] = (char)byte;
-    }
-    return true;
+    if (room == NULL)
+        return report_failure(COMMAND_FAILED, "out of memory");
+    if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, CONFIRM_MS) == 0)
+        status = confirm(p, false);
+    if (status != COMMAND_DONE)
+        return status;
+    len = TEMP_FAILURE_RETRY(read(STDIN_FILENO, room, READ_BYTES));
+    if (len < 0)
+        return report_failure(COMMAND_FAILED, "cannot read standard input: %s", strerror(errno));
+    buffer_commit(input, (size_t)len);
+    return COMMAND_DONE;
 }
 
 /* Publishes each line as soon as it is read. */
 static enum command_status send_lines(struct publisher *p)
 {
-    struct input in = {.status = COMMAND_DONE};
+    struct buffer input = {.max = SIZE_MAX};
     size_t max = choose_line_max(p);
-    char *line = malloc(max + 1);
-    size_t len;
+    enum command_status status = COMMAND_DONE;
+    bool has_ended = false;
 
-    if (line == NULL)
-        return report_failure(COMMAND_FAILED, "out of memory");
-    while (in.status == COMMAND_DONE && read_line(p, &in, line, max, &len)) {
-        in.status = len <= max
-                        ? send_copies(p, bytes_of(line, len))
-                        : report_failure(COMMAND_FAILED,
-                                         "cannot publish: a line is longer than %zu bytes", max);
+    while (status == COMMAND_DONE && !has_ended) {
+        size_t searched = input.len; /* these bytes have no LF */
+        struct bytes lines;
+        const char *last_lf;
+        size_t taken;
+
+        status = read_more(p, &input);
+        has_ended = input.len == searched;
+        lines = buffer_bytes(&input);
+        last_lf = memrchr(lines.data + searched, '\n', lines.len - searched);
+        if (last_lf != NULL)
+            lines.len = (size_t)(last_lf + 1 - lines.data);
+        else if (!has_ended && lines.len <= max + strlen(TEXT_FILE_BOM "\r"))
+            continue;
+        taken = lines.len;
+        if (p->message_count == 0)
+            bytes_skip(&lines, TEXT_FILE_BOM);
+        while (status == COMMAND_DONE && lines.len > 0) {
+            struct bytes line = text_take_line(&lines);
+
+            status = line.len <= max
+                         ? send_copies(p, line)
+                         : report_failure(COMMAND_FAILED,
+                                          "cannot publish: a line is longer than %zu bytes", max);
+        }
+        buffer_take(&input, taken);
     }
-    free(line);
-    return in.status;
+    buffer_fini(&input);
+    return status;
 }
 
 /* Publishes <payload>, or the lines of standard input if it is NULL, and waits for the server's

@@ -6,12 +6,15 @@
 #include "lib/base/clock.h"
 #include "lib/base/conf.h"
 #include "lib/base/suggest.h"
+#include "lib/base/text_file.h"
 #include "lib/json/read.h"
 
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <sys/stat.h>
+
+#define FILE_BYTES_MAX ((size_t)1 << 20)
 
 /* Consul's defaults. */
 #define NETWORK_TIMEOUT_MS 10000
@@ -293,36 +296,23 @@ bool consul_files_get_check(const json_t *check, struct health_check *out)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
-/* Like json_load_file(). */
-static json_t *load_hcl_file(const char *path, json_error_t *error)
-{
-    struct buffer text = {.max = CONF_FILE_BYTES_MAX};
-    FILE *file = fopen(path, "r");
-    json_t *document = NULL;
-    char piece[4096];
-
-    *error = (json_error_t){0};
-    buffer_put_str(&text, " "); /* so that an empty file has a text, too */
-    while (file != NULL && !feof(file) && !ferror(file) && !text.has_failed)
-        buffer_put(&text, bytes_of(piece, fread(piece, 1, sizeof piece, file)));
-    if (file == NULL || ferror(file) || text.has_failed)
-        snprintf(error->text, sizeof error->text, "%s", strerror(text.has_failed ? EFBIG : errno));
-    else
-        document = hcl_read(buffer_bytes(&text), error);
-    if (file != NULL)
-        fclose(file);
-    buffer_fini(&text);
-    return document;
-}
-
 static bool read_file(struct reader *r, bool is_hcl)
 {
-    json_error_t error;
-    json_auto_t *document = is_hcl ? load_hcl_file(r->path, &error)
-                                   : json_load_file(r->path, JSON_REJECT_DUPLICATES, &error);
+    const char *reason;
+    TEXT_FILE_AUTO char *text = text_file_read(r->path, FILE_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
+    json_error_t error = {};
+    json_auto_t *document = NULL;
     json_auto_t *fields = json_object();
     json_auto_t *services = NULL;
 
+    if (text == NULL)
+        return report_error("cannot read %s: %s", r->path, reason);
+    if (text[strspn(text, " \t\r\n")] == '\0') {
+        report_notice("%s: warning: skipping the file, because it is empty", r->path);
+        return true;
+    }
+    document = is_hcl ? hcl_read(bytes_of_str(text), &error)
+                      : json_loads(text, JSON_REJECT_DUPLICATES, &error);
     if (document == NULL) {
         const char *quote = strstr(error.text, " near '"); /* it may be a token */
 

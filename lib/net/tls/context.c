@@ -6,6 +6,7 @@
 #include "lib/base/log.h"
 #include "lib/base/system_file.h"
 #include "lib/base/text.h"
+#include "lib/base/text_file.h"
 #include "lib/base/token_bucket.h"
 #include "lib/net/tls/choice.h"
 #include "lib/net/tls/handshake.h"
@@ -14,7 +15,6 @@
 #include "lib/net/tls/signature.h"
 #include "lib/net/tls/trust.h"
 
-#include <errno.h>
 #include <glob.h>
 #include <limits.h>
 #include <mbedtls/error.h>
@@ -24,11 +24,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
-
-#define BUNDLE_BYTES_MAX ((size_t)1 << 20) /* see read_root_dirs() */
 
 /* One of the context's own certificates. */
 struct identity {
@@ -59,21 +55,14 @@ struct tls_context {
 /* --- files ----------------------------------------------------------------------------------- */
 
 /* A server reads these files several times, while it runs. A pipe could make it wait forever. */
-static bool check_readable(const char *what, const char *file, struct net_error *error)
+static char *read_pem_file(const char *what, const char *file, struct net_error *error)
 {
-    struct stat st;
+    const char *reason;
+    char *text = text_file_read(file, TEXT_FILE_PEM_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
 
-    if (access(file, R_OK) == 0 && stat(file, &st) == 0) {
-        if (S_ISFIFO(st.st_mode)) {
-            net_error_set(error, "cannot read the %s %s: it is a pipe", what, file);
-            return false;
-        }
-        if (!S_ISDIR(st.st_mode))
-            return true;
-        errno = EISDIR;
-    }
-    net_error_set(error, "cannot read the %s %s: %s", what, file, strerror(errno));
-    return false;
+    if (text == NULL)
+        net_error_set(error, "cannot read the %s %s (PEM): %s", what, file, reason);
+    return text;
 }
 
 /* An error code of mbedTLS is the sum of a high-level and a low-level code. */
@@ -85,14 +74,8 @@ static bool is_unsupported_algorithm(int failure)
            above == MBEDTLS_ERR_PK_FEATURE_UNAVAILABLE || above == MBEDTLS_ERR_X509_UNKNOWN_SIG_ALG;
 }
 
-/* A certificate in place of a key, or a key in place of a certificate. */
-static bool is_wrong_content(int failure)
-{
-    return failure == MBEDTLS_ERR_X509_INVALID_FORMAT ||
-           failure == MBEDTLS_ERR_PK_KEY_INVALID_FORMAT;
-}
-
-static void explain_file_error(const char *what, const char *file, int failure,
+/* <has_block>: the file has a PEM block of the expected kind. */
+static void explain_file_error(const char *what, const char *file, bool has_block, int failure,
                                struct net_error *error)
 {
     char reason[128];
@@ -105,12 +88,14 @@ static void explain_file_error(const char *what, const char *file, int failure,
             "the %s %s uses an unsupported algorithm: use RSA, or ECDSA with P-256, P-384 or "
             "P-521 (Ed25519 is not supported)",
             what, file);
-    } else if (is_wrong_content(failure)) {
+    } else if (!has_block) {
         net_error_set(error, "the %s %s cannot be used: the file contains something else", what,
                       file);
     } else {
         mbedtls_strerror(failure, reason, sizeof reason);
-        net_error_set(error, "the %s %s cannot be used: %s", what, file, reason);
+        net_error_set(
+            error, "the %s %s is damaged: copy it again, from its BEGIN line to its END line (%s)",
+            what, file, reason);
     }
 }
 
@@ -118,11 +103,12 @@ static void explain_file_error(const char *what, const char *file, int failure,
 static bool read_certificates(mbedtls_x509_crt *out, const char *what, const char *file,
                               int skipped_max, struct net_error *error)
 {
+    TEXT_FILE_AUTO char *text = read_pem_file(what, file, error);
     int failure;
 
-    if (!check_readable(what, file, error))
+    if (text == NULL)
         return false;
-    failure = tls_trust_read_file(out, file);
+    failure = tls_trust_read(out, text);
     if (failure > skipped_max) {
         net_error_set(error,
                       "%d of the certificates in the %s %s cannot be read: they are damaged, or "
@@ -131,24 +117,25 @@ static bool read_certificates(mbedtls_x509_crt *out, const char *what, const cha
         return false;
     }
     if (failure < 0)
-        explain_file_error(what, file, failure, error);
+        explain_file_error(what, file, strstr(text, " CERTIFICATE-") != NULL, failure, error);
     return failure >= 0;
 }
 
 static bool read_key(struct identity *identity, struct tls_files files, struct net_error *error)
 {
     const char *file = files.key_file;
+    TEXT_FILE_AUTO char *text = NULL;
     int failure;
 
     if (!text_is_set(file)) {
         net_error_set(error, "the certificate %s has no key: name its key file", files.cert_file);
         return false;
     }
-    if (!check_readable("key", file, error))
+    if ((text = read_pem_file("key", file, error)) == NULL)
         return false;
-    failure = library_read_key(&identity->key, file);
+    failure = library_read_key(&identity->key, text);
     if (failure != 0) {
-        explain_file_error("key", file, failure, error);
+        explain_file_error("key", file, strstr(text, " PRIVATE KEY-") != NULL, failure, error);
         return false;
     }
     if (!library_is_pair(&identity->chain.pk, &identity->key)) {
@@ -251,8 +238,7 @@ static bool read_identities(struct tls_context *context, const struct tls_settin
         mbedtls_ssl_conf_sni(&context->config, offer_identities, context);
     failure = mbedtls_ssl_conf_own_cert(&context->config, &first->chain, &first->key);
     if (failure != 0)
-        explain_file_error("certificate", tls_settings_files(settings, 0).cert_file, failure,
-                           error);
+        net_error_set(error, "out of memory");
     return failure == 0;
 }
 
@@ -268,14 +254,10 @@ static bool read_root_dirs(mbedtls_x509_crt *roots, const char *bundle_file)
 {
     const char *dirs = system_file_ca_dirs();
     struct bytes rest = bytes_of_str(dirs == NULL ? "" : dirs);
-    char *room = dirs == NULL ? NULL : malloc(2 * BUNDLE_BYTES_MAX);
-    struct bytes bundle;
-    struct bytes text;
+    struct net_error ignored;
+    TEXT_FILE_AUTO char *bundle =
+        dirs == NULL ? NULL : read_pem_file("CA file", bundle_file, &ignored);
 
-    if (room == NULL)
-        return false;
-    if (!system_file_read(bundle_file, room, BUNDLE_BYTES_MAX, &bundle))
-        bundle = bytes_of("", 0);
     while (rest.len > 0) {
         struct bytes dir = bytes_take_until(&rest, ':');
         char pattern[PATH_MAX];
@@ -285,14 +267,13 @@ static bool read_root_dirs(mbedtls_x509_crt *roots, const char *bundle_file)
         if (dir.len == 0 || glob(pattern, 0, NULL, &files) != 0)
             continue;
         for (size_t i = 0; i < files.gl_pathc; i++) {
-            if (system_file_read(files.gl_pathv[i], room + BUNDLE_BYTES_MAX, BUNDLE_BYTES_MAX,
-                                 &text) &&
-                memmem(bundle.data, bundle.len, text.data, text.len) == NULL)
-                (void)tls_trust_read_file(roots, files.gl_pathv[i]);
+            TEXT_FILE_AUTO char *text = read_pem_file("CA file", files.gl_pathv[i], &ignored);
+
+            if (text != NULL && (bundle == NULL || strstr(bundle, text) == NULL))
+                (void)tls_trust_read(roots, text);
         }
         globfree(&files);
     }
-    free(room);
     return roots->raw.len > 0;
 }
 
@@ -302,12 +283,14 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
 {
     bool is_system = !text_is_set(settings->ca_file);
     const char *file = is_system ? system_file_ca_certificates() : settings->ca_file;
+    bool has_dirs;
 
     if (!verifies_peer(context, settings) && is_system)
         return true;
-    if (is_system && read_root_dirs(&context->roots, file))
-        (void)tls_trust_read_file(&context->roots, file); /* the system need not have one */
-    else if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error))
+    has_dirs =
+        is_system && read_root_dirs(&context->roots, file); /* then it need not have a file */
+    if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error) &&
+        !has_dirs)
         return false;
     if (verifies_peer(context, settings) &&
         tls_trust_set_roots(&context->trust, &context->roots) > 0 && !is_system) {

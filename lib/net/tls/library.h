@@ -14,6 +14,7 @@
 #include <psa/crypto.h>
 #endif
 #include <stdbool.h>
+#include <string.h>
 
 /* Without it, mbedTLS has no locks for what all shards share: keys, session tickets, and the key store of TLS 1.3. */
 #ifndef MBEDTLS_THREADING_C
@@ -59,9 +60,10 @@ static inline void library_set_versions(mbedtls_ssl_config *config, bool has_1_2
                                                      : MBEDTLS_SSL_VERSION_TLS1_2);
 }
 
-static inline int library_read_key(mbedtls_pk_context *key, const char *file)
+static inline int library_read_key(mbedtls_pk_context *key, const char *pem)
 {
-    return mbedtls_pk_parse_keyfile(key, file, NULL, library_random, NULL);
+    return mbedtls_pk_parse_key(key, (const unsigned char *)pem, strlen(pem) + 1, NULL, 0,
+                                library_random, NULL);
 }
 
 static inline bool library_is_pair(const mbedtls_pk_context *public_key,
@@ -108,9 +110,9 @@ static inline void library_set_versions(mbedtls_ssl_config *config, bool has_1_2
     mbedtls_ssl_conf_min_version(config, MBEDTLS_SSL_MAJOR_VERSION_3, MBEDTLS_SSL_MINOR_VERSION_3);
 }
 
-static inline int library_read_key(mbedtls_pk_context *key, const char *file)
+static inline int library_read_key(mbedtls_pk_context *key, const char *pem)
 {
-    return mbedtls_pk_parse_keyfile(key, file, NULL);
+    return mbedtls_pk_parse_key(key, (const unsigned char *)pem, strlen(pem) + 1, NULL, 0);
 }
 
 static inline bool library_is_pair(const mbedtls_pk_context *public_key,

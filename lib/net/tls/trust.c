@@ -14,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 
 #define PEM_BEGIN "-----BEGIN CERTIFICATE-----"
@@ -48,19 +47,21 @@ int __wrap_mbedtls_x509_crt_parse_der(mbedtls_x509_crt *chain, const unsigned ch
     return parse_der(chain, der, len);
 }
 
-static int parse_pem(mbedtls_x509_crt *out, const char *text)
+int tls_trust_read(mbedtls_x509_crt *out, const char *text)
 {
     int failure = 0, skipped = 0;
     bool has_any = false;
 
-    for (const char *at = strstr(text, PEM_BEGIN); at != NULL; at = strstr(at + 1, PEM_BEGIN)) {
+    for (const char *at = strstr(text, PEM_BEGIN), *next; at != NULL; at = next) {
         mbedtls_pem_context pem;
         size_t used;
-        int result;
+        int result = MBEDTLS_ERR_PEM_INVALID_DATA;
 
         mbedtls_pem_init(&pem);
-        result = mbedtls_pem_read_buffer(&pem, PEM_BEGIN, PEM_END, (const unsigned char *)at, NULL,
-                                         0, &used);
+        next = strstr(at + 1, PEM_BEGIN);
+        if (next == NULL || memmem(at, (size_t)(next - at), PEM_END, strlen(PEM_END)) != NULL)
+            result = mbedtls_pem_read_buffer(&pem, PEM_BEGIN, PEM_END, (const unsigned char *)at,
+                                             NULL, 0, &used);
         if (result == 0)
             result = parse_der(out, pem.buf, pem.buflen);
         mbedtls_pem_free(&pem);
@@ -68,41 +69,7 @@ static int parse_pem(mbedtls_x509_crt *out, const char *text)
         skipped += result != 0;
         failure = failure != 0 ? failure : result;
     }
-    return has_any ? skipped : failure;
-}
-
-static int parse_file(mbedtls_x509_crt *out, FILE *file, size_t size)
-{
-    char *bytes = calloc(1, size + 1);
-    size_t len;
-    int result;
-
-    if (bytes == NULL)
-        return MBEDTLS_ERR_X509_ALLOC_FAILED;
-    len = fread(bytes, 1, size, file);
-    if (ferror(file))
-        result = MBEDTLS_ERR_X509_FILE_IO_ERROR;
-    else if (strstr(bytes, PEM_BEGIN) != NULL)
-        result = parse_pem(out, bytes);
-    else
-        result = parse_der(out, (const unsigned char *)bytes, len);
-    sodium_memzero(bytes, size); /* the file may also contain the key */
-    free(bytes);
-    return result;
-}
-
-int tls_trust_read_file(mbedtls_x509_crt *out, const char *path)
-{
-    FILE *file = fopen(path, "re");
-    int result = MBEDTLS_ERR_X509_FILE_IO_ERROR;
-    struct stat st;
-
-    if (file == NULL)
-        return result;
-    if (setvbuf(file, NULL, _IONBF, 0) == 0 && fstat(fileno(file), &st) == 0)
-        result = parse_file(out, file, (size_t)st.st_size);
-    (void)fclose(file);
-    return result;
+    return has_any ? skipped : failure != 0 ? failure : MBEDTLS_ERR_X509_INVALID_FORMAT;
 }
 
 void tls_trust_ignore_key_usage(mbedtls_x509_crt *certificate)

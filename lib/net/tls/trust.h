@@ -38,9 +38,9 @@ struct tls_trust {
     char *pins; /* from malloc(), as in tls/settings.h; NULL: any key */
 };
 
-/* Reads certificates in PEM or DER like mbedtls_x509_crt_parse_file(), but also those with critical extensions that
- * mbedTLS does not know. Returns an error of mbedTLS, or the number of certificates that it has skipped. */
-int tls_trust_read_file(struct mbedtls_x509_crt *out, const char *path);
+/* Reads certificates in PEM like mbedtls_x509_crt_parse(), but also those with critical extensions that mbedTLS does
+ * not know. Returns an error of mbedTLS, or the number of certificates that it has skipped. */
+int tls_trust_read(struct mbedtls_x509_crt *out, const char *text);
 
 /* Hides the keyUsage of a certificate from mbedTLS. nats-server ignores it, and many for RSA have only
  * keyEncipherment. */

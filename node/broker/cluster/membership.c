@@ -749,7 +749,8 @@ static const char *close_reason(const struct route *route)
     case STATUS_CLIENT_PORT:
         return "this is a port for clients: use the server's cluster port";
     case STATUS_HTTP_PORT:
-        return "this is an HTTP port: use the server's cluster port";
+        return "this is an HTTP port: use the port for nodes, by default 4160 in lookupd and 6222 "
+               "in cluster.routes";
     default:
         return status_reason(st);
     }

@@ -1,30 +1,25 @@
 #include "node/runtime/settings/leaf_key.h"
 
-#include "lib/base/system_file.h"
+#include "lib/base/text_file.h"
 #include "node/config/options.h"
-
-#include <errno.h>
-#include <stdlib.h>
 
 /* Errors do not contain the path: it may be a seed, with a typing error. */
 static bool read_file(struct user_key *key, const char *path, bool has_jwt, struct net_error *error)
 {
-    char *room = malloc(USER_KEY_FILE_BYTES_MAX);
-    struct bytes text;
+    const char *reason;
+    TEXT_FILE_AUTO char *text =
+        text_file_read(path, USER_KEY_FILE_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
     const char *missing;
 
-    if (room == NULL || !system_file_read(path, room, USER_KEY_FILE_BYTES_MAX, &text)) {
+    if (text == NULL) {
         net_error_set(error, "cannot read the file in %s: %s", has_jwt ? "credentials" : "nkey",
-                      strerror(errno));
-        free(room);
+                      reason);
         return false;
     }
-    missing = user_key_read(key, text, has_jwt);
+    missing = user_key_read(key, bytes_of_str(text), has_jwt);
     if (missing != NULL)
         net_error_set(error, "the file in %s contains no %s", has_jwt ? "credentials" : "nkey",
                       missing);
-    explicit_bzero(room, USER_KEY_FILE_BYTES_MAX);
-    free(room);
     return missing == NULL;
 }
 

@@ -261,7 +261,7 @@ const errors = [
         /--nkey: .*wrong contains no user seed/,
     ],
     [["pub", "a", "x", "--creds", write("seed", seed)], /--creds: .*seed contains no user JWT/],
-    [["pub", "a", "x", "--creds", "/dev/zero"], /--creds: cannot read .*: the file is too large/], // it never ends
+    [["pub", "a", "x", "--creds", "/dev/zero"], /--creds: cannot read .*: it is not UTF-8 text/], // it never ends
 ];
 
 test("a token with a comma is not shown as an unknown host", async () => {

@@ -241,7 +241,7 @@ Test(settings_cluster, wrong_type_error_names_the_expected_type)
 Test(settings_cluster, each_invalid_route_is_reported_with_its_place)
 {
     cr_expect_null(config(
-        "cluster { routes: [\n  \"nats://a\"\n  b:1\n  6222\n  \"http://c:1\", \"d:x\" ] }"));
+        "cluster { routes: [\n  \"nats://a\"\n  b:1\n  6222\n  \"smtp://c:1\", \"d:x\" ] }"));
     cr_expect_str_eq(err_text,
                      "natter-node: n.conf:2:3: cluster.routes: the URL has no port\nnatter-node: "
                      "n.conf:4:3: cluster.routes: expected a URL such as "

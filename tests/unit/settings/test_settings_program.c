@@ -431,8 +431,8 @@ Test(settings_program, password_file_has_a_password_on_each_line)
                               "warning: n.conf:1:51: guild.authorization.password_file: 2 "
                               "passwords are valid; when all servers have read them"),
                        "%s", err_text);
-    cr_expect_str_eq(passwords_in("new \n"), "new ");
-    cr_expect_not_null(strstr(err_text, "begins or ends with whitespace"), "%s", err_text);
+    cr_expect_str_eq(passwords_in("\xef\xbb\xbf new \t\n \n"), "new");
+    cr_expect_not_null(strstr(passwords_in("# for the cluster\nnew"), "a line has a comment"));
 }
 
 Test(settings_program, check_of_the_file_passes_while_there_are_two_passwords)
@@ -461,10 +461,12 @@ Test(settings_program, unusable_password_file_is_refused_with_the_reason)
     EXPECT_ERROR(passwords_in("1\n2\n3\n4\n5\n6\n7\n8\n9"),
                  "the file contains 9 passwords; the limit is 8");
     memset(long_text, 'x', sizeof long_text - 1);
-    EXPECT_ERROR(passwords_in(long_text), "cannot read the file: it is longer than 16 KiB");
+    EXPECT_ERROR(passwords_in(long_text),
+                 "cannot read the file: it is too large; the limit is 16 KiB");
     remove("keys");
     cr_assert_eq(mkfifo("keys", 0600), 0);
-    EXPECT_ERROR(error_in(GUILD), "cannot read the file: it is not a regular file");
+    EXPECT_ERROR(error_in(GUILD), "cannot read the file: it is a pipe or a device, but a running "
+                                  "server reads only regular files");
     remove("keys");
     cr_expect_not_null(strstr(passwords_in("$2b$11$ab"), "this is a bcrypt hash"));
 }

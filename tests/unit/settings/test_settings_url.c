@@ -69,7 +69,8 @@ Test(settings_url, invalid_urls_are_rejected_with_a_reason)
         {"h:65536", "(the URL must end with a host and a port up to 65535)"},
         {"h:", "(the URL must end with a host and a port up to 65535)"},
         {"a b:1", "(the URL must end with a host and a port up to 65535)"},
-        {"http://h:1", "(the URL must start with nats-route:// or nats://)"},
+        {"http://h:1", "(the URL must start with nats-route:// or nats://, and name the port for "
+                       "nodes (4160 for a lookup daemon), not the HTTP port)"},
         {"://h:1", "(the URL must start with nats-route:// or nats://)"},
         {"h:1/x", "(remove the text after the port)"},
         {"h:1?x", "(remove the text after the port)"},

@@ -1,5 +1,7 @@
 #include "tests/unit/support/tls_keys.h"
 
+#include "lib/base/text_file.h"
+
 #include <criterion/criterion.h>
 #include <criterion/hooks.h>
 #include <stdio.h>
@@ -47,4 +49,14 @@ ReportHook(POST_ALL)(struct criterion_global_stats *stats)
 {
     (void)stats;
     run_with_folder("rm -rf");
+}
+
+const char *pem_of(const char *path)
+{
+    static char *text;
+    const char *reason;
+
+    text_file_free(&text);
+    text = text_file_read(path, 1 << 20, TEXT_FILE_REGULAR, &reason);
+    return text != NULL ? text : "";
 }

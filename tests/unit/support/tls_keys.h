@@ -11,4 +11,7 @@ const char *key_folder(void);
 /* The path of a file in it. Valid for the next 15 calls. */
 char *key_file(const char *name);
 
+/* The content of the file at <path>. Valid until the next call. */
+const char *pem_of(const char *path);
+
 #endif

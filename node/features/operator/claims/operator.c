@@ -1,13 +1,12 @@
 #include "node/features/operator/claims/operator.h"
 
 #include "lib/base/clock.h"
-#include "lib/base/system_file.h"
+#include "lib/base/text_file.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/version.h"
 #include "node/config/read/auth_read.h"
 #include "node/features/operator/claims/user_rights.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #define FILE_BYTES_MAX ((size_t)64 << 10)
@@ -165,24 +164,19 @@ static void read_preload(struct auth_reading *r, const struct conf_value *block,
 static const char *read_operator_token(const struct conf_value *value, struct nats_jwt *jwt)
 {
     struct bytes text = bytes_of_str(text_of(value));
-    char *room = malloc(FILE_BYTES_MAX);
-    const char *error;
+    TEXT_FILE_AUTO char *file = NULL;
+    const char *reason;
     struct bytes token = bytes_of_str("");
 
-    if (bytes_start_with(text, bytes_of_str("eyJ")) ||
-        (room != NULL && system_file_read(text.data, room, FILE_BYTES_MAX, &text))) {
-        while (text.len > 0 && !bytes_start_with(token, bytes_of_str("eyJ"))) {
-            struct bytes line = bytes_take_until(&text, '\n');
-
-            bytes_take_word(&line, &token);
-        }
-        error = nats_jwt_read(jwt, token, NATS_JWT_OPERATOR);
-    } else {
-        /* Do not quote the value: somebody may have put a secret seed there by mistake. */
-        error = strerror(errno);
+    if (!bytes_start_with(text, bytes_of_str("eyJ"))) {
+        file = text_file_read(text.data, FILE_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
+        if (file == NULL)
+            return reason; /* without the value: somebody may have put a secret seed there */
+        text = bytes_of_str(file);
     }
-    free(room);
-    return error;
+    while (text.len > 0 && !bytes_start_with(token, bytes_of_str("eyJ")))
+        token = bytes_trim(text_take_line(&text));
+    return nats_jwt_read(jwt, token, NATS_JWT_OPERATOR);
 }
 
 static const char *add_operator(struct auth_reading *r, const struct operator_options *o,

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/text_file.h"
 #include "lib/json/put.h"
 #include "node/features/operator/claims/account_claims.h"
 #include "node/features/operator/resolver/resolver_job.h"
@@ -40,7 +41,7 @@ struct account_files {
     struct stored *oldest, *newest; /* by their last use */
     int64_t expires_s;              /* none of them expires earlier */
     unsigned char hash[HASH_BYTES]; /* the XOR of the hashes of all tokens, as in nats-server */
-    struct buffer text;             /* see load() */
+    char *text;                     /* see load() */
 };
 
 static int64_t now_s(void)
@@ -132,24 +133,6 @@ static struct stored *remember(struct account_files *files, const struct resolve
 
 /* --- files ------------------------------------------------------------------------------------- */
 
-/* Reads the file of <key> into files->text. False on failure, with errno set. */
-static bool read_file(struct account_files *files, const char *key)
-{
-    char name[NAME_SIZE];
-    int fd = openat(files->fd, name_of(key, ".jwt", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    char part[16384];
-    ssize_t len = -1;
-
-    buffer_fini(&files->text);
-    while (fd >= 0 && !files->text.has_failed && (len = read(fd, part, sizeof part)) > 0)
-        buffer_put(&files->text, bytes_of(part, (size_t)len));
-    if (fd >= 0)
-        close(fd);
-    if (files->text.has_failed)
-        errno = EFBIG;
-    return len == 0;
-}
-
 /* Reads the token of job->key into files->text, and returns its record, or NULL if there is no trusted token. Another
  * process may have changed the file, so the record is renewed if the hash differs. The signature is checked only with
  * <verifies>. */
@@ -158,23 +141,27 @@ static struct stored *load(struct account_files *files, struct resolver_job *job
     struct stored *stored = find(files, job->key);
     const char *error = NULL;
     struct nats_jwt jwt = {0};
+    char name[NAME_SIZE];
 
     if (!nkey_is_valid(NKEY_ACCOUNT, job->key))
         return NULL;
-    if (!read_file(files, job->key)) {
+    free(files->text);
+    files->text = text_file_read_at(files->fd, name_of(job->key, ".jwt", name), NATS_JWT_BYTES_MAX,
+                                    TEXT_FILE_REGULAR, &error);
+    if (files->text == NULL) {
         if (errno == ENOENT)
             forget(files, stored);
         else
             log_ratelimited(LOG_ERROR, "resolver.read_failed", "account=%s reason=\"%s\"", job->key,
-                            strerror(errno));
+                            error);
         return NULL;
     }
-    if (!has_text(stored, buffer_bytes(&files->text)) &&
-        (error = resolver_job_peek(job, buffer_bytes(&files->text), &jwt)) == NULL)
-        stored = remember(files, job, buffer_bytes(&files->text), jwt.expires_s);
+    if (!has_text(stored, bytes_of_str(files->text)) &&
+        (error = resolver_job_peek(job, bytes_of_str(files->text), &jwt)) == NULL)
+        stored = remember(files, job, bytes_of_str(files->text), jwt.expires_s);
     nats_jwt_fini(&jwt);
     if (error == NULL && stored != NULL && verifies && !stored->is_verified) {
-        error = nats_jwt_read(&jwt, buffer_bytes(&files->text), NATS_JWT_ACCOUNT);
+        error = nats_jwt_read(&jwt, bytes_of_str(files->text), NATS_JWT_ACCOUNT);
         nats_jwt_fini(&jwt);
         stored->is_verified = true;
     }
@@ -292,7 +279,7 @@ static void merge(struct account_files *files, struct resolver_job *job)
     job->error = resolver_job_peek(job, buffer_bytes(&job->in), &given);
     is_newer =
         job->error == NULL && (load(files, job, true) == NULL ||
-                               resolver_job_peek(job, buffer_bytes(&files->text), &own) != NULL ||
+                               resolver_job_peek(job, bytes_of_str(files->text), &own) != NULL ||
                                (strcmp(given.id, own.id) != 0 && given.issued_s >= own.issued_s));
     nats_jwt_fini(&given);
     nats_jwt_fini(&own);
@@ -308,7 +295,7 @@ static void fetch(struct account_files *files, struct resolver_job *job)
         merge(files, job);
     if (job->claims != NULL || (stored = load(files, job, false)) == NULL)
         return;
-    if (resolver_job_read(job, buffer_bytes(&files->text)))
+    if (resolver_job_read(job, bytes_of_str(files->text)))
         stored->is_verified = true;
     note_use(files, job, stored);
 }
@@ -392,7 +379,7 @@ static void pack(struct account_files *files, struct resolver_job *job)
         memcpy(job->key, stored->key, sizeof job->key);
         stored = load(files, job, true);
         if (stored != NULL && stored->expires_s >= now_s()) {
-            BUFFER_FORMAT(&job->out, "%|%", bytes_of_str(job->key), buffer_bytes(&files->text));
+            BUFFER_FORMAT(&job->out, "%|%", bytes_of_str(job->key), bytes_of_str(files->text));
             buffer_put(&job->out, bytes_of("", 1));
         }
         job->is_unfinished = job->out.len >= PACK_BYTES_PER_STEP || job->out.has_failed ||
@@ -432,7 +419,7 @@ void account_files_work(struct account_files *files, struct resolver_job *job)
     } else if (job->kind == JOB_DELETE) {
         delete_accounts(files, job);
     } else if (job->kind == JOB_LOOKUP && load(files, job, true) != NULL) {
-        buffer_put(&job->out, buffer_bytes(&files->text));
+        buffer_put(&job->out, bytes_of_str(files->text));
     } else if (job->kind == JOB_LIST) {
         list(files, job);
     } else if (job->kind == JOB_PACK) {
@@ -464,7 +451,6 @@ struct account_files *account_files_open(const char *dir, const char *system_acc
     *files = (struct account_files){.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
                                     .system_account = system_account,
                                     .expires_s = INT64_MAX};
-    buffer_init(&files->text, NATS_JWT_BYTES_MAX);
     if (files->fd >= 0 && (files->unread = opendir(dir)) != NULL)
         return files;
     account_files_close(files);
@@ -484,6 +470,6 @@ void account_files_close(struct account_files *files)
     if (files->fd >= 0)
         close(files->fd);
     table_fini(&files->by_key);
-    buffer_fini(&files->text);
+    free(files->text);
     free(files);
 }

@@ -358,7 +358,7 @@ Test(tls_cost, ecp_mul_is_reached)
     mbedtls_pk_context key;
 
     mbedtls_pk_init(&key);
-    cr_expect_eq(library_read_key(&key, key_file("private.key")), 0);
+    cr_expect_eq(library_read_key(&key, pem_of(key_file("private.key"))), 0);
     cr_expect_eq(multiplied_by_libcrypto, 1);
     mbedtls_pk_free(&key);
 }
