@@ -261,12 +261,13 @@ static bool is_for_nodes(const struct account *account, const struct subscriptio
 }
 
 /* Describes the subscription as local_interest.h counts it. */
-static struct interest_change announcement_of(const struct subscription *sub,
+static struct interest_change announcement_of(const struct account *account,
+                                              const struct subscription *sub,
                                               const struct interest_source *source)
 {
     enum interest_role role = source->is_coverable ? INTEREST_COVERABLE : INTEREST_EXACT;
 
-    if (sub->peer == &accounts_store_peer)
+    if (account->all != nullptr && sub->peer == account->all->store_peer)
         role = INTEREST_RULE;
     return (struct interest_change){.pattern = subscription_pattern(sub),
                                     .queue = subscription_queue(sub),
@@ -280,7 +281,7 @@ static struct interest_change announcement_of(const struct subscription *sub,
 static bool announce(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
-    struct interest_change what = announcement_of(sub, source);
+    struct interest_change what = announcement_of(account, sub, source);
 
     if (!add_for_leafs(account, sub, source))
         return false;
@@ -293,7 +294,7 @@ static bool announce(struct account *account, const struct subscription *sub,
 static void withdraw(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
-    struct interest_change what = announcement_of(sub, source);
+    struct interest_change what = announcement_of(account, sub, source);
 
     remove_for_leafs(account, sub, source);
     if (is_for_nodes(account, sub, source))
@@ -390,7 +391,7 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight)
 {
-    struct interest_change before = announcement_of(sub, source);
+    struct interest_change before = announcement_of(account, sub, source);
     struct interest_change after = before;
     struct interest_source changed = *source;
 
@@ -407,7 +408,7 @@ void account_change_weight(struct account *account, struct subscription *sub,
 
 void account_count_silent(struct account *account, struct subscription *sub, bool is_silent)
 {
-    struct interest_change what = announcement_of(sub, &own_client);
+    struct interest_change what = announcement_of(account, sub, &own_client);
     const struct key_rule *rule;
 
     if (subscription_is_plain(sub) || !account_is_announced(account, sub))

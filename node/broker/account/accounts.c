@@ -215,7 +215,7 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
         return false;
     for (uint32_t i = 0; i < count; i++) {
         struct subscription *sub = subscription_new(
-            &accounts_store_peer, &(struct subscription_request){.pattern = patterns[i]});
+            account->all->store_peer, &(struct subscription_request){.pattern = patterns[i]});
 
         if (sub == NULL || account_subscribe(account, sub) != STATUS_OK) {
             subscription_free(sub);

@@ -64,7 +64,8 @@ struct accounts {
     /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
     _Atomic(struct account *) changed;
     struct store_settings store_settings;
-    void *store_state;    /* of the module with the store */
+    void *store_state;       /* of the module with the store */
+    struct peer *store_peer; /* owns the subscriptions of account_set_stored() */
     bool has_new_options; /* the home shard has yet to call account_configured() of the modules */
     _Atomic(struct account *) buckets[ACCOUNTS_BUCKETS]; /* linked by <next_in_bucket> */
     _Atomic(struct account *) *_Atomic more_buckets;     /* NULL until there is a second page */
@@ -147,9 +148,6 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth);
 
 /* From now on, maintain local_interest for other nodes. Call it before any shard runs. */
 void accounts_join_cluster(struct accounts *accounts);
-
-/* Owns the subscriptions of account_set_stored(). It has no shard, and nothing is ever sent to it. */
-extern struct peer accounts_store_peer;
 
 /* Whether interest may have changed since other nodes were last told. Any thread. */
 static inline bool accounts_have_changed(const struct accounts *accounts)

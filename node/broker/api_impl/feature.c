@@ -1,4 +1,4 @@
-/* Implements api/feature.h and api/task.h, which have the contracts. Modules cannot see the broker's structs, so most
+/* Implements api/feature.h, which has the contracts. Modules cannot see the broker's structs, so most
  * functions here only copy fields into a view, or pass a call on.
  *
  * The last part lets a module talk to its counterpart on another node, on the home shard. It sends lines (MOD) and
@@ -59,16 +59,6 @@ void shard_wake_home(struct shard *shard)
 bool shard_count_work(struct shard *shard, uint64_t visits)
 {
     return step_is_over(shard, visits);
-}
-
-void task_send(struct shard *from, struct task *task, unsigned to)
-{
-    from->callbacks.post(from, task, to);
-}
-
-void task_work(struct shard *from, struct slow_task *slow)
-{
-    from->callbacks.work(from, slow);
 }
 
 void shard_begin_step(struct shard *shard)
@@ -153,18 +143,6 @@ unsigned client_shard_index(const struct client *c)
 }
 
 /* --- links to other nodes --------------------------------------------------------------------- */
-
-struct link_view link_view(struct link *link)
-{
-    struct peer *p = &link->peer;
-
-    return (struct link_view){.shard = p->shard,
-                              .info = &route_of(p)->info,
-                              .name = route_name(route_of(p)),
-                              .states = link->states,
-                              .cid = p->cid,
-                              .is_behind = p->outbox.pending > peer_max_pending(p) / 2};
-}
 
 struct link *link_next(const struct shard *home, struct link *after)
 {

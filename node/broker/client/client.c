@@ -240,6 +240,28 @@ void client_update_info(struct peer *p)
 
 /* --- options and state ----------------------------------------------------------------------- */
 
+void *client_state(const struct client *c)
+{
+    return (void *)(c + 1);
+}
+
+/* Traces on other shards read the name while they have locked an account. */
+bool client_set_label(struct client *c, enum client_label label, struct bytes text)
+{
+    char **fields[] = {&c->connect.name, &c->connect.lang, &c->connect.version};
+    char *before = *fields[label];
+    char *copy = text.len == 0 ? NULL : bytes_dup(text);
+    bool is_shared = client_subscription_count(c) > 0;
+
+    if (is_shared)
+        client_lock(c);
+    *fields[label] = copy;
+    if (is_shared)
+        client_unlock(c);
+    free(before);
+    return text.len == 0 || copy != NULL;
+}
+
 size_t client_memory_bytes(const struct client *c)
 {
     size_t bytes = sizeof *c + c->peer.kind->extra_bytes + connect_text_bytes(&c->connect);

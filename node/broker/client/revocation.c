@@ -28,21 +28,6 @@ void revocation_follow(struct client *c)
         LIST_ADD(&c->peer.shard->revocable[bucket_of(subject)], c);
 }
 
-const char *revocation_find_fault(const struct client *c, const struct event *message)
-{
-    if (c->peer.is_end_user)
-        return "; end users cannot revoke tokens";
-    if (!tokens_are_revocable(c->peer.shard->options->auth, c->account->name))
-        return "; no entry of authorization.tokens for this account has revocable: true";
-    if (!tokens_is_revocation_subject(message->subject))
-        return "; expected one name, encoded like a claim, such as ann@example~2Ecom";
-    if (message->reply.len > 0 || message->kind == EVENT_TRACED)
-        return "; a revocation cannot be a request, or be traced";
-    if (!route_permissions_export(c->peer.shard, c->account, message->subject))
-        return "; cluster.permissions keep it from the other nodes";
-    return NULL;
-}
-
 /* --- closing clients: see api/store.h --------------------------------------------------------- */
 
 void revocation_mark(struct shard *shard, struct bytes subject)

@@ -3,7 +3,7 @@
  * With the option "revocable", a backend publishes any message to $SYS.REVOKE.ann. The store (api/store.h) keeps the
  * time of that message, and replicates it like a last value. A token of ann is revoked if it was issued until then:
  *
- *     a backend publishes     revocation_find_fault()     refuses a message that would have no effect
+ *     a backend publishes     find_revocation_fault()     refuses a message that would have no effect
  *     the store has it        revocation_mark()           on the shard where it arrives, at each node
  *                             revocation_apply()          on each shard: closes the clients, as at an expiry
  *     a client logs in        login_is_revoked()          also before its will is published
@@ -24,9 +24,5 @@ void revocation_follow(struct client *c);
 
 /* Call it when the client leaves its shard for good. */
 void revocation_forget(struct client *c);
-
-/* Returns NULL if <message>, for whose subject subject_is_revocation() is true, will revoke tokens. Otherwise returns
- * the end of the permissions violation, a constant text. The caller checks the client's permissions. */
-const char *revocation_find_fault(const struct client *c, const struct event *message);
 
 #endif

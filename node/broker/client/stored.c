@@ -428,3 +428,43 @@ void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes patte
     stored_send_notice(c, sid, bytes_of("", 0), buffer_bytes(&text));
     buffer_fini(&text);
 }
+
+/* --- the calls of sessions and protocols: see api/history.h ----------------------------------- */
+
+void client_resume_after(struct client *c, struct bytes id)
+{
+    if (!stored_begin_reader(c, id.len > 0 ? &id : NULL, bytes_of("", 0)))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_limit_history(struct client *c, uint64_t last, const char *until)
+{
+    if (stored_knows(c) && (last != UINT64_MAX || until != NULL) &&
+        !store_callbacks->limit_reader(c, last, until))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+bool client_hold_value(struct client *c, enum hold_request request, struct bytes subject,
+                       struct bytes body)
+{
+    const struct permissions *p = c->login.permissions;
+
+    return store_callbacks != NULL &&
+           (request == HOLD_END || p == NULL || permissions_may_publish(p, subject)) &&
+           waiting_begin(c) && store_callbacks->hold(c, request, subject, body);
+}
+
+bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_ns)
+{
+    return store_callbacks != NULL && store_callbacks->is_overtaken(c, subject, time_ns);
+}
+
+const char *client_take_refusal(struct client *c)
+{
+    return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;
+}
+
+enum confirmation client_await_stored(struct client *c, struct buffer *id)
+{
+    return stored_knows(c) ? store_callbacks->await(c, id) : CONFIRMATION_DONE;
+}

@@ -121,3 +121,15 @@ void route_forget_connections(struct route *route)
             route_set_connections(route, accounts_at(accounts, i), 0);
     }
 }
+
+struct link_view link_view(struct link *link)
+{
+    struct peer *p = &link->peer;
+
+    return (struct link_view){.shard = p->shard,
+                              .info = &route_of(p)->info,
+                              .name = route_name(route_of(p)),
+                              .states = link->states,
+                              .cid = p->cid,
+                              .is_behind = p->outbox.pending > peer_max_pending(p) / 2};
+}

@@ -239,7 +239,7 @@ static bool is_for_one_subject(const struct builder *builder, const struct subsc
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
     builder->depends_on_subject = true;
-    if (sub->peer == &accounts_store_peer) {
+    if (sub->peer == &broker_store_peer) {
         builder->plan->is_stored = true;
         return true;
     }
@@ -317,7 +317,7 @@ static bool collect_match(struct interest_entry *entry, void *arg)
     if (builder->has_gateway &&
         subscription_pattern(sub).data[0] != plan_subject(builder->plan).data[0])
         return true; /* the pattern begins with a wildcard */
-    if (builder->is_revocation && sub->peer != &accounts_store_peer &&
+    if (builder->is_revocation && sub->peer != &broker_store_peer &&
         (route == NULL || !route_is_natter(route) || !subscription_is_plain(sub)))
         return true;
     if (route == NULL && sub->peer->type != PEER_LEAF && !subscription_has_sid(sub))
@@ -359,7 +359,7 @@ static bool collect_retaining(struct interest_entry *entry, void *arg)
     if (sub->peer->type == PEER_ROUTE || sub->peer->type == PEER_LEAF)
         return (sub->peer->type == PEER_LEAF && sub->stream_import != NULL) ||
                collect_match(entry, arg);
-    if (sub->peer == &accounts_store_peer && !p->is_stored)
+    if (sub->peer == &broker_store_peer && !p->is_stored)
         p->is_stored = p->is_only_retained = true;
     return true;
 }

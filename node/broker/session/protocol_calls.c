@@ -22,14 +22,7 @@
 #include "node/broker/session/subscribe.h"
 #include "node/broker/shard/keepalive.h"
 
-#include <stdlib.h>
-
 /* --- a client --------------------------------------------------------------------------------- */
-
-void *client_state(const struct client *c)
-{
-    return (void *)(c + 1);
-}
 
 struct session_view session_view(const struct client *c)
 {
@@ -59,23 +52,6 @@ void client_reject(struct client *c, enum status why)
 {
     delivery_flush(c->peer.shard);
     peer_close_in_order(&c->peer, why);
-}
-
-/* Traces on other shards read the name while they have locked an account. */
-bool client_set_label(struct client *c, enum client_label label, struct bytes text)
-{
-    char **fields[] = {&c->connect.name, &c->connect.lang, &c->connect.version};
-    char *before = *fields[label];
-    char *copy = text.len == 0 ? NULL : bytes_dup(text);
-    bool is_shared = client_subscription_count(c) > 0;
-
-    if (is_shared)
-        client_lock(c);
-    *fields[label] = copy;
-    if (is_shared)
-        client_unlock(c);
-    free(before);
-    return text.len == 0 || copy != NULL;
 }
 
 void client_set_format_flag(struct client *c, bool *flag, bool value)

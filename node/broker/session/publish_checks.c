@@ -2,9 +2,9 @@
 
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
+#include "node/auth/tokens.h"
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/permission_cache.h"
-#include "node/broker/client/revocation.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/service_import.h"
@@ -140,6 +140,23 @@ static bool check_token_user(struct client *c, struct event *e)
     return error == NULL && st == STATUS_OK;
 }
 
+/* Returns NULL if <message>, for whose subject subject_is_revocation() is true, will revoke tokens. Otherwise returns
+ * the end of the permissions violation, a constant text. */
+static const char *find_revocation_fault(const struct client *c, const struct event *message)
+{
+    if (c->peer.is_end_user)
+        return "; end users cannot revoke tokens";
+    if (!tokens_are_revocable(c->peer.shard->options->auth, c->account->name))
+        return "; no entry of authorization.tokens for this account has revocable: true";
+    if (!tokens_is_revocation_subject(message->subject))
+        return "; expected one name, encoded like a claim, such as ann@example~2Ecom";
+    if (message->reply.len > 0 || message->kind == EVENT_TRACED)
+        return "; a revocation cannot be a request, or be traced";
+    if (!route_permissions_export(c->peer.shard, c->account, message->subject))
+        return "; cluster.permissions keep it from the other nodes";
+    return NULL;
+}
+
 /* See on_publish() in api/module.h. */
 static bool is_taken_by_module(struct client *c, const struct event *e)
 {
@@ -180,7 +197,7 @@ bool check_publish(struct client *c, struct event *e)
     if (mappings != NULL && !subject_has_gateway(e->subject) &&
         !subject_is_revocation(e->subject) && !map_subject(c, mappings, e))
         return false;
-    if (subject_is_revocation(e->subject) && (fault = revocation_find_fault(c, e)) != NULL) {
+    if (subject_is_revocation(e->subject) && (fault = find_revocation_fault(c, e)) != NULL) {
         deny_publish(c, "Publish to", e->subject, fault);
         return false;
     }

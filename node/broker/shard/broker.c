@@ -8,8 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Stands in as the peer of the store's subscriptions, which belong to no connection. */
-struct peer accounts_store_peer = {.type = PEER_INTERNAL};
+struct peer broker_store_peer = {.type = PEER_INTERNAL};
 
 static bool init_modules(struct broker *broker, const struct lock_callbacks *locks)
 {
@@ -59,6 +58,7 @@ bool broker_init(struct broker *broker, const struct options *options,
     broker->address_limits.lock.callbacks = locks;
     accounts_init(&broker->accounts, locks);
     broker->accounts.store_state = broker->states[store_slot];
+    broker->accounts.store_peer = &broker_store_peer;
     broker->accounts.has_leafnodes = options->leafnode_port != 0 || options->leaf_remote_count > 0;
     accounts_adopt(&broker->accounts, &broker->global);
     accounts_adopt(&broker->accounts, &broker->system);

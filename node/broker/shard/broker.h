@@ -130,6 +130,9 @@ bool broker_init(struct broker *broker, const struct options *options,
                  const struct lock_callbacks *locks);
 void broker_fini(struct broker *broker);
 
+/* Stands in as the peer of the store's subscriptions. It has no shard, and nothing is ever sent to it. */
+extern struct peer broker_store_peer;
+
 /* Calls open() of all modules, until one fails. */
 bool broker_open_modules(struct shard *home);
 

@@ -92,3 +92,15 @@ void shard_check(const struct shard *shard)
     check_unwritten(&shard->gathering);
     timers_check(&shard->timers);
 }
+
+/* --- tasks: see api/task.h -------------------------------------------------------------------- */
+
+void task_send(struct shard *from, struct task *task, unsigned to)
+{
+    from->callbacks.post(from, task, to);
+}
+
+void task_work(struct shard *from, struct slow_task *slow)
+{
+    from->callbacks.work(from, slow);
+}
