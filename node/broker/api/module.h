@@ -172,8 +172,6 @@ struct module {
      * without a login. Both may publish. */
     void (*peer_joined)(struct peer *peer);
     void (*peer_left)(struct peer *peer);
-    /* Answers $SYS.REQ.USER.INFO. */
-    void (*send_user_info)(const struct client *client, struct bytes reply);
 
     /* --- protocols --- */
 

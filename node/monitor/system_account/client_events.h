@@ -22,7 +22,4 @@
 void client_events_begin(struct peer *p);
 void client_events_end(struct peer *p);
 
-/* Answers $SYS.REQ.USER.INFO: user, account and permissions, without secrets. Sends nothing when out of memory. */
-void client_events_send_user_info(const struct client *c, struct bytes reply);
-
 #endif

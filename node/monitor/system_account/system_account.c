@@ -246,5 +246,4 @@ const struct module system_account_module = {
     .limit_changed = account_connections_limit_changed,
     .peer_joined = client_events_begin,
     .peer_left = client_events_end,
-    .send_user_info = client_events_send_user_info,
 };
