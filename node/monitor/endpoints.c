@@ -54,9 +54,9 @@ static_assert(ENDPOINT_COUNT <= MONITOR_REQUESTS_MAX, "each endpoint needs a req
 /* The endpoints of the modules follow the table, by their slots. A slot without an endpoint has the path "". */
 static struct endpoint endpoint_at(size_t i)
 {
-    MODULES_WITH (entry, put_endpoint) {
+    MODULES_WITH (entry, endpoint) {
         if (i == OWN_COUNT + (size_t)(entry - modules))
-            return (struct endpoint){entry->module->endpoint_path, entry->module->endpoint_title,
+            return (struct endpoint){entry->module->endpoint->path, entry->module->endpoint->title,
                                      module_endpoint_write, SHOWS_NAMES};
     }
     return i < OWN_COUNT ? endpoints[i] : (struct endpoint){.path = ""};
@@ -145,7 +145,7 @@ void module_endpoint_write(struct request *request)
     if (!request_text(request, "acc", account, sizeof account))
         return;
     request_begin(request);
-    request->module->put_endpoint(request->facts.home, account, &request->doc);
+    request->module->endpoint->put(request->facts.home, account, &request->doc);
     request_end(request);
 }
 

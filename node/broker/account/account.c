@@ -5,6 +5,7 @@
 #include "lib/nats/subject_transform.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/api/intake.h"
 #include "node/config/imports.h"
 #include "node/config/key_rules.h"
 #include "node/config/mappings.h"
@@ -327,10 +328,10 @@ void account_note_member(struct account *account, struct subscription *sub, bool
 
     if (!subscription_has_sid(sub) || subscription_is_plain(sub))
         return;
-    MODULES_WITH (entry, on_member) {
+    MODULES_WITH (entry, intake) {
         void *state = account->states[entry - modules];
 
-        is_hidden |= state != NULL && entry->module->on_member(state, sub, is_added);
+        is_hidden |= state != NULL && entry->module->intake->on_member(state, sub, is_added);
     }
     if (is_added)
         account_set_announced(account, sub, !is_hidden);

@@ -66,6 +66,9 @@ struct event_source broker_event_source(const struct shard *shard,
 /* Returns the module's state in the node. All shards get the same. */
 void *module_state(const struct shard *shard, unsigned slot);
 
+/* Returns the <callbacks> for a lock of the module's own: see account_lock.h. Set them in open(). */
+const struct lock_callbacks *module_lock_callbacks(const struct shard *shard);
+
 /* Lets the home shard end a turn soon, if due_ns() of a module then returns 0. */
 void shard_wake_home(struct shard *shard);
 

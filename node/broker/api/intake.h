@@ -2,7 +2,7 @@
  *
  *     publisher --> on_intake(), home shard --> note_send() --> on_note(), the member's shard --> note_deliver()
  *
- * Plans treat an intake as the member that gets a message if no other can. module.h has the callbacks.
+ * Plans treat an intake as the member that gets a message if no other can. struct intake_callbacks has its calls.
  *
  * Work queues use this. Their intake subscribes in place of the workers, so a job can wait until a worker has room. A
  * *note* then carries the job to that worker's shard.
@@ -27,6 +27,32 @@ struct intake {
     struct bytes group;
     unsigned slot;
     struct subscription *sub; /* the broker's; NULL while the intake is closed */
+};
+
+/* See <intake> in struct module. All are required, and apply only to accounts in which the feature has a state. */
+struct intake_callbacks {
+    /* A client's subscription with a queue group was added, or is about to be removed. True hides it from other
+     * servers. Any shard; the account is locked for writing. */
+    bool (*on_member)(void *state, struct subscription *sub, bool is_added);
+    /* Whether plans leave a member of the intake's group out. <link_cid> is 0, unless the member stands for the clients
+     * of another node. Any shard; the account is locked. */
+    bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
+    /* Takes a message; true applies backpressure. The home shard; do not publish. If <trace> is not NULL, add to it
+     * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
+     * <is_rerouted>: it may have been meant for a member that did not take it. */
+    bool (*on_intake)(struct intake *intake, const struct event *message,
+                      struct message_trace *trace, bool is_rerouted);
+    /* Replaces on_intake() if the publisher waits for the result in client_await_intakes(). Takes a message, and
+     * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
+     * intake_confirm() later. It runs on the publisher's shard, and must not publish. */
+    enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
+    /* Whether on_confirmed_intake() would report a loss now. Any shard. */
+    bool (*refuses_intake)(struct account *account, struct bytes subject, struct bytes group);
+    /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least
+     * those whose subject begins with '_' or '$'. True: it goes to nobody else. The client's shard; do not publish. */
+    bool (*on_publish)(struct client *client, const struct event *message);
+    /* A client has answered a PING, after note_deliver() to it. Its shard. */
+    void (*on_pong)(struct client *client);
 };
 
 /* Other servers know only of an announced intake. */

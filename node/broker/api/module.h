@@ -4,7 +4,7 @@
  * defines `const unsigned NAME_slot`, which selects the module's options and state. feature.h and protocol.h have the
  * functions that a module may call.
  *
- * Threads    The tables are constant. Each callback names its thread. Any callback may be NULL. */
+ * Threads    The tables are constant. Each callback names its thread. Any member of struct module may be NULL. */
 #ifndef NATTER_NODE_BROKER_API_MODULE_H
 #define NATTER_NODE_BROKER_API_MODULE_H
 
@@ -17,7 +17,7 @@ struct account;
 struct auth_account;
 struct auth_reading;
 struct event;
-struct intake;
+struct intake_callbacks;
 struct message_trace;
 struct note;
 struct client;
@@ -40,6 +40,27 @@ enum drain_stage {
     DRAIN_CLIENTS, /* it waits for the modules before it closes its clients */
     DRAIN_CLOSING, /* it has stopped waiting */
     DRAIN_NODE     /* the node stops, and is about to close its routes */
+};
+
+/* What the system account reports. All are required. */
+struct event_callbacks {
+    /* The home shard has new options; a token has set the max_connections of one account. */
+    void (*reloaded)(struct shard *home);
+    void (*limit_changed)(struct shard *home, struct account *account);
+    /* The rest runs on the peer's shard. A client, leaf node or hub has logged in. One is about to be freed, with or
+     * without a login. Both may publish. */
+    void (*peer_joined)(struct peer *peer);
+    void (*peer_left)(struct peer *peer);
+};
+
+/* A monitoring endpoint. It is served on the home shard. */
+struct module_endpoint {
+    const char *path;    /* "/namez" */
+    const char *request; /* "NAMEZ", in the system account */
+    const char *title;
+    /* Writes the members of the answer (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
+     * for a short extract, which lookup daemons read in /varz. */
+    void (*put)(const struct shard *home, const char *account, struct doc *doc);
 };
 
 struct module {
@@ -65,8 +86,6 @@ struct module {
 
     /* Its state in the node has this size, and begins as zeros: see module_state(). */
     size_t state_bytes;
-    /* Before any shard exists. It cannot fail. <locks>: see account_lock.h. */
-    void (*init)(void *state, const struct lock_callbacks *locks);
     /* Once the shards and the configured accounts exist, before any shard runs or any peer connects. False: the module
      * has logged why the node cannot start. */
     bool (*open)(struct shard *home);
@@ -95,34 +114,17 @@ struct module {
      * rejects that one with STATUS_AUTH_EXPIRED. If <close> returns false, the client stays and gets work again. */
     void (*finish_client)(struct client *client, bool (*close)(struct client *client));
 
-    /* --- messages: see intake.h. Only for accounts in which the feature has a state --- */
-
-    /* A client's subscription with a queue group was added, or is about to be removed. True hides it from other
-     * servers. Any shard; the account is locked for writing. */
-    bool (*on_member)(void *state, struct subscription *sub, bool is_added);
-    /* Whether plans leave a member of the intake's group out. <link_cid> is 0, unless the member stands for the clients
-     * of another node. Any shard; the account is locked. */
-    bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
-    /* Takes a message; true applies backpressure. The home shard; do not publish. If <trace> is not NULL, add to it
-     * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
-     * <is_rerouted>: it may have been meant for a member that did not take it. */
-    bool (*on_intake)(struct intake *intake, const struct event *message,
-                      struct message_trace *trace, bool is_rerouted);
-    /* Replaces on_intake() if the publisher waits for the result in client_await_intakes(). Takes a message, and
-     * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
-     * intake_confirm() later. It runs on the publisher's shard, and must not publish. */
-    enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
-    /* Whether on_confirmed_intake() would report a loss now. Any shard. */
-    bool (*refuses_intake)(struct account *account, struct bytes subject, struct bytes group);
+    /* Gets what the module has sent from another shard with note_send(): see intake.h. */
     void (*on_note)(struct shard *shard, const struct note *note);
-    /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least
-     * those whose subject begins with '_' or '$'. True: it goes to nobody else. The client's shard; do not publish. */
-    bool (*on_publish)(struct client *client, const struct event *message);
-    /* A client has answered a PING, after note_deliver() to it. Its shard. */
-    void (*on_pong)(struct client *client);
 
-    const struct store_callbacks *store; /* keeps messages: see store.h */
-    const struct authority *authority;   /* decides about logins: see node/auth/authority.h */
+    /* --- roles, each with a table of its own --- */
+
+    const struct protocol
+        *protocols; /* serves clients: see protocol.h; they end with a NULL name */
+    const struct intake_callbacks *intake; /* takes the messages of queue groups: see intake.h */
+    const struct store_callbacks *store;   /* keeps messages: see store.h */
+    const struct authority *authority;     /* decides about logins: see node/auth/authority.h */
+    const struct event_callbacks *events;  /* observes connections and reloads */
 
     /* --- other nodes; the home shard --- */
 
@@ -156,29 +158,7 @@ struct module {
     const char *(*problem)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
-    /* Writes the members of its endpoint (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
-     * for a short extract, which lookup daemons read in /varz. */
-    void (*put_endpoint)(const struct shard *home, const char *account, struct doc *doc);
-    const char *endpoint_path;    /* "/namez" */
-    const char *endpoint_request; /* "NAMEZ", in the system account */
-    const char *endpoint_title;
-
-    /* --- events, for the system account --- */
-
-    /* The home shard has new options; a token has set the max_connections of one account. */
-    void (*reloaded)(struct shard *home);
-    void (*limit_changed)(struct shard *home, struct account *account);
-    /* The rest runs on the peer's shard. A client, leaf node or hub has logged in. One is about to be freed, with or
-     * without a login. Both may publish. */
-    void (*peer_joined)(struct peer *peer);
-    void (*peer_left)(struct peer *peer);
-
-    /* --- protocols --- */
-
-    const struct protocol *protocols; /* they end with a NULL name */
-    /* If <rule>, a subject in the configuration, is spelled as in this protocol, writes the subject that is meant. The
-     * main thread. */
-    void (*respell)(const struct options *options, struct bytes rule, struct buffer *out);
+    const struct module_endpoint *endpoint;
 };
 
 /* A row of node/modules.c. */
@@ -197,11 +177,11 @@ extern const struct module_entry modules[]; /* by slot; they end with a NULL nam
     for (const struct module_entry *entry = modules; entry->name != NULL; entry++)                 \
         if (entry->module->member)
 
-/* Returns the module with this <endpoint_request>, or NULL. */
+/* Returns the module whose endpoint has this <request>, or NULL. */
 static inline const struct module *module_of_request(struct bytes name)
 {
-    MODULES_WITH (entry, put_endpoint) {
-        if (bytes_equal_str(name, entry->module->endpoint_request))
+    MODULES_WITH (entry, endpoint) {
+        if (bytes_equal_str(name, entry->module->endpoint->request))
             return entry->module;
     }
     return NULL;
@@ -211,6 +191,13 @@ static inline const struct module *module_of_request(struct bytes name)
     do {                                                                                           \
         MODULES_WITH (each, callback)                                                              \
             each->module->callback(__VA_ARGS__);                                                   \
+    } while (0)
+
+/* The same for a callback in the table of a role, such as <events>. */
+#define MODULES_CALL_IN(role, callback, ...)                                                       \
+    do {                                                                                           \
+        MODULES_WITH (each, role)                                                                  \
+            each->module->role->callback(__VA_ARGS__);                                             \
     } while (0)
 
 #endif

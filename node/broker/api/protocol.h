@@ -92,6 +92,9 @@ struct protocol {
 
     /* Adds to the object about its open port in /varz (lib/json/doc.h). The home shard. */
     void (*put_varz)(const struct options *options, struct doc *doc);
+    /* If <rule>, a subject in the configuration, is spelled as in this protocol, writes the subject that is meant. The
+     * thread that reads the configuration. */
+    void (*respell)(const struct options *options, struct bytes rule, struct buffer *out);
     /* The length of the operation that begins with <rest>, which input() has left; rest.len + 1 if it is unknown. */
     size_t (*need)(const struct client *client, struct bytes rest);
     /* Called if the input ends while the login is being checked: whether the unread <rest> may contain a message. If

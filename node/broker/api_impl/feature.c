@@ -50,6 +50,11 @@ void *module_state(const struct shard *shard, unsigned slot)
     return shard->broker->states[slot];
 }
 
+const struct lock_callbacks *module_lock_callbacks(const struct shard *shard)
+{
+    return shard->broker->lock.callbacks;
+}
+
 /* With this flag, turn_end() asks the modules whether they have work, and wakes the home shard if so. */
 void shard_wake_home(struct shard *shard)
 {

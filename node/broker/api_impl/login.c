@@ -136,7 +136,7 @@ void accounts_renew(struct shard *home, struct account_load *first)
     for (struct account_load *load = first; load != NULL; load = load->next) {
         load->account->has_new_streams = false;
         if (!load->is_renewed || load->has_other_max_connections)
-            MODULES_CALL(limit_changed, home, load->account);
+            MODULES_CALL_IN(events, limit_changed, home, load->account);
         load->is_renewed = true;
     }
 }

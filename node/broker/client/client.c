@@ -406,7 +406,7 @@ void client_note_login(struct client *c)
     c->is_logged_in = true;
     atomic_fetch_add(&c->account->logged_in, 1);
     note_account_change(c);
-    MODULES_CALL(peer_joined, &c->peer);
+    MODULES_CALL_IN(events, peer_joined, &c->peer);
 }
 
 enum status client_join(struct client *c, struct account *account)

@@ -407,8 +407,8 @@ static bool has_refusing_intake(struct delivery *d)
         const struct plan_queue *q = &p->queues[i];
 
         if (q->intake != nullptr &&
-            modules[q->intake_slot].module->refuses_intake(d->source.account, d->current.subject,
-                                                           plan_text(p, q->name_at, q->name_len)))
+            modules[q->intake_slot].module->intake->refuses_intake(
+                d->source.account, d->current.subject, plan_text(p, q->name_at, q->name_len)))
             return true;
     }
     return false;

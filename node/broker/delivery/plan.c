@@ -782,9 +782,10 @@ static void leave_out_members(struct plan_cache *cache)
         bool is_kept = true;
 
         for (uint32_t k = 0; k < intake_count && is_kept; k++) {
-            is_kept = sub == intakes[k]->sub ||
-                      !bytes_equal(subscription_queue(sub), intakes[k]->group) ||
-                      !modules[intakes[k]->slot].module->stands_in_for(intakes[k], link_cid);
+            is_kept =
+                sub == intakes[k]->sub ||
+                !bytes_equal(subscription_queue(sub), intakes[k]->group) ||
+                !modules[intakes[k]->slot].module->intake->stands_in_for(intakes[k], link_cid);
         }
         if (is_kept)
             cache->matches[kept++] = cache->matches[i];

@@ -136,7 +136,8 @@ static void confirm_intake(struct client *c, const struct plan_queue *q,
             .cid = c->is_in_acked_publish || table_count(&c->subs) == 0 ? c->peer.cid : 0,
             .group = batch->source.queues,
             .message = delivery_event_of(batch->subject, &batch->messages[at])};
-        enum loss loss = modules[note.slot].module->on_confirmed_intake(c->peer.shard, &note);
+        enum loss loss =
+            modules[note.slot].module->intake->on_confirmed_intake(c->peer.shard, &note);
 
         if (note.cid != 0)
             c->has_open_results = ++results->open_count > 0;
@@ -183,8 +184,8 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
         struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
 
         e.reply.len -= reply_cut(d, false);
-        if (modules[q->intake_slot].module->on_intake(q->intake, &e, shard->trace,
-                                                      batch.source.reroutes > 0))
+        if (modules[q->intake_slot].module->intake->on_intake(q->intake, &e, shard->trace,
+                                                              batch.source.reroutes > 0))
             pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, e.tail.len));
     }
     shard->pace.least_pending = 0;

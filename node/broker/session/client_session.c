@@ -250,7 +250,7 @@ __attribute__((noinline)) static enum status on_operation(struct client *c, cons
     } else if (e->kind == EVENT_PONG) {
         keepalive_pong(&c->peer, c->peer.shard->now_ns);
         if (c->peer.is_worker)
-            MODULES_CALL(on_pong, c);
+            MODULES_CALL_IN(intake, on_pong, c);
     }
     return STATUS_OK;
 }
@@ -423,7 +423,7 @@ static void client_session_free(struct peer *p)
 {
     service_checks_closed(client_of(p));
     delayed_pongs_drop(client_of(p));
-    MODULES_CALL(peer_left, p);
+    MODULES_CALL_IN(events, peer_left, p);
     client_free(p);
 }
 

@@ -206,7 +206,7 @@ static enum status accept_leaf(struct leaf *leaf)
     if (st != STATUS_OK)
         return st;
     leaf_handshake_send_info(leaf, true); /* before LS+ */
-    MODULES_CALL(peer_joined, &leaf->peer);
+    MODULES_CALL_IN(events, peer_joined, &leaf->peer);
     leaf_login_forget_connect(leaf);
     return STATUS_OK;
 }
@@ -471,6 +471,6 @@ enum status leaf_handshake_on_info(struct leaf *leaf, const struct route_event *
     st = handle_info(leaf, &info);
     server_info_fini(&info);
     if (st == STATUS_OK && leaf->account != NULL && !is_known)
-        MODULES_CALL(peer_joined, &leaf->peer);
+        MODULES_CALL_IN(events, peer_joined, &leaf->peer);
     return st;
 }

@@ -286,7 +286,7 @@ static void leaf_session_free(struct peer *p)
     peer_close(p, STATUS_SHUTDOWN); /* no effect if it is already closing */
     while (!leaf_shed(p))
         continue;
-    MODULES_CALL(peer_left, p);
+    MODULES_CALL_IN(events, peer_left, p);
     LIST_REMOVE(leaf);
     leaf_login_forget_connect(leaf);
     login_leave_account(p, leaf->link.account);

@@ -157,14 +157,15 @@ static const char *find_revocation_fault(const struct client *c, const struct ev
     return NULL;
 }
 
-/* See on_publish() in api/module.h. */
+/* See on_publish() in api/intake.h. */
 static bool is_taken_by_module(struct client *c, const struct event *e)
 {
     struct shard *shard = c->peer.shard;
 
     shard->has_new_interest |= shard->index == SHARD_HOME; /* so its turn_end() runs soon */
-    MODULES_WITH (entry, on_publish) {
-        if (c->account->states[entry - modules] != NULL && entry->module->on_publish(c, e)) {
+    MODULES_WITH (entry, intake) {
+        if (c->account->states[entry - modules] != NULL &&
+            entry->module->intake->on_publish(c, e)) {
             drop_publish(c, e, LOSS_NONE);
             return true;
         }

@@ -288,7 +288,7 @@ void turn_set_options(struct shard *shard, const struct options *options)
     if (cluster != NULL && cluster->home == shard)
         membership_options_changed(cluster, shard->now_ns);
     if (shard->index == SHARD_HOME)
-        MODULES_CALL(reloaded, shard);
+        MODULES_CALL_IN(events, reloaded, shard);
     for (struct peer *p = shard->peers; p != NULL; p = p->next)
         p->kind->options_changed(p);
     if (shard->index == SHARD_HOME)

@@ -10,15 +10,13 @@
 
 struct peer broker_store_peer = {.type = PEER_INTERNAL};
 
-static bool init_modules(struct broker *broker, const struct lock_callbacks *locks)
+static bool init_modules(struct broker *broker)
 {
     MODULES_WITH (entry, state_bytes) {
         void *state = broker->states[entry - modules] = calloc(1, entry->module->state_bytes);
 
         if (state == NULL)
             return false;
-        if (entry->module->init != NULL)
-            entry->module->init(state, locks);
         if (entry->module->authority != NULL &&
             !entry->module->authority->make_id(state, broker->server_id))
             return false;
@@ -40,7 +38,7 @@ bool broker_init(struct broker *broker, const struct options *options,
         !random_secure(&broker->loop_secret, sizeof broker->loop_secret))
         return false;
     nkey_encode(NKEY_SERVER, key, broker->server_id);
-    is_complete = init_modules(broker, locks);
+    is_complete = init_modules(broker);
     broker->server_name =
         bytes_dup(bytes_of_str(has_name ? options->server_name : broker->server_id));
     broker->lock.callbacks = locks;

@@ -7,7 +7,7 @@
 
 #include "node/auth/auth.h"
 
-/* Asks the protocols about a rule: see respell() in node/broker/api/module.h. <run> may be NULL. */
+/* Asks the protocols about a rule: see respell() in node/broker/api/protocol.h. <run> may be NULL. */
 struct buffer;
 struct respeller {
     const struct options *options;

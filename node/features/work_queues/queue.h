@@ -363,7 +363,7 @@ void jobs_end_traces(struct work_queue *q);
 /* Returns a new job that waits, or NULL when out of memory. */
 struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags);
 
-/* See on_intake() in struct module. */
+/* See on_intake() in struct intake_callbacks. */
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
                bool is_rerouted);
 
@@ -458,7 +458,7 @@ void workers_take_changes(struct work_queue *q);
 void workers_tell_publisher(struct shard *home, struct account *account, struct job_sender sender,
                             enum loss loss);
 
-/* See struct module. */
+/* See struct module and struct intake_callbacks. */
 bool workers_on_member(void *state, struct subscription *sub, bool is_added);
 void workers_on_note(struct shard *shard, const struct note *note);
 void workers_client_freed(struct client *c);

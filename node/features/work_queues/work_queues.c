@@ -599,6 +599,19 @@ static const struct option option_rows[] = {
              "max_pending and dead_letter. See [the guide](../guides/work-queues.md)"},
     {0}};
 
+static const struct intake_callbacks intake_callbacks = {
+    .on_member = workers_on_member,
+    .stands_in_for = stands_in_for,
+    .on_intake = jobs_take,
+    .on_confirmed_intake = workers_on_confirmed_job,
+    .refuses_intake = workers_refuse_job,
+    .on_publish = workers_on_publish,
+    .on_pong = workers_on_pong,
+};
+
+static const struct module_endpoint endpoint = {
+    .path = "/queuez", .request = "QUEUEZ", .title = "Work queues", .put = queuez_put};
+
 const struct module work_queues_module = {
     .section = "Authentication and accounts",
     .options = option_rows,
@@ -611,14 +624,8 @@ const struct module work_queues_module = {
     .account_freed = free_account,
     .client_freed = workers_client_freed,
     .finish_client = workers_finish_client,
-    .on_member = workers_on_member,
-    .stands_in_for = stands_in_for,
-    .on_intake = jobs_take,
+    .intake = &intake_callbacks,
     .on_note = workers_on_note,
-    .on_confirmed_intake = workers_on_confirmed_job,
-    .refuses_intake = workers_refuse_job,
-    .on_publish = workers_on_publish,
-    .on_pong = workers_on_pong,
     .link_opened = queue_owner_link_changed,
     .link_closed = queue_owner_link_changed,
     .on_line = queue_owner_on_line,
@@ -627,8 +634,5 @@ const struct module work_queues_module = {
     .drain = drain_queues,
     .problem = find_problem,
     .put_metrics = queuez_put_metrics,
-    .put_endpoint = queuez_put,
-    .endpoint_path = "/queuez",
-    .endpoint_request = "QUEUEZ",
-    .endpoint_title = "Work queues",
+    .endpoint = &endpoint,
 };

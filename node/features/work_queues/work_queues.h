@@ -4,7 +4,7 @@
  * queues as the configuration changes. Most callbacks only record a change and mark the queue dirty. serve_queue() then
  * does the work at the end of the home shard's turn.
  *
- * Threads    The home shard, except for callbacks that struct module lets other shards call, such as stands_in_for()
+ * Threads    The home shard, except for callbacks that the broker lets other shards call, such as stands_in_for()
  *            and on_member(). Any shard may mark a queue dirty. */
 #ifndef NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H
 #define NATTER_NODE_FEATURES_WORK_QUEUES_WORK_QUEUES_H

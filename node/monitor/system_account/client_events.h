@@ -18,7 +18,7 @@
 
 #include "node/broker/api/module.h"
 
-/* These are peer_joined() and peer_left() of the module. */
+/* These are peer_joined() and peer_left() of struct event_callbacks. */
 void client_events_begin(struct peer *p);
 void client_events_end(struct peer *p);
 

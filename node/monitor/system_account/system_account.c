@@ -237,13 +237,17 @@ static void on_stop(struct shard *home)
     system->home = NULL;
 }
 
+static const struct event_callbacks event_callbacks = {
+    .reloaded = account_connections_options_changed,
+    .limit_changed = account_connections_limit_changed,
+    .peer_joined = client_events_begin,
+    .peer_left = client_events_end,
+};
+
 const struct module system_account_module = {
     .state_bytes = sizeof(struct system_account),
     .stop = on_stop,
     .turn_end = on_turn_end,
     .account_freed = free,
-    .reloaded = account_connections_options_changed,
-    .limit_changed = account_connections_limit_changed,
-    .peer_joined = client_events_begin,
-    .peer_left = client_events_end,
+    .events = &event_callbacks,
 };

@@ -93,7 +93,7 @@ const char *system_endpoints_find(struct bytes name, unsigned way)
     const struct system_endpoint *endpoint = find_endpoint(name);
 
     if (module_of_request(name) != NULL)
-        return module_of_request(name)->endpoint_request;
+        return module_of_request(name)->endpoint->request;
     return endpoint != NULL && (endpoint->ways & way) != 0 ? endpoint->name : NULL;
 }
 

@@ -18,11 +18,6 @@ struct client_id_task {
 
 /* --- the table -------------------------------------------------------------------------------- */
 
-void client_ids_init(void *state, const struct lock_callbacks *locks)
-{
-    ((struct client_ids *)state)->lock.callbacks = locks;
-}
-
 void client_ids_fini(void *state)
 {
     table_fini(&((struct client_ids *)state)->claims);

@@ -36,7 +36,6 @@ struct client_ids {
 };
 
 /* See struct module. */
-void client_ids_init(void *state, const struct lock_callbacks *locks);
 void client_ids_fini(void *state);
 void client_ids_link_opened(struct link *link);
 

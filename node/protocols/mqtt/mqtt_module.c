@@ -193,6 +193,7 @@ static bool open_module(struct shard *home)
 {
     struct mqtt_node *node = module_state(home, mqtt_slot);
 
+    node->ids.lock.callbacks = module_lock_callbacks(home);
     node->has_port = mqtt_options(shard_view(home).options)->port.port != 0;
     return true;
 }
@@ -213,7 +214,7 @@ static bool takes_over_id(struct client *c, const struct user *user)
 
 static const struct protocol protocols[] = {
     {ON_BOTH_PORTS, .label = "mqtt", .scheme = "mqtt", .tls_scheme = "mqtts",
-     .connection_type = CONNECTION_MQTT, .allows_non_tls = true},
+     .connection_type = CONNECTION_MQTT, .allows_non_tls = true, .respell = respell},
     {ON_BOTH_PORTS, .label = "mqtt_websocket", .scheme = "ws", .tls_scheme = "wss",
      .connection_type = CONNECTION_MQTT_WEBSOCKET, .is_served = is_on_websocket,
      .claims = websocket_upgrade_is_mqtt},
@@ -229,7 +230,6 @@ const struct module mqtt_module = {
     .derive = derive,
     .release = release,
     .state_bytes = sizeof(struct mqtt_node),
-    .init = client_ids_init,
     .fini = client_ids_fini,
     .open = open_module,
     .stop = mqtt_wills_stop,
@@ -241,5 +241,4 @@ const struct module mqtt_module = {
     .describe = describe,
     .on_line = client_ids_on_line,
     .protocols = protocols,
-    .respell = respell,
 };

@@ -308,7 +308,10 @@ static void report_auth_warning(void *arg, struct conf_place place, const char *
 
 static void ask_for_spelling(const struct options *options, struct bytes rule, struct buffer *out)
 {
-    MODULES_CALL(respell, options, rule, out);
+    for (unsigned kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (client_protocols[kind].respell != nullptr)
+            client_protocols[kind].respell(options, rule, out);
+    }
 }
 
 _Static_assert(PORT_KINDS <= AUTH_PORTS_MAX, "each port may have a no_auth_user");

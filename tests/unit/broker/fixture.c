@@ -292,6 +292,10 @@ bool fixture_try_open(unsigned shards)
         broker_fini(&fixture.broker);
         return false;
     }
+    MODULES_WITH (entry, protocols) { /* the tests of features open these themselves */
+        if (entry->module->open != nullptr && !entry->module->open(fixture.shards[SHARD_HOME]))
+            abort();
+    }
     return true;
 }
 
