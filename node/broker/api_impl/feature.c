@@ -130,13 +130,6 @@ void **client_states(const struct client *c)
     return (void **)c->states;
 }
 
-struct client *shard_find_client(const struct shard *shard, uint64_t cid)
-{
-    struct peer *p = shard_find(shard, cid);
-
-    return p == NULL ? NULL : client_of(p);
-}
-
 void client_close(struct client *c, enum status why)
 {
     peer_close(&c->peer, why);

@@ -262,6 +262,13 @@ bool client_set_label(struct client *c, enum client_label label, struct bytes te
     return text.len == 0 || copy != NULL;
 }
 
+struct client *shard_find_client(const struct shard *shard, uint64_t cid)
+{
+    struct peer *p = shard_find(shard, cid);
+
+    return p == NULL ? NULL : client_of(p);
+}
+
 size_t client_memory_bytes(const struct client *c)
 {
     size_t bytes = sizeof *c + c->peer.kind->extra_bytes + connect_text_bytes(&c->connect);
