@@ -164,6 +164,14 @@ BEGIN {
     layer("cli/commands/servers", cli)
     cli = layer("cli/commands/local", cli " lib/login")
     layer("cli", cli)
+
+    if (print_layers) { # for links.awk
+        for (pair in may_include) {
+            split(pair, folders, SUBSEP)
+            print "layer", folders[1], folders[2]
+        }
+        exit
+    }
 }
 
 # The runtime reads the configuration. The broker may only use the resulting data.
