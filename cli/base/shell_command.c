@@ -18,7 +18,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define TOKENS_MAX 64
 #define BODY_BYTES_MAX 100000 /* the kernel limits a variable to 128 KiB */
 #define READ_BYTES 65536
 #define KILL_WAIT_MS 500
@@ -27,6 +26,7 @@ struct child {
     const struct shell_command *command;
     pid_t pid;
     int out; /* its standard output */
+    int end; /* readable once it has ended */
     uint64_t deadline_ns;
 };
 
@@ -37,7 +37,7 @@ static _Thread_local pid_t survivor;
 
 /* Prepared for the child, so that it allocates nothing: other threads may hold locks when it is forked. */
 struct arguments {
-    char *words[TOKENS_MAX + 5];
+    char **words;
     char *subject;    /* its tokens are in <words> */
     char **variables; /* NULL: those of natter */
     char *subject_variable;
@@ -74,14 +74,20 @@ static void make_variables(struct arguments *a)
 
 static bool make_arguments(struct arguments *a, const struct shell_command *c)
 {
+    char *const first[] = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"};
+    size_t count = sizeof first / sizeof first[0];
+    size_t tokens_max = c->subject == NULL ? 0 : strlen(c->subject) + 1;
     char *rest;
 
-    *a = (struct arguments){.words = {"sh", "-c", (char *)(uintptr_t)c->command, "natter"}};
+    *a = (struct arguments){.words = calloc(count + tokens_max + 1, sizeof *a->words)};
+    if (a->words == NULL)
+        return false;
+    memcpy(a->words, first, sizeof first);
     if (c->subject == NULL)
         return true;
     a->subject = rest = strdup(c->subject);
-    for (int i = 4; rest != NULL && i < TOKENS_MAX + 4; i++)
-        a->words[i] = strsep(&rest, ".");
+    while (rest != NULL)
+        a->words[count++] = strsep(&rest, ".");
     a->subject_variable = make_variable("NATS_REQUEST_SUBJECT", bytes_of_str(c->subject));
     if (fits_variable(c->payload))
         a->body_variable = make_variable("NATS_REQUEST_BODY", c->payload);
@@ -138,6 +144,7 @@ static bool start(struct child *child, const struct shell_command *c)
     struct arguments a;
     bool is_started = make_arguments(&a, c) && fork_child(child, &a);
 
+    free(a.words);
     free(a.subject);
     free(a.variables);
     free(a.subject_variable);
@@ -167,30 +174,44 @@ static pid_t start_guard(const struct child *child)
 
 /* --- input and output ------------------------------------------------------------------------- */
 
-/* Returns false if the deadline passes before <fd> is readable. */
-static bool wait_for_file(const struct child *child, int fd)
+static bool is_readable(int fd)
 {
+    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0) > 0;
+}
+
+/* Returns false if the deadline passes before <fd> or <other> is readable. Either may be -1. */
+static bool wait_for_file(const struct child *child, int fd, int other)
+{
+    struct pollfd files[] = {{.fd = fd, .events = POLLIN}, {.fd = other, .events = POLLIN}};
+
     while (clock_now_ns() < child->deadline_ns) {
         if (interrupt_received() && child->command->on_interrupt != NULL)
             child->command->on_interrupt(child->command->arg);
-        if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, INTERRUPT_POLL_MS) > 0)
+        if (poll(files, 2, INTERRUPT_POLL_MS) > 0)
             return true;
     }
     return false;
 }
 
-/* Returns false if the command does not end its output in time, or writes too much for a reply. */
+/* Returns false if the command does not end its output in time, or writes too much for a reply. A check is over when
+ * its command has ended, but a reply includes the output of background processes, as in "$(...)". */
 static bool read_output(const struct child *child, struct buffer *out)
 {
-    while (!out->has_failed && wait_for_file(child, child->out)) {
+    bool is_check = child->command->subject == NULL;
+
+    while (!out->has_failed && wait_for_file(child, child->out, is_check ? child->end : -1)) {
+        bool is_over = is_check && is_readable(child->end);
         char piece[READ_BYTES];
-        ssize_t n = TEMP_FAILURE_RETRY(read(child->out, piece, sizeof piece));
+        ssize_t n =
+            is_readable(child->out) ? TEMP_FAILURE_RETRY(read(child->out, piece, sizeof piece)) : 0;
 
         if (n <= 0)
             return true;
-        if (child->command->subject == NULL)
+        if (is_check)
             n = (ssize_t)min_of((size_t)n, out->max - out->len);
         buffer_put(out, bytes_of(piece, (size_t)n));
+        if (is_over)
+            return true;
     }
     return false;
 }
@@ -217,16 +238,15 @@ static void kill_command(const struct child *child)
 /* Waits for the end of the command, which may come later than the end of its output. */
 static int wait_for_end(const struct child *child)
 {
-    /* glibc has pidfd_open() only since 2.36. */
-    int end = (int)syscall(SYS_pidfd_open, child->pid, 0);
     int status = W_EXITCODE(0, SIGKILL);
 
-    if (clock_now_ns() >= child->deadline_ns || (end >= 0 && !wait_for_file(child, end)))
+    if (clock_now_ns() >= child->deadline_ns ||
+        (child->end >= 0 && !wait_for_file(child, child->end, -1)))
         kill_command(child);
     else
         TEMP_FAILURE_RETRY(waitpid(child->pid, &status, 0));
-    if (end >= 0)
-        close(end);
+    if (child->end >= 0)
+        close(child->end);
     return status;
 }
 
@@ -236,6 +256,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     struct child child = {
         .command = c, .deadline_ns = clock_now_ns() + (uint64_t)c->timeout_ms * CLOCK_NS_PER_MS};
     bool has_exited = false;
+    bool has_background;
     bool is_complete;
     pid_t guard;
     int status;
@@ -245,12 +266,21 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out, and cannot be killed");
         return false;
     }
+    if (c->needs_body_variable && !fits_variable(c->payload)) {
+        snprintf(
+            error, SHELL_COMMAND_ERROR_SIZE,
+            "{{Request}} takes up to %d bytes without NUL; let the command read standard input",
+            BODY_BYTES_MAX);
+        return false;
+    }
     if (!start(&child, c)) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
         return false;
     }
+    child.end = (int)syscall(SYS_pidfd_open, child.pid, 0); /* glibc has it only since 2.36 */
     guard = c->subject == NULL ? start_guard(&child) : -1;
     is_complete = read_output(&child, out);
+    has_background = !is_complete && is_readable(child.end);
     if (!is_complete)
         child.deadline_ns = 0;
     close(child.out);
@@ -260,6 +290,9 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     code = WEXITSTATUS(status);
     if (out->has_failed)
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command's output is too large for a reply");
+    else if (has_background)
+        snprintf(error, SHELL_COMMAND_ERROR_SIZE,
+                 "the command timed out, because a background process kept its output open");
     else if (!is_complete || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL))
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out");
     else if (!WIFEXITED(status))

@@ -24,6 +24,7 @@ struct shell_command {
     int *exit_status;     /* receives that of a command that has exited in time; may be NULL */
     const char *subject;  /* NULL: it is a check, without a request */
     struct bytes payload;
+    bool needs_body_variable; /* it fails without running if NATS_REQUEST_BODY cannot be set */
     int64_t timeout_ms;
     /* Called repeatedly while the command still runs after Ctrl-C or SIGTERM. May be NULL. */
     void (*on_interrupt)(void *arg);

@@ -45,6 +45,7 @@ struct responder {
     struct buffer payload;
     struct template_message message; /* the next reply */
     struct buffer command;           /* the next command, with a NUL */
+    bool uses_request;               /* the command has {{Request}} */
     struct random random;
     uint64_t answered_count;
     uint64_t unanswerable_count; /* messages that were not requests */
@@ -78,8 +79,10 @@ static bool fill_reply(struct responder *r, struct bytes request)
 {
     const struct reply_options *o = r->options;
     const struct outgoing given = {.headers = &o->headers, .payload = buffer_bytes(&r->payload)};
-    const struct template_values values = {
-        .count = r->answered_count + 1, .wall_ns = clock_wall_ns(), .is_command = true};
+    const struct template_values values = {.count = r->answered_count + 1,
+                                           .wall_ns = clock_wall_ns(),
+                                           .is_command = true,
+                                           .uses_request = &r->uses_request};
     struct args_error error;
 
     if (!template_fill(&r->message, &given, values.count, &request))
@@ -108,6 +111,7 @@ static natsStatus answer_with_command(struct responder *r, natsMsg *request, str
         .command = r->command.len > 0 ? buffer_bytes(&r->command).data : r->options->command,
         .subject = natsMsg_GetSubject(request),
         .payload = payload_of(request),
+        .needs_body_variable = r->uses_request,
         .timeout_ms = r->options->command_timeout_ms,
         .on_interrupt = take_no_more,
         .arg = &r->connection,
@@ -342,7 +346,9 @@ const struct command command_reply = {
         "  {{0}}, {{1}} ...    in --command: the subject's tokens, like $1, $2 ...\n"
         "\n"
         "In --command, each of the last two is one word. The sender chooses it, so do not\n"
-        "put it into text that is run as code, as by eval, sh -c, ssh or $(( )).\n",
+        "put it into text that is run as code, as by eval, sh -c, ssh or $(( )).\n"
+        "A payload with a NUL or above 100,000 bytes is only on standard input. Then\n"
+        "NATS_REQUEST_BODY is not set, and a command with {{Request}} fails.\n",
     .examples = "  natter reply help.me 'coming'\n"
                 "  natter reply 'echo.>' --echo --queue echoes\n"
                 "  natter reply 'disk.*' --command 'df -h \"/$2\"'\n"

@@ -143,6 +143,8 @@ static bool put_value(struct buffer *out, struct bytes inside, const struct temp
     if (bytes_take_word(&inside, &more))
         return false;
     bytes_skip(&name, "."); /* `nats` has most functions as fields, too */
+    if (v->uses_request != NULL && bytes_equal_str(name, "Request"))
+        *v->uses_request = true;
     if (bytes_equal_str(name, "Count") || bytes_equal_str(name, "Cnt") ||
         bytes_equal_str(name, "n"))
         buffer_put_u64(out, v->count);

@@ -43,6 +43,7 @@ struct template_values {
     /* The text is a command for shell_command.h. {{Request}} and the subject's tokens {{0}}, {{1}} ... become
      * variables of the shell, so that it neither runs nor splits them. */
     bool is_command;
+    bool *uses_request; /* set to true if a command has {{Request}}; may be NULL */
 };
 
 /* Appends <text> with its templates expanded. Returns false and sets *error if a template is unknown

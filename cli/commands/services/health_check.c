@@ -1,11 +1,13 @@
 #include "cli/commands/services/health_check.h"
 
+#include "cli/base/escape.h"
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
 #include "cli/base/shell_command.h"
 #include "cli/client/micro_service.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
+#include "lib/base/text_file.h"
 #include "lib/base/utf8.h"
 
 #include <pthread.h>
@@ -69,6 +71,29 @@ static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE
     return code == CURLE_OK && http_status == HTTP_TOO_MANY_REQUESTS;
 }
 
+/* Writes the first line of <output> that is not blank, if there is one. Tabs become spaces. */
+static void write_first_line(struct bytes output, char failure[OUTPUT_SIZE])
+{
+    struct bytes line = {};
+    struct buffer text;
+    size_t len;
+
+    while (line.len == 0 && output.len > 0)
+        line = bytes_trim(text_take_line(&output));
+    buffer_init(&text, SIZE_MAX);
+    while (line.len > 0) {
+        escape_put(&text, bytes_take_until(&line, '\t'));
+        buffer_put_str(&text, line.len > 0 ? " " : "");
+    }
+    line = buffer_bytes(&text);
+    len = line.len < OUTPUT_SIZE ? line.len : OUTPUT_SIZE - sizeof "...";
+    while (!utf8_is_valid(bytes_of(line.data, len)))
+        len--;
+    if (len > 0)
+        snprintf(failure, OUTPUT_SIZE, "%.*s%s", (int)len, line.data, len < line.len ? "..." : "");
+    buffer_fini(&text);
+}
+
 /* The reason is the first line that the command has printed, or else how it has ended. */
 static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE])
 {
@@ -79,18 +104,9 @@ static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE
                                           .exit_status = &exit_status};
     struct buffer output;
 
-    buffer_init(&output, OUTPUT_SIZE);
-    if (!shell_command_run(&command, &output, failure)) {
-        struct bytes rest = buffer_bytes(&output);
-        size_t len = 0;
-        size_t next;
-
-        while (len < rest.len && (next = utf8_printable_len(bytes_after(rest, len))) > 0 &&
-               len + next < OUTPUT_SIZE)
-            len += next;
-        if (len > 0)
-            snprintf(failure, OUTPUT_SIZE, "%.*s", (int)len, rest.data);
-    }
+    buffer_init(&output, (size_t)2 * OUTPUT_SIZE); /* so that a cut shows */
+    if (!shell_command_run(&command, &output, failure))
+        write_first_line(buffer_bytes(&output), failure);
     buffer_fini(&output);
     return exit_status == 1;
 }

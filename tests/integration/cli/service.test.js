@@ -52,6 +52,24 @@ test("large and binary payloads pass through the command", async () => {
     await reply.signalled("SIGTERM");
 });
 
+test("a command with {{Request}} never runs without the payload", async () => {
+    const reply = await broker.listen(["reply", "size", "--command", "printf %s {{Request}} | wc -c"]);
+    const request = async (input) => JSON.parse((await broker.run(["req", "size", "--json"], { input })).stdout);
+    assert.equal((await request("x".repeat(100_000))).payload, "100000\n");
+    for (const input of ["x".repeat(100_001), "a\0b"]) {
+        const { payload, headers } = await request(input);
+        assert.equal(payload, "");
+        assert.match(headers["Nats-Service-Error"][0], /100000 bytes without NUL; let the command read standard input/);
+    }
+    await reply.signalled("SIGTERM");
+});
+
+test("the command gets every token of a long subject", async () => {
+    const reply = await broker.listen(["reply", "long.>", "--command", "echo $# {{99}}"]);
+    assert.equal((await ask(`long.${"a.".repeat(98)}last`))[0].payload, "100 last\n");
+    await reply.signalled("SIGTERM");
+});
+
 test("a failing command replies with an error, and counts as one", async () => {
     const reply = await broker.listen([
         "reply",
