@@ -3,6 +3,7 @@
 #include "cli/base/report.h"
 #include "cli/client/own_address.h"
 #include "lib/base/clock.h"
+#include "lib/base/ip_network.h"
 #include "lib/nats/micro.h"
 
 #include <arpa/inet.h>
@@ -54,14 +55,13 @@ bool micro_service_check_name(const char *what, const char *name)
 bool micro_service_is_host(const char *text)
 {
     struct in6_addr ip;
-    size_t len = 0;
+    struct bytes name = bytes_of_str(text);
 
-    while (isalnum((unsigned char)text[len]) ||
-           (text[len] != '\0' && strchr(".-_", text[len]) != NULL))
-        len++;
     if (inet_pton(AF_INET6, text, &ip) == 1)
         return !IN6_IS_ADDR_UNSPECIFIED(&ip);
-    return len > 0 && text[len] == '\0' && strcmp(text, "0.0.0.0") != 0;
+    if (name.len > 0 && name.data[name.len - 1] == '.')
+        name.len--;
+    return ip_is_host_name(name) && !bytes_equal_str(name, "0.0.0.0");
 }
 
 static bool add_tags(json_t *metadata, const json_t *tags)

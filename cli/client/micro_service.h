@@ -29,8 +29,8 @@ struct micro_service_options {
 /* Reports a name that is not allowed and returns false. <what> is the option or operand. */
 bool micro_service_check_name(const char *what, const char *name);
 
-/* Whether it is an IPv6 address, or has only the characters of a host name or an IPv4 address. False for
- * "0.0.0.0" and "::", which would send clients to their own machine. */
+/* Whether it is an IP address or a host name. False for "0.0.0.0" and "::", which would send clients to their own
+ * machine. */
 bool micro_service_is_host(const char *text);
 
 /* Adds "address" (NULL: none), "port" (0: none) and "tags" (an array of strings, or NULL) to an object of strings.

@@ -3,6 +3,27 @@
 #include "lib/base/text.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
+
+bool ip_is_host_name(struct bytes text)
+{
+    constexpr size_t name_bytes_max = 253;
+    constexpr size_t label_bytes_max = 63;
+    size_t label = 0;
+
+    if (text.len == 0 || text.len > name_bytes_max || text.data[0] == '-')
+        return false;
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.data[i];
+
+        if (c == '.' ? label == 0 : !isalnum((unsigned char)c) && c != '-' && c != '_')
+            return false;
+        label = c == '.' ? 0 : label + 1;
+        if (label > label_bytes_max)
+            return false;
+    }
+    return label > 0;
+}
 
 size_t ip_parse(struct bytes text, unsigned char out[IPV6_BYTES])
 {

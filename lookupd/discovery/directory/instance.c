@@ -14,14 +14,11 @@
 #include "lookupd/registry/members/registry.h"
 #include "lookupd/registry/members/server_session.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define DETAILS_MAX ((size_t)16 << 10)
 #define PROFILE_MAX ((size_t)128 << 10) /* enough for the longest metadata, all of it escaped */
-#define HOST_NAME_BYTES_MAX 253
-#define LABEL_BYTES_MAX 63
 
 const char *instance_status_name(enum instance_status status)
 {
@@ -78,22 +75,6 @@ bool instance_has_tags(const struct instance *instance, struct bytes tags, bool 
 
 /* --- addresses -------------------------------------------------------------------------------- */
 
-static bool is_host_name(struct bytes text)
-{
-    size_t label = 0;
-
-    for (size_t i = 0; i < text.len; i++) {
-        char c = text.data[i];
-
-        if (c == '.' ? label == 0 : !isalnum((unsigned char)c) && c != '-' && c != '_')
-            return false;
-        label = c == '.' ? 0 : label + 1;
-        if (label > LABEL_BYTES_MAX)
-            return false;
-    }
-    return label > 0;
-}
-
 struct instance_address instance_address_read(struct bytes text)
 {
     struct instance_address address = {.text = bytes_of("", 0)};
@@ -103,12 +84,10 @@ struct instance_address instance_address_read(struct bytes text)
         text = bytes_of(text.data + 1, text.len - 2);
     else if (text.len > 1 && text.data[text.len - 1] == '.')
         text.len--;
-    if (text.len == 0 || text.len > HOST_NAME_BYTES_MAX)
-        return address;
     ip_len = ip_parse(text, address.ip);
     if (ip_len > 0)
         address.kind = ip_len == IPV4_BYTES ? INSTANCE_ADDRESS_IPV4 : INSTANCE_ADDRESS_IPV6;
-    else if (is_host_name(text))
+    else if (ip_is_host_name(text))
         address.kind = INSTANCE_ADDRESS_NAME;
     if (address.kind != INSTANCE_ADDRESS_NONE)
         address.text = text;

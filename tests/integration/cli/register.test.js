@@ -100,11 +100,23 @@ test("the first answer has the first line of a failed command", async () => {
     const program = await register(
         "disk",
         "--check",
-        'printf "it is full\\377\\nmore" >&2; false',
+        'printf "\\r\\nit is\\tfull\\377, sorry\\r\\nmore" >&2; false',
         "--check-timeout",
         "45s",
     );
-    assert.deepEqual(await checkOf("disk"), { check: "failing", output: "it is full" });
+    assert.deepEqual(await checkOf("disk"), { check: "failing", output: "it is full\\xff, sorry" });
+    await program.signalled("SIGTERM");
+});
+
+test("a long reason shows that it is cut", async () => {
+    const program = await register("long", "--check", `echo ${"é".repeat(600)}; false`, "--check-timeout", "45s");
+    assert.match((await checkOf("long")).output, /^é{90,}\.\.\.$/);
+    await program.signalled("SIGTERM");
+});
+
+test("a check ends with its command, although a background process keeps the output open", async () => {
+    const program = await register("forks", "--check", "sleep 600 & echo fine", "--check-timeout", "20s");
+    assert.deepEqual(await checkOf("forks"), { check: "passing" });
     await program.signalled("SIGTERM");
 });
 
@@ -429,6 +441,8 @@ test("wrong arguments are refused before the program starts", async () => {
         [["a", "--address", "1.2.3.4:80"], /--address takes .* use --port/],
         [["a", "--address", "[::1]:80"], /--address takes/],
         [["a", "--address", "http://db"], /--address takes/],
+        [["a", "--address=--help"], /--address takes/],
+        [["a", "--address", "db..example"], /--address takes/],
         [["a", "--address", "::"], /--address takes .* that clients can connect to/],
         [["a", "--port", "1", "--check-tcp", "5432"], /unexpected argument '5432'/],
         [["a", "--check-tcp"], /needs --port/],
