@@ -12,7 +12,8 @@
 #define HOST_NAME_BYTES 1024
 #define NAME_COPIES 4     /* the names of an instance are also in its subject and its requests */
 #define OVERHEAD_BYTES 96 /* of an instance or a service, in lists, timers and the allocator */
-#define INDEX_MAX ((UINT64_C(1) << 53) - 1)
+/* APISIX sends the index back as a Lua number, which has an exponent beyond 14 digits. */
+#define INDEX_MAX UINT64_C(99999999999999)
 
 /* --- sorted lists ----------------------------------------------------------------------------- */
 

@@ -19,7 +19,8 @@
 #include "lib/base/table.h"
 #include "lookupd/discovery/directory/instance.h"
 
-#define DIRECTORY_BYTES_MAX ((size_t)40 << 20)
+/* What is outside the reserve holds 25,000 instances, even if each is a service of its own. */
+#define DIRECTORY_BYTES_MAX ((size_t)52 << 20)
 #define DIRECTORY_RESERVE_BYTES ((size_t)16 << 20) /* of these, for users who hold little */
 #define DIRECTORY_SHARES 16384                     /* users with the same hash count as one */
 
@@ -140,7 +141,7 @@ bool directory_services(const struct directory *directory, const struct director
 bool directory_has_service(const struct directory *directory, const struct directory_query *query);
 
 /* A hash of the selected instances, without counters, times, reasons and order. It is equal at two daemons that know
- * the same, never 0, and below 2^53. Looks at each instance if the query has a tag, zone or statuses. */
+ * the same, never 0, and below 10^14. Looks at each instance if the query has a tag, zone or statuses. */
 uint64_t directory_index(const struct directory *directory, const struct directory_query *query);
 
 /* Changes whenever the index of <query> or directory_can_answer() may have, and looks at no instance. A blocked reader

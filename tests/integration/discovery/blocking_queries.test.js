@@ -80,6 +80,9 @@ describe("a blocking request", { concurrency: true }, () => {
             assert.equal((await forMail.done).body.instances[0].status, "ok");
             assert.equal((await second.json(`/services/billing?index=${index}&wait=20ms`)).index, index);
             assert.equal(forBilling.answer, undefined);
+            assert.match(index, /^[1-9]\d{0,13}$/);
+            const afterUpgrade = await second.get("/v1/health/service/billing?index=9007199254740991");
+            assert.match(afterUpgrade.headers.get("x-consul-index"), /^[1-9]\d{0,13}$/);
 
             await billing.close();
             assert.equal((await forBilling.done).status, 404);

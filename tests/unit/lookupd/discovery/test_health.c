@@ -233,6 +233,9 @@ Test(health, address_is_that_of_the_client_unless_the_metadata_has_one)
     run_for(4);
     cr_expect_eq(first_instance()->address.kind, INSTANCE_ADDRESS_NONE);
     cr_expect_eq(first_instance()->profile.port, 0);
+    one->metadata = "\"address\":\"--help\"";
+    run_for(4);
+    cr_expect_eq(first_instance()->address.kind, INSTANCE_ADDRESS_NONE);
 }
 
 Test(health, statistics_are_asked_for_every_four_seconds_and_info_once)
@@ -879,7 +882,7 @@ Test(health, another_daemon_has_the_same_index)
     starts(b, 2, "");
     run_for(7);
     index = directory_index(directory, &query);
-    cr_expect_lt(index, UINT64_C(1) << 53);
+    cr_expect_lt(index, UINT64_C(100000000000000)); /* Lua prints larger ones with an exponent */
     close_cluster();
     open_cluster();
     starts(b, 2, "")->requests = 5;

@@ -119,6 +119,15 @@ Test(crowds, five_thousand_instances_of_one_user_pass_within_a_second)
     expect_refused(0);
 }
 
+Test(crowds, one_user_has_room_for_25000_services_with_one_instance_each)
+{
+    announce('+', "billing-service-", 25000, ".Gx7rT2pLqK9vB4nZ8mW3cE");
+    run_for(6);
+    cr_expect_eq(directory->instance_count, 25001);
+    cr_expect_eq(count_ok("billing-service-24999"), 1);
+    expect_refused(0);
+}
+
 Test(crowds, mute_instances_do_not_keep_another_service_from_being_asked)
 {
     announce('+', "mute.", 15000, "");
@@ -141,25 +150,25 @@ Test(crowds, only_the_largest_user_is_refused_and_enters_when_there_is_room)
 {
     announce('+', "fat.", 1000, "");
     run_for(1);
-    announce('+', "fatter.", 1200, "");
+    announce('+', "fatter.", 1900, "");
     run_for(1);
     announce('+', "api.", 5000, "");
     run_for(2);
     cr_expect_eq(count_ok("web") + count_ok("fat") + count_ok("api"), 6001);
-    cr_expect_lt(count_ok("fatter"), 1200);
-    expect_refused(1200 - count_ok("fatter"));
+    cr_expect_lt(count_ok("fatter"), 1900);
+    expect_refused(1900 - count_ok("fatter"));
     announce('-', "fat.", 1000, "");
     announce('-', "api.", 5000, "");
     run_for(12);
-    cr_expect_eq(count_ok("fatter"), 1200);
+    cr_expect_eq(count_ok("fatter"), 1900);
     expect_refused(0);
 }
 
 Test(crowds, statistics_are_dropped_before_an_instance_is_refused)
 {
-    announce('+', "stats.", 3000, "");
+    announce('+', "stats.", 3500, "");
     run_for(1);
-    cr_expect_eq(count_ok("web") + count_ok("stats"), 3001);
+    cr_expect_eq(count_ok("web") + count_ok("stats"), 3501);
     expect_refused(0);
 }
 
