@@ -13,6 +13,9 @@ elseif(NATTER_CLI)
 endif()
 install(FILES README.md CHANGELOG.md CONTRIBUTING.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
+# The guides link to these files as ../../deploy/monitoring.
+install(FILES deploy/monitoring/prometheus.yaml deploy/helm/natter/files/alerts.yaml
+    deploy/helm/natter/files/dashboard.json DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy/monitoring COMPONENT cli)
 install(FILES deploy/debian/copyright DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT cli)
 
 # The binaries write their manual pages and completions from the tables of their --help, so they must be able to run on
