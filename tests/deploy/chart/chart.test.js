@@ -77,6 +77,23 @@ describe("values", () => {
                 join(here, "values", `${set}.yaml`),
             ]);
     });
+    it("that YAML has changed into numbers or booleans are refused", () => {
+        const changed = {
+            "config: {authorization: {user: a, password: 0123}}": "config.authorization.password",
+            "config: {authorization: {users: [{user: a, password: yes}]}}": "config.authorization.users[0].password",
+            "config: {authorization: {users: [{user: a, password: ~}]}}": "config.authorization.users[0].password",
+            "config: {accounts: {NO: {}}}": "config.accounts",
+            "config: {mappings: {version: 1.10}}": "config.mappings.version",
+            "leafnodes: {authorization: {account: NO}}": "leafnodes.authorization.account",
+            "lookupd: {config: {http: {users: [{user: 007}]}}}": "lookupd.config.http.users[0].user",
+        };
+        for (const [values, path] of Object.entries(changed)) {
+            const said = refusal(...withValues(values));
+            assert.ok(said.includes(`${path}: `) && said.includes("in quotes"), `${values}: ${said.slice(0, 300)}`);
+        }
+        const quoted = `config: {accounts: {"NO": {users: [{user: "yes", password: "0123"}]}}}`;
+        assert.match(refusal(...withValues(quoted)), /NO: \{\s+users: \[\{\s+password: "0123"\s+user: "yes"/);
+    });
     it("that are unknown are refused by name", () => {
         assert.match(refusal("--set", "replica=4"), /additional properties 'replica' not allowed/);
         assert.match(
@@ -1169,7 +1186,9 @@ describe("configuration", () => {
         assert.deepEqual(withConfig({ max_payload: "2mb" }), ["max_payload: 2mb"]);
         assert.deepEqual(withConfig({ include: "own" }), ["max_payload: 8mb", 'include "own"']);
         assert.deepEqual(withConfig({ max_pending: "1GB", cluster: { max_pending: 8 << 20 } }), ["max_payload: 8mb"]);
+        assert.deepEqual(withConfig({ max_payload: "8M" }), ["max_payload: 8M"]);
         assert.deepEqual(withConfig({ max_pending: "4mb" }), []);
+        assert.deepEqual(withConfig({ max_pending: "8M" }), []);
         assert.deepEqual(withConfig({ cluster: { max_pending: 8e6 } }), []);
     });
 

@@ -1,5 +1,33 @@
 {{/* Refuses values that do not fit together, and options that the rest of the chart relies on. */}}
 
+{{/* YAML turns 0123 into 83, and yes and NO into booleans, before a template sees them. So a name, password or subject
+     must be a string. Only the integers of --set are as they were typed. Takes (list PATH KEY VALUE). */}}
+{{- define "natter.checkStrings" -}}
+{{- $path := index . 0 -}}
+{{- $key := index . 1 -}}
+{{- $value := index . 2 -}}
+{{- if kindIs "map" $value -}}
+{{- range $name, $member := $value -}}
+{{- if has $name (list "true" "false") -}}
+{{- fail (printf "%s: YAML has read a name such as NO, yes or on as %s; put it in quotes" $path $name) -}}
+{{- else if and (kindIs "invalid" $member) (has $name (list "password" "pass")) (or $value.user $value.username) -}}
+{{- fail (printf "%s.%s: the password is null or missing; set one, in quotes" $path $name) -}}
+{{- else if ne $name "require" -}}
+{{- include "natter.checkStrings" (list (print $path "." $name) (has $key (list "mappings" "maps") | ternary "subject" (lower $name)) $member) -}}
+{{- end -}}
+{{- end -}}
+{{- else if kindIs "slice" $value -}}
+{{- range $i, $item := $value }}{{ include "natter.checkStrings" (list (printf "%s[%d]" $path $i) $key $item) }}{{ end -}}
+{{- else if has (kindOf $value) (list "bool" "float64") -}}
+{{- $logins := "user|username|users|auth_users|no_auth_user|pass|password|token|issuer|audience" -}}
+{{- $names := "acc|account|accounts|allowed_accounts|local|system|system_account|cluster|datacenter|domain|group|server_tags" -}}
+{{- $subjects := "subject|allow|deny|deny_(ex|im)ports?|pub|publish|sub|subscribe|import|export|stream|service|to|prefix|dest|destination|dead_letter|last_value" -}}
+{{- if regexMatch (printf "^(%s|%s|%s)$" $logins $names $subjects) $key -}}
+{{- fail (printf "%s: YAML has read this as a number or a boolean, which changes a text such as 0123 or yes; put it in quotes, or use --set-string" $path) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "natter.checkOptions" -}}
 {{- $options := .options -}}
 {{- $value := .value -}}
@@ -66,6 +94,9 @@ name: it is the name of the pod
 {{- end }}
 
 {{- define "natter.check" -}}
+{{- range $path, $options := dict "config" .Values.config "lookupd.config" .Values.lookupd.config "leafnodes" .Values.leafnodes -}}
+{{- include "natter.checkStrings" (list $path "" $options) -}}
+{{- end -}}
 {{- include "natter.checkOptions" (dict "value" "config" "options" (omit .Values.config "authorization" "accounts") "reserved" (include "natter.reservedNodeOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "lookupd.config" "options" .Values.lookupd.config "reserved" (include "natter.reservedLookupdOptions" . | fromYaml)) -}}
 {{- include "natter.checkOptions" (dict "value" "leafnodes" "options" .Values.leafnodes "reserved" dict) -}}

@@ -8,7 +8,9 @@ include {{ toRawJson . }}
 {{- end }}
 {{- range $key, $value := omit . "include" }}
 {{- if not (kindIs "invalid" $value) }}
-{{ regexMatch "^[A-Za-z_]+$" $key | ternary $key (toRawJson $key) }}: {{ include "natter.conf.value" $value }}
+{{- /* A size must not have quotes. In other options, 8M may be a name, and 8m a duration. */}}
+{{- $isSize := and (kindIs "string" $value) (regexMatch "^max_(memory|control_line|pay|payload|pending|subject)$|_bytes|_size_limit$" $key) (regexMatch "^[0-9]+[kKmMgGtT]?$" $value) }}
+{{ regexMatch "^[A-Za-z_]+$" $key | ternary $key (toRawJson $key) }}: {{ $isSize | ternary $value (include "natter.conf.value" $value) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -158,7 +160,7 @@ mqtt:
 {{- $raises := and (or .Values.redis.enabled .Values.mqtt.enabled) (kindIs "invalid" .Values.config.max_payload) -}}
 {{- range list .Values.config.max_pending (.Values.config.cluster).max_pending (.Values.config.leafnodes).max_pending -}}
 {{- $size := toJson . | trimAll `"` | lower -}}
-{{- $unit := get (dict "" 1 "k" 1024 "m" 1048576) (regexFind "[a-z]" $size) -}}
+{{- $unit := get (dict "" 1 "k" 1000 "m" 1000000 "kb" 1024 "ki" 1024 "mb" 1048576 "mi" 1048576) (regexFind "[a-z]{1,2}" $size) -}}
 {{- $bytes := mul (regexFind "^[0-9]+" $size) $unit -}}
 {{- if and (gt $bytes 0) (lt $bytes 8388608) }}{{ $raises = false }}{{ end -}}
 {{- end -}}

@@ -11,7 +11,7 @@
 {{- range $pod := .items -}}
 {{- $labels := $pod.metadata.labels | default dict -}}
 {{- $component := get $labels "app.kubernetes.io/component" -}}
-{{- $chart := dig "annotations" "natter/chart" (get $labels "app.kubernetes.io/name") $pod.metadata -}}
+{{- $chart := dig "annotations" "natter/chart" "" $pod.metadata -}}
 {{- if and (eq $chart $.Chart.Name) (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (has $component (list "node" "lookupd")) -}}
 {{- $pods = append $pods (set $pod "component" $component) -}}
 {{- end -}}

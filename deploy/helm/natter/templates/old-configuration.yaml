@@ -2,7 +2,7 @@
      configuration, and so do the pods that replace them during the update. So the release keeps these objects
      unchanged, until an upgrade finds no pod that uses them. */}}
 {{- include "natter.findPods" . }}
-{{- $pattern := printf "^%s-(node|lookupd|access)(-[0-9a-f]{10})?$" (include "natter.name" . | regexQuoteMeta) }}
+{{- $pattern := printf "^%s-(node|lookupd|access)-[0-9a-f]{10}$" (include "natter.name" . | regexQuoteMeta) }}
 {{- $seen := list (include "natter.accessSecretName" .) }}
 {{- range list "node" "lookupd" }}{{ $seen = append $seen (include "natter.configMapName" (dict "root" $ "component" .)) }}{{ end }}
 {{- range $pod := get . "natter.pods" | default list }}
