@@ -36,7 +36,7 @@ export interface Message {
     subject: string;
     /** The payload as UTF-8 text. */
     data: string;
-    /** The same payload, unchanged. */
+    /** The same payload, unchanged. It shares its ArrayBuffer with other messages: slice() returns a copy. */
     bytes: Uint8Array;
     /** Set for history messages. Pass it as `after` to resume after this message. */
     id?: string;

@@ -29,6 +29,7 @@ const RECENT_SUBJECTS_MAX = 32; // of publishes and requests, which token() stil
 const LIVE_SUBJECTS_MAX = 1000; // remembered by a subscription, in case they have last values
 
 const NOTICE_SUBJECT = "$SYS.CATCH_UP";
+const ID_PREFIX = `${NOTICE_SUBJECT}.`; // of the reply subject
 const AGE_HEADER = "Nats-Last-Value-Age";
 const DELETED_HEADER = "Nats-Last-Value-Deleted";
 const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
@@ -44,9 +45,9 @@ export function connect(options = {}) {
 }
 
 // Calls the application, whose exceptions must not end the connection.
-async function call(callback, ...values) {
+function call(callback, ...values) {
     try {
-        await callback?.(...values);
+        callback?.(...values)?.then?.(undefined, (error) => console.error(error));
     } catch (error) {
         console.error(error);
     }
@@ -130,18 +131,51 @@ function writeHeaders(headers) {
     return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
 }
 
-// Takes the words of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size".
-function readMessage([operation, subject, , ...rest], payload) {
-    const [headerSize] = operation === "HMSG" ? rest.splice(-2) : [0, rest.pop()];
-    const fields = decoder.decode(payload.subarray(0, headerSize)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
-    const pairs = [...fields].map((field) => field.slice(1));
+// Returns the place after the next LF, or one beyond the end. For short lines, this is faster than indexOf().
+function skipLine(input, at) {
+    while (at < input.length && input[at] !== 10) at++;
+    return at + 1;
+}
+
+// Splits a line at its blanks. Most words are those of the line <before>, and comparing is faster than decoding.
+function readWords(input, start, end, before) {
+    const words = [];
+    for (let at = start; at <= end; start = ++at) {
+        const word = before[words.length] ?? "";
+        while (at - start < word.length && input[at] < 128 && input[at] === word.charCodeAt(at - start)) at++;
+        const isKnown = at - start === word.length && (at === end || input[at] === 32);
+        while (at < end && input[at] !== 32) at++;
+        words.push(isKnown ? word : decoder.decode(input.subarray(start, at)));
+    }
+    return words;
+}
+
+function addHeaders(message, pairs) {
     const { [AGE_HEADER]: age, ...headers } = Object.fromEntries(pairs);
     const headerList = pairs.filter(([name]) => name !== AGE_HEADER);
-    const id = rest[0]?.startsWith(`${NOTICE_SUBJECT}.`) ? rest.pop().slice(NOTICE_SUBJECT.length + 1) : undefined;
-    const bytes = payload.slice(headerSize);
+    return Object.assign(message, { headers, headerList, stored: age !== undefined, ageMs: Number(age ?? 0) });
+}
+
+function newMessage(subject, bytes, reply, id) {
     const data = decoder.decode(bytes);
-    const stored = age !== undefined;
-    return { subject, data, bytes, headers, headerList, reply: rest[0], id, stored, ageMs: Number(age ?? 0) };
+    return { subject, data, bytes, headers: {}, headerList: [], reply, id, stored: false, ageMs: 0 };
+}
+
+// Takes the words of "MSG subject sid [reply] size", or of "HMSG subject sid [reply] header-size size", and the place
+// of the payload in <input>.
+function readMessage(words, input, start, end) {
+    const sizeCount = words[0] === "HMSG" ? 2 : 1;
+    const bodyStart = sizeCount === 2 ? start + Number(words.at(-2)) : start;
+    const reply = words.length > 3 + sizeCount ? words[3] : undefined;
+    const id = reply?.startsWith(ID_PREFIX) ? reply.slice(ID_PREFIX.length) : undefined;
+    const bytes = new Uint8Array(input.buffer, input.byteOffset + bodyStart, end - bodyStart);
+    const message = newMessage(words[1], bytes, id === undefined ? reply : undefined, id);
+    if (bodyStart === start) return message;
+    const fields = decoder.decode(input.subarray(start, bodyStart)).matchAll(/\n([^:\n]+):[ \t]*([^\r\n]*)/g);
+    return addHeaders(
+        message,
+        Array.from(fields, (field) => [field[1], field[2]]),
+    );
 }
 
 // One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput(), onleave() and onclose().
@@ -156,6 +190,7 @@ class Connection {
     #socket;
     #events;
     #unread = new Uint8Array();
+    #words = []; // of the last line
     #unsent = [];
     #messageCount = 0;
     #denial; // the text of the last -ERR about a publish, which precedes its -NAK
@@ -278,19 +313,19 @@ class Connection {
 
     // A frame may end anywhere in a line or a payload.
     #read(frame) {
-        let rest = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
-        for (let lineSize; !this.error && (lineSize = rest.indexOf(10) + 1) > 0;) {
-            const words = decoder.decode(rest.subarray(0, lineSize - 2)).split(" ");
+        const input = this.#unread.length === 0 ? frame : join([this.#unread, frame]);
+        let at = 0;
+        for (let start; !this.error && (start = skipLine(input, at)) <= input.length;) {
+            const words = (this.#words = readWords(input, at, start - 2, this.#words));
             const isMessage = words[0] === "MSG" || words[0] === "HMSG";
-            const size = isMessage ? lineSize + Number(words.at(-1)) + 2 : lineSize;
-            if (size > rest.length) break;
-            const payload = rest.subarray(lineSize, size - 2);
-            if (isMessage) this.#events.onmessage(this.subs.get(words[2]), readMessage(words, payload));
+            const end = isMessage ? start + Number(words.at(-1)) + 2 : start;
+            if (end > input.length) break;
+            if (isMessage) this.#events.onmessage(this.subs.get(words[2]), readMessage(words, input, start, end - 2));
             else this.#handle(words[0], words.slice(1).join(" "));
-            rest = rest.subarray(size);
+            at = end;
         }
         if (this.error) return;
-        this.#unread = rest;
+        this.#unread = input.subarray(at);
         this.#events.oninput();
         // The node's PING may wait behind many messages, so a busy client does not rely on it.
         if (this.#unsent.length === 0 && performance.now() - this.#sentAt > HEARTBEAT_MS) this.flush();
