@@ -25,8 +25,10 @@ static void complain(struct reading *r, struct conf_place place, const char *tex
     r->listener->complain(r->listener->arg, place, line);
 }
 
-static void read_text(struct reading *r, const struct conf_value *value, const char **out)
+static void read_text(struct reading *r, const struct conf_value *value, void *field)
 {
+    const char **out = field;
+
     if (!conf_is_text(value) || strlen(value->text) != value->text_len)
         complain(r, value->place, "expected a string");
     else if (value->text[0] == '\0')
@@ -35,8 +37,10 @@ static void read_text(struct reading *r, const struct conf_value *value, const c
         *out = value->text;
 }
 
-static void read_role(struct reading *r, const struct conf_value *value, enum api_role *out)
+static void read_role(struct reading *r, const struct conf_value *value, void *field)
 {
+    enum api_role *out = field;
+
     if (conf_is_text(value) && strcasecmp(value->text, "viewer") == 0)
         *out = ROLE_VIEWER;
     else if (conf_is_text(value) && strcasecmp(value->text, "operator") == 0)
@@ -60,8 +64,9 @@ static void read_account(struct reading *r, const struct conf_value *value, stru
 }
 
 /* An empty list is an error: it must not mean all accounts. */
-static void read_accounts(struct reading *r, const struct conf_value *list, struct user *user)
+static void read_accounts(struct reading *r, const struct conf_value *list, void *field)
 {
+    struct user *user = field;
     size_t count = 0;
 
     if (list->kind != CONF_ARRAY || list->first == NULL) {
@@ -81,28 +86,49 @@ static void read_accounts(struct reading *r, const struct conf_value *list, stru
         read_account(r, value, user);
 }
 
+/* The same as the node's tables of keys: see node/config/read/block.h. */
+struct block_key {
+    const char *names; /* the key and then its aliases, separated by spaces */
+    void (*read)(struct reading *r, const struct conf_value *value, void *field);
+    size_t offset;
+};
+
+static const struct block_key http_user_keys[] = {
+    {"user username", read_text, offsetof(struct user, name)},
+    {"password pass", read_text, offsetof(struct user, password)},
+    {"token", read_text, offsetof(struct user, token)},
+    {"role", read_role, offsetof(struct user, role)},
+    {"accounts", .read = read_accounts},
+    {}};
+
 static void complain_of_key(struct reading *r, const struct conf_value *value)
 {
+    char list[128] = "";
     char text[UNKNOWN_KEY_TEXT_MAX];
-    bool has_suggestion = unknown_key_describe(value, "user password token role accounts", text);
 
-    complain(r, value->key_place,
-             has_suggestion ? text
-                            : "expected the fields user, password, token, role and accounts");
+    for (const struct block_key *row = http_user_keys; row->names != NULL; row++) {
+        size_t len = strlen(list);
+
+        snprintf(list + len, sizeof list - len, "%s%.*s", len == 0 ? "" : ", ",
+                 (int)strcspn(row->names, " "), row->names);
+    }
+    if (!unknown_key_describe(value, list, text)) {
+        const char *last = strrchr(list, ',');
+
+        snprintf(text, sizeof text, "expected the fields %.*s and%s", (int)(last - list), list,
+                 last + 1);
+    }
+    complain(r, value->key_place, text);
 }
 
 static void read_field(struct reading *r, const struct conf_value *value, struct user *user)
 {
-    if (text_has_word_nocase("user username", value->key))
-        read_text(r, value, &user->name);
-    else if (text_has_word_nocase("password pass", value->key))
-        read_text(r, value, &user->password);
-    else if (strcasecmp(value->key, "token") == 0)
-        read_text(r, value, &user->token);
-    else if (strcasecmp(value->key, "role") == 0)
-        read_role(r, value, &user->role);
-    else if (strcasecmp(value->key, "accounts") == 0)
-        read_accounts(r, value, user);
+    const struct block_key *row = http_user_keys;
+
+    while (row->names != NULL && !text_has_word_nocase(row->names, value->key))
+        row++;
+    if (row->names != NULL)
+        row->read(r, value, (char *)user + row->offset);
     else if (!value->used_as_variable)
         complain_of_key(r, value);
 }

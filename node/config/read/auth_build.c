@@ -127,7 +127,7 @@ static bool has_only_account_options(const struct conf_value *block)
     if (block->kind != CONF_MAP)
         return false;
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (!auth_is_key(value, "confirm_subscriptions") && !auth_is_key(value, "limits"))
+        if (!text_has_word_nocase("confirm_subscriptions limits", value->key))
             return false;
     }
     return block->first != NULL;
@@ -192,7 +192,7 @@ static void warn_if_no_users(struct auth_reading *r, const struct auth_sources *
     const struct conf_value *block =
         sources->authorization != NULL ? sources->authorization : sources->accounts;
     bool only_confirms = block != NULL && has_only_account_options(block) &&
-                         block->first->next == NULL && !auth_is_key(block->first, "limits");
+                         block->first->next == NULL && conf_find(block, "limits") == NULL;
 
     if (block == nullptr || auth->user_count > 0 || auth->issuers != nullptr)
         return;
@@ -211,8 +211,9 @@ static void warn_if_no_users(struct auth_reading *r, const struct auth_sources *
 static void read_slow_rules(struct auth_reading *r, const struct conf_value *value)
 {
     struct auth *auth = r->auth;
-    const struct slow_rule_list *list = value == NULL ? NULL : slow_rules_read(r, value);
+    const struct slow_rule_list *list = NULL;
 
+    slow_rules_read(r, value, &list);
     auth->sole.slow_rules.of[SLOW_OF_NODE] = list;
     for (size_t i = 0; i < auth->user_count; i++) {
         if (!auth_is_system_account(auth, auth->users[i].account))
@@ -268,26 +269,25 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
 {
     const struct conf_value *authorization = sources->authorization;
     const struct conf_value *limits = NULL;
-    bool has_flags;
 
     /* Credentials on the command line replace those in the configuration file. */
     r->user = auth_keep(r, null_if_empty(sources->user));
     r->password = auth_keep(r, null_if_empty(sources->password));
     r->auth->token = auth_keep(r, null_if_empty(sources->token));
-    has_flags = r->user != NULL || r->password != NULL || r->auth->token != NULL;
+    r->has_flags = r->user != NULL || r->password != NULL || r->auth->token != NULL;
     if (authorization != NULL && authorization->kind == CONF_MAP)
         limits = conf_find(authorization, "limits");
     if (sources->pod_tokens != NULL)
-        tokens_read(r, sources->pod_tokens);
+        tokens_read(r, sources->pod_tokens, nullptr);
     if (authorization != NULL)
-        auth_read_authorization(r, authorization, has_flags);
+        auth_read_authorization(r, authorization);
     auth_read_global(r, sources, limits);
     if (sources->accounts != NULL) {
         auth_read_accounts(r, sources->accounts);
         imports_read(r, sources->accounts);
     }
     /* As in nats-server: next to a list of users, a password without a user name is only a variable. */
-    if (!has_flags && r->has_users && r->user == NULL)
+    if (!r->has_flags && r->has_users && r->user == NULL)
         r->password = NULL;
     if (sources->of_nodes != NULL)
         r->auth->of_nodes = permissions_read(r, sources->of_nodes);

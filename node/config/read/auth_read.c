@@ -2,7 +2,6 @@
 
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
-#include "lib/base/suggest.h"
 #include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/key_rules.h"
@@ -13,8 +12,6 @@
 
 #define TIMEOUT_MAX_SECONDS (365 * 24 * 3600.0)
 #define TIMEOUT_ADVISED_SECONDS 60.0
-
-#define PROXY_ADVICE "remove it, and let a firewall admit only the proxy to the port"
 
 /* --- errors and warnings --------------------------------------------------------------------- */
 
@@ -96,38 +93,19 @@ const struct conf_value *auth_first_item(struct auth_reading *r, const struct co
     return array->kind == CONF_ARRAY ? array->first : NULL;
 }
 
-bool auth_is_key(const struct conf_value *value, const char *names)
-{
-    return text_has_word_nocase(names, value->key);
-}
-
-void auth_error_at_key(struct auth_reading *r, const struct conf_value *value, const char *keys)
-{
-    char text[UNKNOWN_KEY_TEXT_MAX];
-
-    unknown_key_describe(value, keys, text);
-    if (!value->used_as_variable)
-        auth_report(r, value->key_place, "%s", text);
-}
-
-void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *keys)
-{
-    char text[UNKNOWN_KEY_TEXT_MAX];
-    bool has_suggestion = unknown_key_describe(value, keys, text);
-
-    if (!value->used_as_variable)
-        auth_report(r, value->key_place, "%s%s%s", text, has_suggestion ? "" : "; expected ",
-                    has_suggestion ? "" : keys);
-}
-
-bool auth_read_flag(struct auth_reading *r, const struct conf_value *value)
+bool auth_flag(struct auth_reading *r, const struct conf_value *value)
 {
     if (value->kind != CONF_BOOL)
         auth_error(r, value, value->key, "true or false");
     return value->kind == CONF_BOOL && value->boolean;
 }
 
-int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max)
+void auth_read_flag(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(bool *)field = auth_flag(r, value);
+}
+
+int64_t auth_count(struct auth_reading *r, const struct conf_value *value, int64_t max)
 {
     if (value->kind == CONF_INTEGER && value->integer >= 1 && value->integer <= max)
         return value->integer;
@@ -170,7 +148,7 @@ void auth_error_missing(struct auth_reading *r, const struct conf_value *value, 
                     instead);
 }
 
-void auth_ignore(struct auth_reading *r, const struct conf_value *value)
+void auth_ignore(struct auth_reading *r, const struct conf_value *value, void *)
 {
     if (!is_false(value))
         auth_warn(r, value->key_place, "%.100s has no effect in natter-node", value->key);
@@ -189,19 +167,20 @@ const char *auth_text(struct auth_reading *r, const struct conf_value *value, co
     return auth_keep(r, value->text);
 }
 
-void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out)
+void auth_read_text(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     const char *text = auth_text(r, value, value->key);
 
     if (text != NULL)
-        *out = text;
+        *(const char **)field = text;
 }
 
 /* Permissions have several names ("permissions", "permission"). Reject a second one: it is unclear which should
  * apply. */
-static void read_permissions(struct auth_reading *r, const struct conf_value *value,
-                             const struct permissions **out)
+void auth_read_permissions(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    const struct permissions **out = field;
+
     if (*out != NULL) {
         auth_report(r, value->key_place, "%s: already set under another name", value->key);
     } else {
@@ -211,63 +190,50 @@ static void read_permissions(struct auth_reading *r, const struct conf_value *va
 
 /* --- a user ---------------------------------------------------------------------------------- */
 
-static void read_connection_types(struct auth_reading *r, const struct conf_value *list,
-                                  struct user *user)
+void auth_read_connection_types(struct auth_reading *r, const struct conf_value *list, void *field)
 {
     CONF_EACH (value, list) {
         const char *text = auth_text(r, value, "allowed_connection_types");
         unsigned type = text == NULL ? 0 : user_connection_type(text);
 
-        user->connection_types |= type;
+        *(unsigned *)field |= type;
         if (text != NULL && type == 0)
             auth_report(r, value->place, "unknown connection type");
     }
 }
 
-/* Reads the user's rate limit. */
-static void read_user_limits(struct auth_reading *r, const struct conf_value *block,
-                             struct user *user)
+static const struct block_key user_limit_keys[] = {{.more = rate_limit_keys, .is_separate = true},
+                                                   {}};
+
+static void read_user_limits(struct auth_reading *r, const struct conf_value *block, void *field)
 {
-    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
-         value = value->next) {
-        if (!rate_limit_is_key(value))
-            auth_error_at_key(r, value, RATE_LIMIT_KEYS);
-    }
-    user->rate_limit = rate_limit_read(r, block);
+    auth_expect_map(r, block, "limits", "a map");
+    block_read(r, block, user_limit_keys, nullptr);
+    *(struct rate_limit **)field = rate_limit_read(r, block);
 }
 
-static uint8_t read_confirms(struct auth_reading *r, const struct conf_value *value)
+void auth_read_confirms(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    return auth_read_flag(r, value) ? CONFIRMS_ON : CONFIRMS_OFF;
+    *(uint8_t *)field = auth_flag(r, value) ? CONFIRMS_ON : CONFIRMS_OFF;
 }
 
-void auth_read_user_field(struct auth_reading *r, const struct conf_value *value, struct user *user)
+static void refuse_proxy(struct auth_reading *r, const struct conf_value *value, void *)
 {
-    if (auth_is_key(value, "user username"))
-        auth_read_text(r, value, &user->name);
-    else if (auth_is_key(value, "pass password"))
-        auth_read_text(r, value, &user->password);
-    else if (auth_is_key(value, "nkey"))
-        auth_read_text(r, value, &user->nkey);
-    else if (auth_is_key(value, "permissions permission authorization"))
-        read_permissions(r, value, &user->permissions);
-    else if (auth_is_key(value, "allowed_connection_types connection_types clients"))
-        read_connection_types(r, value, user);
-    else if (auth_is_key(value, "limits"))
-        read_user_limits(r, value, user);
-    else if (auth_is_key(value, "slow_subscribers"))
-        user->slow_rules.of[SLOW_OF_USER] = slow_rules_read(r, value);
-    else if (auth_is_key(value, "confirm_subscriptions"))
-        user->confirms = read_confirms(r, value);
-    else if (auth_is_key(value, "proxy_required"))
-        auth_error_missing(r, value, PROXY_ADVICE);
-    else {
-        auth_error_at_key(
-            r, value,
-            "user password nkey permissions allowed_connection_types limits slow_subscribers "
-            "confirm_subscriptions");
-    }
+    auth_error_missing(r, value, "remove it, and let a firewall admit only the proxy to the port");
 }
+
+static const struct block_key user_keys[] = {
+    {"user username", auth_read_text, BLOCK_FIELD(user, name)},
+    {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
+    {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
+    {"permissions permission authorization", auth_read_permissions, BLOCK_FIELD(user, permissions)},
+    {"allowed_connection_types connection_types clients", auth_read_connection_types,
+     BLOCK_FIELD(user, connection_types)},
+    {"limits", read_user_limits, BLOCK_FIELD(user, rate_limit)},
+    {"slow_subscribers", slow_rules_read, BLOCK_FIELD(user, slow_rules.of[SLOW_OF_USER])},
+    {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(user, confirms)},
+    {"proxy_required", .read = refuse_proxy, .is_hidden = true},
+    {}};
 
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password)
 {
@@ -317,11 +283,8 @@ static void add_user(struct auth_reading *r, struct user *user)
         auth->users[auth->user_count++] = *user;
 }
 
-typedef void user_field_fn(struct auth_reading *r, const struct conf_value *value,
-                           struct user *user);
-
 static void read_users(struct auth_reading *r, const struct conf_value *list, const char *account,
-                       user_field_fn *read_field)
+                       const struct block_key *keys)
 {
     r->has_users = true;
     for (const struct conf_value *map = auth_first_item(r, list, list->key); map != NULL;
@@ -331,26 +294,28 @@ static void read_users(struct auth_reading *r, const struct conf_value *list, co
 
         if (!auth_expect_map(r, map, "users", "a map for each user"))
             continue;
-        for (const struct conf_value *value = map->first; value != NULL; value = value->next)
-            read_field(r, value, &user);
+        block_read(r, map, keys, &user);
         add_user(r, &user);
     }
 }
 
+/* The field is the name of their account. */
+static void read_client_users(struct auth_reading *r, const struct conf_value *list, void *field)
+{
+    read_users(r, list, *(const char **)field, user_keys);
+}
+
 /* --- users of leaf nodes --------------------------------------------------------------------- */
 
-static void read_leaf_user_field(struct auth_reading *r, const struct conf_value *value,
-                                 struct user *user)
-{
-    if (auth_is_key(value, "account"))
-        auth_read_text(r, value, &user->account);
-    else if (auth_is_key(
-                 value,
-                 "user username pass password nkey permissions permission proxy_required limits"))
-        auth_read_user_field(r, value, user);
-    else
-        auth_error_at_key(r, value, "user password nkey account permissions limits");
-}
+static const struct block_key leaf_user_keys[] = {
+    {"user username", auth_read_text, BLOCK_FIELD(user, name)},
+    {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
+    {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
+    {"account", auth_read_text, BLOCK_FIELD(user, account)},
+    {"permissions permission", auth_read_permissions, BLOCK_FIELD(user, permissions)},
+    {"limits", read_user_limits, BLOCK_FIELD(user, rate_limit)},
+    {"proxy_required", .read = refuse_proxy, .is_hidden = true},
+    {}};
 
 void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources *sources)
 {
@@ -366,7 +331,7 @@ void auth_read_leaf_users(struct auth_reading *r, const struct auth_leaf_sources
     else if (has_single)
         add_user(r, &user);
     else if (sources->users != NULL)
-        read_users(r, sources->users, user.account, read_leaf_user_field);
+        read_users(r, sources->users, user.account, leaf_user_keys);
 }
 
 static void inherit(struct user *user, const struct user *defaults)
@@ -391,7 +356,7 @@ static void apply_defaults(struct auth_reading *r, size_t first, const struct us
 
 /* --- authorization --------------------------------------------------------------------------- */
 
-static void read_timeout(struct auth_reading *r, const struct conf_value *value)
+static void read_timeout(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     double seconds = value->kind == CONF_FLOAT ? value->number : (double)value->integer;
     int64_t ns = 0;
@@ -412,90 +377,83 @@ static void read_timeout(struct auth_reading *r, const struct conf_value *value)
                   seconds);
     }
     if (seconds > 0) {
-        r->auth->timeout_ns = (int64_t)(seconds * (double)CLOCK_NS_PER_SEC);
+        *(int64_t *)field = (int64_t)(seconds * (double)CLOCK_NS_PER_SEC);
     }
 }
 
 /* Ignores the value if credentials were given on the command line. */
-static void read_secret(struct auth_reading *r, const struct conf_value *value, const char **out,
-                        bool has_flags)
+static void read_secret(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     const char *ignored;
 
     r->place = value->place;
-    auth_read_text(r, value, has_flags ? &ignored : out);
+    auth_read_text(r, value, r->has_flags ? &ignored : field);
 }
 
-void auth_read_authorization(struct auth_reading *r, const struct conf_value *block, bool has_flags)
+static void read_single_user(struct auth_reading *r, const struct conf_value *value, void *)
 {
-    for (const struct conf_value *value = auth_first_field(r, block, "authorization");
-         value != NULL; value = value->next) {
-        if (auth_is_key(value, "user username"))
-            read_secret(r, value, &r->user, has_flags);
-        else if (auth_is_key(value, "pass password"))
-            read_secret(r, value, &r->password, has_flags);
-        else if (auth_is_key(value, "token"))
-            read_secret(r, value, &r->auth->token, has_flags);
-        else if (auth_is_key(value, "timeout"))
-            read_timeout(r, value);
-        else if (auth_is_key(value, "users"))
-            read_users(r, value, AUTH_GLOBAL_ACCOUNT, auth_read_user_field);
-        else if (auth_is_key(value, "tokens"))
-            tokens_read(r, value);
-        else if (auth_is_key(value, "confirm_subscriptions"))
-            r->auth->sole.confirms = read_confirms(r, value);
-        else if (auth_is_key(value, "default_permissions default_permission permissions"))
-            read_permissions(r, value, &r->auth->sole.permissions);
-        else if (auth_is_key(value, "auth_callout auth_hook"))
-            r->callout = is_false(value) ? NULL : value;
-        else if (auth_is_key(value, "proxy_required"))
-            auth_error_missing(r, value, PROXY_ADVICE);
-        else if (!auth_is_key(value, "limits")) { /* see auth_read_global() */
-            auth_error_at_key(r, value,
-                              "user password token timeout users tokens confirm_subscriptions "
-                              "default_permissions "
-                              "auth_callout limits");
-        }
-    }
+    read_secret(r, value, &r->user);
+}
+
+static void read_single_password(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    read_secret(r, value, &r->password);
+}
+
+static void find_callout(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    r->callout = is_false(value) ? NULL : value;
+}
+
+static const struct block_key authorization_keys[] = {
+    {"user username", .read = read_single_user},
+    {"password pass", .read = read_single_password},
+    {"token", read_secret, BLOCK_FIELD(auth, token)},
+    {"timeout", read_timeout, BLOCK_FIELD(auth, timeout_ns)},
+    {"users", read_client_users, BLOCK_FIELD(auth, sole.account)},
+    {"tokens", .read = tokens_read},
+    {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(auth, sole.confirms)},
+    {"default_permissions default_permission permissions", auth_read_permissions,
+     BLOCK_FIELD(auth, sole.permissions)},
+    {"auth_callout auth_hook", .read = find_callout},
+    {.names = "limits"}, /* auth_read_global() */
+    {"proxy_required", .read = refuse_proxy, .is_hidden = true},
+    {}};
+
+void auth_read_authorization(struct auth_reading *r, const struct conf_value *block)
+{
+    auth_expect_map(r, block, "authorization", "a map");
+    block_read(r, block, authorization_keys, r->auth);
     apply_defaults(r, 0, &r->auth->sole);
 }
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
-void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out)
+void auth_read_limit(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     if (value->kind != CONF_INTEGER || value->integer < -1)
         auth_error(r, value, value->key, "a number, or -1 for no limit");
     else
-        *out = value->integer;
+        *(int64_t *)field = value->integer;
 }
 
-static void read_limits(struct auth_reading *r, const struct conf_value *block,
-                        struct auth_account *account)
+static const struct block_key account_limit_keys[] = {
+    {"max_connections max_conn", auth_read_limit, BLOCK_FIELD(auth_account, max_connections)},
+    {"max_subscriptions max_subs", auth_read_limit, BLOCK_FIELD(auth_account, max_subscriptions)},
+    {"max_payload max_pay", auth_read_limit, BLOCK_FIELD(auth_account, max_payload)},
+    {"max_leafnodes max_leafs", auth_read_limit, BLOCK_FIELD(auth_account, max_leafnodes)},
+    {"max_last_values", auth_read_limit, BLOCK_FIELD(auth_account, last_value.max_count)},
+    {"max_last_value_bytes", auth_read_limit, BLOCK_FIELD(auth_account, last_value.max_bytes)},
+    {"max_last_value_age", last_value_read_age, BLOCK_FIELD(auth_account, last_value.max_age_ns)},
+    {.more = rate_limit_keys, .is_separate = true},
+    {}};
+
+static void read_limits(struct auth_reading *r, const struct conf_value *block, void *field)
 {
-    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
-         value = value->next) {
-        if (auth_is_key(value, "max_connections max_conn"))
-            auth_read_limit(r, value, &account->max_connections);
-        else if (auth_is_key(value, "max_subscriptions max_subs"))
-            auth_read_limit(r, value, &account->max_subscriptions);
-        else if (auth_is_key(value, "max_payload max_pay"))
-            auth_read_limit(r, value, &account->max_payload);
-        else if (auth_is_key(value, "max_leafnodes max_leafs"))
-            auth_read_limit(r, value, &account->max_leafnodes);
-        else if (auth_is_key(value, "max_last_values"))
-            auth_read_limit(r, value, &account->last_value.max_count);
-        else if (auth_is_key(value, "max_last_value_bytes"))
-            auth_read_limit(r, value, &account->last_value.max_bytes);
-        else if (auth_is_key(value, "max_last_value_age"))
-            last_value_read_age(r, value, &account->last_value.max_age_ns);
-        else if (!rate_limit_is_key(value)) {
-            auth_error_at_key(
-                r, value,
-                "max_connections max_subscriptions max_payload max_leafnodes max_last_values "
-                "max_last_value_bytes max_last_value_age " RATE_LIMIT_KEYS);
-        }
-    }
+    struct auth_account *account = field;
+
+    auth_expect_map(r, block, "limits", "a map");
+    block_read(r, block, account_limit_keys, account);
     account->rate_limit = rate_limit_read(r, block);
 }
 
@@ -519,8 +477,10 @@ static struct auth_account *add_named_account(struct auth_reading *r, const char
 
 /* See auth_read_jetstream(). */
 static void read_use_of_jetstream(struct auth_reading *r, const struct conf_value *value,
-                                  struct auth_account *account)
+                                  void *field)
 {
+    struct auth_account *account = field;
+
     account->uses_jetstream = auth_is_on(value);
     if (account->uses_jetstream && !r->sources->is_in_cluster)
         auth_warn(r, value->key_place,
@@ -545,66 +505,79 @@ struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
     return &auth->accounts[auth->account_count++];
 }
 
-static void read_module_option(struct auth_reading *r, const struct conf_value *value,
-                               struct auth_account *account)
-{
-    for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
-        const struct module_option *option = &r->sources->of_modules[slot];
+struct account_block {
+    struct auth_account account;
+    struct user defaults; /* for its users */
+};
 
-        if (option->key == nullptr || !auth_is_key(value, option->key))
-            continue;
-        if (option->read != nullptr)
-            option->read(r, value, account);
-        else if (!value->used_as_variable)
-            auth_report(r, value->key_place, "%s: this natter-node was built without that module",
-                        option->key);
-        return;
-    }
-    auth_error_at_key(r, value, ACCOUNT_KEYS);
+static const struct block_key account_keys[] = {
+    {"users", read_client_users, BLOCK_FIELD(account_block, defaults.account)},
+    {"default_permissions default_permission permissions", auth_read_permissions,
+     BLOCK_FIELD(account_block, defaults.permissions)},
+    {"limits", read_limits, BLOCK_FIELD(account_block, account)},
+    {.names = "exports"}, /* imports_read() */
+    {.names = "imports"},
+    {"mappings maps", mappings_read, BLOCK_FIELD(account_block, account.mappings)},
+    {"unrouted", mappings_read_unrouted, BLOCK_FIELD(account_block, account.unrouted)},
+    {"last_value", last_value_read, BLOCK_FIELD(account_block, account.last_value)},
+    {"slow_subscribers", slow_rules_read,
+     BLOCK_FIELD(account_block, defaults.slow_rules.of[SLOW_OF_ACCOUNT])},
+    {.names = "queue_groups"},
+    {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(account_block, defaults.confirms)},
+    {"jetstream", read_use_of_jetstream, BLOCK_FIELD(account_block, account)},
+    {"nkey", .is_hidden = true},
+    {"msg_trace trace_dest", .read = auth_ignore, .is_hidden = true},
+    {}};
+
+static void read_module_option(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    const struct module_option *option = r->sources->of_modules;
+
+    while (option->key == nullptr || strcasecmp(option->key, value->key) != 0)
+        option++;
+    if (option->read != nullptr)
+        option->read(r, value, field);
+    else if (!value->used_as_variable)
+        auth_report(r, value->key_place, "%s: this natter-node was built without that module",
+                    option->key);
 }
 
-static void read_account(struct auth_reading *r, const struct conf_value *block)
+static void read_account(struct auth_reading *r, const struct conf_value *block,
+                         const struct block_key *keys)
 {
     struct auth_account *account = add_named_account(r, block->key, block->key_place);
-    struct user defaults = {.account = block->key, .confirms = CONFIRMS_UNSET};
+    const struct conf_value *queue_groups = conf_find(block, "queue_groups");
+    struct account_block read = {
+        .defaults = {.account = auth_keep(r, block->key), .confirms = CONFIRMS_UNSET}};
     size_t first = r->auth->user_count;
 
     if (account == NULL)
         return;
     /* Read queue_groups first, wherever it stands: the options of modules need these rules. */
-    if (conf_find(block, "queue_groups") != NULL)
-        key_rules_read(r, conf_find(block, "queue_groups"), &account->key_rules);
-    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "users"))
-            read_users(r, value, auth_keep(r, block->key), auth_read_user_field);
-        else if (auth_is_key(value, "default_permissions default_permission permissions"))
-            read_permissions(r, value, &defaults.permissions);
-        else if (auth_is_key(value, "limits"))
-            read_limits(r, value, account);
-        else if (auth_is_key(value, "mappings maps"))
-            mappings_read(r, value, &account->mappings);
-        else if (auth_is_key(value, "unrouted"))
-            mappings_read(r, value, &account->unrouted);
-        else if (auth_is_key(value, "last_value"))
-            last_value_read(r, value, &account->last_value);
-        else if (auth_is_key(value, "slow_subscribers"))
-            defaults.slow_rules.of[SLOW_OF_ACCOUNT] = slow_rules_read(r, value);
-        else if (auth_is_key(value, "confirm_subscriptions"))
-            defaults.confirms = read_confirms(r, value);
-        else if (auth_is_key(value, "jetstream"))
-            read_use_of_jetstream(r, value, account);
-        else if (auth_is_key(value, "msg_trace trace_dest"))
-            auth_ignore(r, value);
-        else if (!auth_is_key(value, "imports exports nkey queue_groups")) /* see imports_read() */
-            read_module_option(r, value, account);
-    }
-    apply_defaults(r, first, &defaults);
+    if (queue_groups != NULL)
+        key_rules_read(r, queue_groups, &account->key_rules);
+    read.account = *account;
+    block_read(r, block, keys, &read);
+    *account = read.account;
+    apply_defaults(r, first, &read.defaults);
 }
 
 void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
 {
+    struct block_key keys[1 + FEATURES_MAX + 1] = {{.more = account_keys}};
+    struct block_key *row = &keys[1];
+
     if (block->kind != CONF_ARRAY && !auth_expect_map(r, block, "accounts", "a map"))
         return;
+    for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
+        const struct module_option *option = &r->sources->of_modules[slot];
+
+        if (option->key != nullptr) {
+            *row++ = (struct block_key){option->key, read_module_option,
+                                        BLOCK_FIELD(account_block, account),
+                                        .is_hidden = option->read == nullptr};
+        }
+    }
     for (const struct conf_value *member = block->first; member != NULL; member = member->next) {
         const char *name = block->kind == CONF_ARRAY ? auth_text(r, member, "accounts") : NULL;
 
@@ -612,7 +585,7 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
             add_named_account(r, name, member->place);
         if (block->kind == CONF_MAP && !member->used_as_variable &&
             auth_expect_map(r, member, conf_shown_key(member), "a map"))
-            read_account(r, member);
+            read_account(r, member, keys);
     }
 }
 
@@ -632,7 +605,7 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
     if (sources->mappings != NULL)
         mappings_read(r, sources->mappings, &account->mappings);
     if (sources->unrouted != NULL)
-        mappings_read(r, sources->unrouted, &account->unrouted);
+        mappings_read_unrouted(r, sources->unrouted, &account->unrouted);
     if (sources->last_value != NULL)
         last_value_read(r, sources->last_value, &account->last_value);
     if (sources->queue_groups != NULL)

@@ -8,6 +8,7 @@
 #define NATTER_NODE_CONFIG_READ_AUTH_READ_H
 
 #include "node/config/read/auth_build.h"
+#include "node/config/read/block.h"
 
 struct auth_reading {
     const struct auth_listener *listener;
@@ -19,6 +20,7 @@ struct auth_reading {
     const struct conf_value *callout; /* the block auth_callout, for the authority; or NULL */
     uint32_t user_cap;
     uint32_t account_cap;
+    bool has_flags;    /* credentials on the command line replace those of "authorization" */
     bool is_in_tokens; /* it is reading authorization.tokens */
     bool has_users;    /* the configuration has a list of users, maybe an empty one */
     unsigned errors;
@@ -44,29 +46,10 @@ void auth_check_spelling(struct auth_reading *r, struct conf_place place, const 
 void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,
                 const char *expected);
 
-/* Whether the value's key is one of <names>, which are separated by spaces. Ignores case. */
-bool auth_is_key(const struct conf_value *value, const char *names);
-
-/* Reports an unknown key, unless the value is only used as a variable. Suggests one of <keys>, which are the keys of
- * the block without their aliases. A test compares them, and the keys that are read, with docs/reference/blocks.md. */
-void auth_error_at_key(struct auth_reading *r, const struct conf_value *value, const char *keys);
-
-/* The same, but lists the <keys> if none of them is similar. Separate them with commas. */
-void auth_error_at_field(struct auth_reading *r, const struct conf_value *value, const char *keys);
-
-#define ACCOUNT_KEYS                                                                               \
-    "users default_permissions limits exports imports mappings unrouted last_value "               \
-    "slow_subscribers queue_groups work_queues confirm_subscriptions jetstream"
-#define RATE_LIMIT_KEYS                                                                            \
-    "max_messages_per_second max_bytes_per_second max_messages_burst max_bytes_burst over_limit"
-
 /* Reports a security feature of nats-server that natter does not support, unless its value is
  * false. <instead> tells the user what to do. */
 void auth_error_missing(struct auth_reading *r, const struct conf_value *value,
                         const char *instead);
-
-/* Warns that natter ignores a key of nats-server, unless its value is false. */
-void auth_ignore(struct auth_reading *r, const struct conf_value *value);
 
 /* Whether a value switches something on. A block does, unless it contains "enabled: false". */
 bool auth_is_on(const struct conf_value *value);
@@ -91,29 +74,31 @@ const char *auth_keep(struct auth_reading *r, const char *text);
 /* Returns such a copy of the text of a value, or NULL after reporting an error. */
 const char *auth_text(struct auth_reading *r, const struct conf_value *value, const char *what);
 
-/* Read a text, a limit (a number, or -1), and one member of a user. An error leaves the result unchanged. */
-void auth_read_text(struct auth_reading *r, const struct conf_value *value, const char **out);
-void auth_read_limit(struct auth_reading *r, const struct conf_value *value, int64_t *out);
-void auth_read_user_field(struct auth_reading *r, const struct conf_value *value,
-                          struct user *user);
+/* Return true or false, and a number from 1 to <max>. They return false or 0 after reporting an error. */
+bool auth_flag(struct auth_reading *r, const struct conf_value *value);
+int64_t auth_count(struct auth_reading *r, const struct conf_value *value, int64_t max);
 
-/* Read true or false, and a number from 1 to <max>. They return false or 0 after reporting an error. */
-bool auth_read_flag(struct auth_reading *r, const struct conf_value *value);
-int64_t auth_read_count(struct auth_reading *r, const struct conf_value *value, int64_t max);
+/* Readers for tables of keys (block.h), each with the type of its field. */
+block_read_fn auth_read_text;  /* const char *; unchanged after an error */
+block_read_fn auth_read_flag;  /* bool */
+block_read_fn auth_read_limit; /* int64_t: a number, or -1; unchanged after an error */
+block_read_fn auth_ignore; /* none: warns that natter ignores the key, unless its value is false */
+block_read_fn
+    auth_read_permissions; /* const struct permissions *; refuses a second name for them */
+block_read_fn auth_read_connection_types; /* unsigned */
+block_read_fn auth_read_confirms;         /* uint8_t: enum confirms */
 
 /* Returns a duration or a number of seconds in nanoseconds, or -1 if the value is neither. It reports nothing. */
 int64_t auth_duration_ns(const struct conf_value *value);
 
-/* Adds the entries of authorization.tokens to r->auth, or reports errors. */
-void tokens_read(struct auth_reading *r, const struct conf_value *list);
+/* Adds the entries of authorization.tokens to r->auth, or reports errors. Has no field. */
+block_read_fn tokens_read;
 
 /* Sets r->auth->system_account to one of the configured accounts, or reports an error. */
 void auth_choose_system_account(struct auth_reading *r, const struct auth_sources *sources);
 
-/* Add the users and accounts of a block to r->auth, or report errors. <has_flags>: ignore the
- * block's own user, password and token, because the command line has some. */
-void auth_read_authorization(struct auth_reading *r, const struct conf_value *block,
-                             bool has_flags);
+/* Add the users and accounts of a block to r->auth, or report errors. */
+void auth_read_authorization(struct auth_reading *r, const struct conf_value *block);
 void auth_read_accounts(struct auth_reading *r, const struct conf_value *block);
 
 /* The same for users of leaf nodes: a single one, or a list of users with an account of their own. */
@@ -134,20 +119,19 @@ struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
 void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sources);
 
 /* Reads the rate limit of a "limits" block; r->auth owns it. Returns NULL if there is none, or after reporting an
- * error. Ignores keys for which rate_limit_is_key() is false, and values that are no map. */
+ * error. Ignores keys that are not in <rate_limit_keys>, and values that are no map. */
 struct rate_limit *rate_limit_read(struct auth_reading *r, const struct conf_value *block);
-bool rate_limit_is_key(const struct conf_value *value);
+extern const struct block_key rate_limit_keys[];
 
-/* Adds the entries of a "mappings" or "unrouted" block to *mappings, which it creates if necessary. */
-void mappings_read(struct auth_reading *r, const struct conf_value *block,
-                   struct mappings **mappings);
+/* Add the entries of "mappings" or "unrouted" to a struct mappings *, which they create if necessary. */
+block_read_fn mappings_read;
+block_read_fn mappings_read_unrouted;
 
-/* Adds the entries of "last_value" to <option>, or reports errors. */
-void last_value_read(struct auth_reading *r, const struct conf_value *list,
-                     struct last_value_option *option);
+/* Adds the entries of "last_value" to a struct last_value_option. */
+block_read_fn last_value_read;
 
-/* Reads a duration, a number of seconds, or -1. Leaves *out_ns unchanged after reporting an error. */
-void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns);
+/* Reads a duration, a number of seconds, or -1 into an int64_t, as nanoseconds. Unchanged after an error. */
+block_read_fn last_value_read_age;
 
 /* Reports a password or token that is a damaged hash. */
 void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);
@@ -155,19 +139,18 @@ void auth_check_hash(struct auth_reading *r, struct conf_place place, const char
 /* Warns of a user without a password. nats-server also accepts these users, so the name alone is enough to log in. */
 void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place);
 
-/* Whether token_keys_read() reads this member of an entry: secret_file, key_file, jwks_file, jwks_url and so on. */
-bool token_keys_is_key(const struct conf_value *value);
+/* The members of an entry that say where its keys are: secret_file, jwks_url and so on. */
+extern const struct block_key key_source_keys[];
 
 /* Reads these members of <entry>, and ignores the others. Returns NULL after reporting an error. Consecutive
  * entries with the same "kubernetes" and "jwks_ca_file" share their keys. */
 struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry);
 
-/* Reads a list of rules, or a single one, and reports errors. Replaces *out by rules that r->auth owns. */
+/* Reads queue_groups, a list of rules or a single one, and reports errors. Replaces *out by rules that r->auth owns. */
 void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out);
 
-/* Reads slow_subscribers, which r->auth then owns. NULL if it is empty, or after reporting an error. */
-const struct slow_rule_list *slow_rules_read(struct auth_reading *r,
-                                             const struct conf_value *value);
+/* Reads slow_subscribers into a const struct slow_rule_list *, which r->auth owns. An empty list is NULL. */
+block_read_fn slow_rules_read;
 
 /* Reads the "exports" and "imports" of all accounts into r->auth, and reports imports without a
  * matching export. */

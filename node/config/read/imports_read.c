@@ -11,17 +11,12 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#define POSITION_ADVICE                                                                            \
-    "export a separate subject to each account, and name the account in \"accounts\""
-
 struct reading {
     struct auth_reading *r;
     struct table accounts; /* struct auth_account by name */
     struct export *exports;
     uint32_t count;
     uint32_t cap;
-    /* A field about responses in the current export; NULL: none. */
-    const struct conf_value *response;
 };
 
 /* --- accounts -------------------------------------------------------------------------------- */
@@ -63,114 +58,126 @@ static bool check_account(const struct reading *reading, const struct conf_value
 
 /* --- fields of exports and imports ----------------------------------------------------------- */
 
-static const char *read_subject(struct reading *reading, const struct conf_value *value)
+static void read_subject(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    const char *text = auth_text(reading->r, value, value->key);
+    const char *text = auth_text(r, value, value->key);
 
     if (text != NULL && subject_check_subscription(bytes_of_str(text)) != STATUS_OK) {
-        auth_report(reading->r, value->place, "%.100s: \"%.200s\" is not a valid subject",
-                    value->key, text);
-        return NULL;
+        auth_report(r, value->place, "%.100s: \"%.200s\" is not a valid subject", value->key, text);
+    } else if (text != NULL) {
+        auth_check_spelling(r, value->place, text, auth_warn);
+        *(const char **)field = text;
     }
-    if (text != NULL)
-        auth_check_spelling(reading->r, value->place, text, auth_warn);
-    return text;
 }
 
 /* An entry is either a stream or a service; a second one is an error. */
-static void read_kind(struct reading *reading, const struct conf_value *value,
-                      const struct conf_value **before, enum import_kind *kind)
+static void read_kind(struct auth_reading *r, const struct conf_value *value, bool *has_kind,
+                      enum import_kind *kind)
 {
-    *kind = auth_is_key(value, "stream") ? IMPORT_STREAM : IMPORT_SERVICE;
-    if (*before != NULL) {
-        auth_report(reading->r, value->place, "Detected %s but already saw a %s",
-                    import_kind_name(*kind),
+    *kind = strcasecmp(value->key, import_kind_name(IMPORT_STREAM)) == 0 ? IMPORT_STREAM
+                                                                         : IMPORT_SERVICE;
+    if (*has_kind) {
+        auth_report(r, value->place, "Detected %s but already saw a %s", import_kind_name(*kind),
                     import_kind_name(*kind == IMPORT_STREAM ? IMPORT_SERVICE : IMPORT_STREAM));
     }
-    *before = value;
+    *has_kind = true;
 }
 
 /* --- exports --------------------------------------------------------------------------------- */
 
-static void read_response(struct reading *reading, const struct conf_value *value,
-                          struct export *export)
-{
-    const char *text = auth_text(reading->r, value, value->key);
+struct export_block {
+    const struct reading *reading;
+    struct export export;
+    bool has_kind;
+    const struct conf_value *response; /* a field about responses; NULL: none */
+};
 
-    reading->response = value;
+static void read_exported(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct export_block *block = field;
+
+    read_kind(r, value, &block->has_kind, &block->export.kind);
+    read_subject(r, value, &block->export.subject);
+}
+
+static void read_response(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct export_block *block = field;
+    const char *text = auth_text(r, value, value->key);
+
+    block->response = value;
     if (text == NULL)
         return;
     if (strcasecmp(text, "stream") == 0 || strcasecmp(text, "chunk") == 0 ||
         strcasecmp(text, "chunked") == 0)
-        export->response = RESPONSE_STREAM;
+        block->export.response = RESPONSE_STREAM;
     else if (strcasecmp(text, "single") != 0 && strcasecmp(text, "singleton") != 0)
-        auth_report(reading->r, value->place,
-                    "Unknown response type: expected single, stream or chunked");
+        auth_report(r, value->place, "Unknown response type: expected single, stream or chunked");
 }
 
-static void read_threshold(struct reading *reading, const struct conf_value *value,
-                           struct export *export)
+static void read_threshold(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    struct export_block *block = field;
     int64_t ns;
 
-    reading->response = value;
+    block->response = value;
     if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
         ns <= 0)
-        auth_error(reading->r, value, value->key, "how long to wait, such as \"2m\"");
+        auth_error(r, value, value->key, "how long to wait, such as \"2m\"");
     else
-        export->threshold_ns = ns;
+        block->export.threshold_ns = ns;
 }
 
-static void read_allowed_accounts(struct reading *reading, const struct conf_value *value,
-                                  struct export *export)
+static void read_allowed_accounts(struct auth_reading *r, const struct conf_value *value,
+                                  void *field)
 {
-    export->restriction = value;
-    for (const struct conf_value *name = auth_first_item(reading->r, value, "accounts");
-         name != NULL; name = name->next) {
-        const char *text = auth_text(reading->r, name, "accounts");
+    struct export_block *block = field;
+
+    block->export.restriction = value;
+    for (const struct conf_value *name = auth_first_item(r, value, "accounts"); name != NULL;
+         name = name->next) {
+        const char *text = auth_text(r, name, "accounts");
 
         if (text != NULL)
-            check_account(reading, name, text, export->kind, "export");
+            check_account(block->reading, name, text, block->export.kind, "export");
     }
 }
+
+static void refuse_position(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    auth_error_missing(
+        r, value,
+        "export a separate subject to each account, and name the account in \"accounts\"");
+}
+
+/* These come first, because the errors of other keys name the kind. */
+static const struct block_key export_kind_keys[] = {
+    {"stream", .read = read_exported}, {"service", .read = read_exported}, {}};
+
+static const struct block_key export_keys[] = {
+    {.more = export_kind_keys, .is_separate = true},
+    {"accounts", .read = read_allowed_accounts},
+    {"response_type response", .read = read_response},
+    {"response_threshold threshold response_max_time response_time", .read = read_threshold},
+    {"allow_trace", auth_read_flag, BLOCK_FIELD(export_block, export.allows_trace)},
+    {"account_token_position", .read = refuse_position, .is_hidden = true},
+    {"latency", .read = auth_ignore, .is_hidden = true},
+    {}};
 
 static void read_export(struct reading *reading, const char *account, const struct conf_value *map)
 {
-    struct export export = {.account = account};
-    const struct conf_value *named = NULL;
+    struct export_block block = {.reading = reading, .export = {.account = account}};
+    struct export export;
 
-    reading->response = NULL;
     if (!auth_expect_map(reading->r, map, "exports", "a map for each"))
         return;
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "stream service")) {
-            read_kind(reading, value, &named, &export.kind);
-            export.subject = read_subject(reading, value);
-        }
-    }
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "response response_type"))
-            read_response(reading, value, &export);
-        else if (auth_is_key(value, "threshold response_threshold response_max_time response_time"))
-            read_threshold(reading, value, &export);
-        else if (auth_is_key(value, "accounts"))
-            read_allowed_accounts(reading, value, &export);
-        else if (auth_is_key(value, "account_token_position"))
-            auth_error_missing(reading->r, value, POSITION_ADVICE);
-        else if (auth_is_key(value, "allow_trace"))
-            export.allows_trace = auth_read_flag(reading->r, value);
-        else if (auth_is_key(value, "latency"))
-            auth_ignore(reading->r, value);
-        else if (!auth_is_key(value, "stream service")) {
-            auth_error_at_key(
-                reading->r, value,
-                "stream service accounts response_type response_threshold allow_trace");
-        }
-    }
-    if (named == NULL) {
+    block_read_part(reading->r, map, export_kind_keys, &block);
+    block_read(reading->r, map, export_keys, &block);
+    export = block.export;
+    if (!block.has_kind) {
         auth_report(reading->r, map->place, "exports: expected a stream or a service");
-    } else if (export.kind == IMPORT_STREAM && reading->response != NULL) {
-        auth_report(reading->r, reading->response->place,
+    } else if (export.kind == IMPORT_STREAM && block.response != NULL) {
+        auth_report(reading->r, block.response->place,
                     "Detected response directive on non-service");
     } else if (export.kind == IMPORT_STREAM && export.allows_trace) {
         auth_report(reading->r, map->place, "Detected allow_trace directive on non-service");
@@ -186,24 +193,38 @@ static void read_export(struct reading *reading, const char *account, const stru
 
 /* --- imports --------------------------------------------------------------------------------- */
 
-static void read_source(struct reading *reading, const struct conf_value *map,
-                        struct wanted_import *entry)
-{
-    unsigned errors = reading->r->errors;
+struct import_block {
+    struct wanted_import entry;
+    bool has_kind;
+};
 
-    if (!auth_expect_map(reading->r, map, map->key, "a map with an account and a subject"))
+static const struct block_key import_source_keys[] = {
+    {"account", auth_read_text, BLOCK_FIELD(wanted_import, account)},
+    {"subject", read_subject, BLOCK_FIELD(wanted_import, subject)},
+    {}};
+
+static void read_source(struct auth_reading *r, const struct conf_value *map, void *field)
+{
+    struct import_block *block = field;
+    unsigned errors;
+
+    read_kind(r, map, &block->has_kind, &block->entry.kind);
+    errors = r->errors;
+    if (!auth_expect_map(r, map, map->key, "a map with an account and a subject"))
         return;
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "account"))
-            entry->account = auth_text(reading->r, value, "account");
-        else if (auth_is_key(value, "subject"))
-            entry->subject = read_subject(reading, value);
-        else
-            auth_error_at_key(reading->r, value, "account subject");
-    }
-    if (errors == reading->r->errors && (entry->account == NULL || entry->subject == NULL))
-        auth_report(reading->r, map->place, "Expect an account name and a subject");
+    block_read(r, map, import_source_keys, &block->entry);
+    if (errors == r->errors && (block->entry.account == NULL || block->entry.subject == NULL))
+        auth_report(r, map->place, "Expect an account name and a subject");
 }
+
+static const struct block_key import_keys[] = {
+    {"stream", .read = read_source},
+    {"service", .read = read_source},
+    {"prefix", auth_read_text, BLOCK_FIELD(import_block, entry.prefix)},
+    {"to", read_subject, BLOCK_FIELD(import_block, entry.to)},
+    {"share", auth_read_flag, BLOCK_FIELD(import_block, entry.shares)},
+    {"allow_trace", auth_read_flag, BLOCK_FIELD(import_block, entry.allows_trace)},
+    {}};
 
 /* Returns an error text if the entry's fields contradict each other, or NULL. */
 static const char *find_contradiction(const struct wanted_import *entry)
@@ -222,34 +243,6 @@ static const char *find_contradiction(const struct wanted_import *entry)
     if (subject_has_wildcard(bytes_of_str(entry->prefix)))
         return "stream import prefix can not contain wildcard tokens";
     return NULL;
-}
-
-static void read_entry(struct reading *reading, const struct conf_value *map,
-                       struct wanted_import *entry)
-{
-    const struct conf_value *named = NULL;
-    const struct conf_value *value = map->first;
-    const char *why;
-
-    for (; value != NULL; value = value->next) {
-        if (auth_is_key(value, "stream service")) {
-            read_kind(reading, value, &named, &entry->kind);
-            read_source(reading, value, entry);
-        } else if (auth_is_key(value, "prefix")) {
-            entry->prefix = auth_text(reading->r, value, "prefix");
-        } else if (auth_is_key(value, "to")) {
-            entry->to = read_subject(reading, value);
-        } else if (auth_is_key(value, "share")) {
-            entry->shares = auth_read_flag(reading->r, value);
-        } else if (auth_is_key(value, "allow_trace")) {
-            entry->allows_trace = auth_read_flag(reading->r, value);
-        } else {
-            auth_error_at_key(reading->r, value, "stream service prefix to share allow_trace");
-        }
-    }
-    why = named == NULL ? "imports: expected a stream or a service" : find_contradiction(entry);
-    if (why != NULL)
-        auth_report(reading->r, map->place, "%s", why);
 }
 
 static bool lists_importer(const struct export *export, const void *name)
@@ -321,15 +314,20 @@ static void add_import(struct reading *reading, struct conf_place place,
 static void read_import(struct reading *reading, const struct conf_value *map,
                         struct auth_account *account)
 {
-    struct wanted_import entry = {.importer = account->name};
+    struct import_block block = {.entry = {.importer = account->name}};
+    const struct wanted_import *entry = &block.entry;
     unsigned errors = reading->r->errors;
+    const char *why;
 
     if (!auth_expect_map(reading->r, map, "imports", "a map for each"))
         return;
-    read_entry(reading, map, &entry);
-    if (errors == reading->r->errors && entry.account != NULL &&
-        check_account(reading, map, entry.account, entry.kind, "import"))
-        add_import(reading, map->place, &entry, account);
+    block_read(reading->r, map, import_keys, &block);
+    why = block.has_kind ? find_contradiction(entry) : "imports: expected a stream or a service";
+    if (why != NULL)
+        auth_report(reading->r, map->place, "%s", why);
+    if (errors == reading->r->errors && entry->account != NULL &&
+        check_account(reading, map, entry->account, entry->kind, "import"))
+        add_import(reading, map->place, entry, account);
 }
 
 /* --- import chains --------------------------------------------------------------------------- */

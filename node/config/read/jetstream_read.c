@@ -67,10 +67,13 @@ static struct auth_account *take_global_account(struct auth_reading *r)
     return find_or_add_global(r, AUTH_GLOBAL_ACCOUNT);
 }
 
+/* Other keys are for storage, and get only a warning. */
+static const struct block_key jetstream_keys[] = {{.names = "enabled"}, {.names = "domain"}, {}};
+
 static void warn_of_storage_options(struct auth_reading *r, const struct conf_value *block)
 {
     for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "enabled domain"))
+        if (block_find_key(jetstream_keys, value->key) != NULL)
             continue;
         auth_warn(r, value->key_place,
                   "jetstream: options for storage have no effect in natter-node, because "

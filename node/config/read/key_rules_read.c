@@ -5,46 +5,42 @@
 
 #include <stdio.h>
 
-/* Returns an empty text after reporting an error. */
-static struct bytes read_word(struct auth_reading *r, const struct conf_value *value)
+/* The field is a struct bytes, which stays empty after an error. */
+static void read_word(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     const char *text = auth_text(r, value, value->key);
 
     if (text != NULL && text[0] != '\0' && bytes_is_word(bytes_of_str(text)))
-        return bytes_of_str(text);
-    if (text != NULL)
+        *(struct bytes *)field = bytes_of_str(text);
+    else if (text != NULL)
         auth_report(r, value->place, "%s: expected a string without spaces", value->key);
-    return bytes_of("", 0);
 }
 
-static struct bytes read_header(struct auth_reading *r, const struct conf_value *value)
+static void read_header(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    struct bytes name = read_word(r, value);
+    struct bytes name = bytes_of("", 0);
     char line[KEY_HEADER_MAX + sizeof "\n:"];
 
+    read_word(r, value, &name);
     if (name.len > KEY_HEADER_MAX || memchr(name.data, ':', name.len) != NULL)
         auth_report(r, value->place, "key_header: expected a name of up to %d bytes, without ':'",
                     KEY_HEADER_MAX);
     snprintf(line, sizeof line, "\n%.*s:", BYTES_ARG(name));
-    return bytes_of_str(auth_keep(r, line));
+    *(struct bytes *)field = bytes_of_str(auth_keep(r, line));
 }
 
-static void read_field(struct auth_reading *r, const struct conf_value *value,
-                       struct key_rule *rule)
+static void read_token(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    if (auth_is_key(value, "subject"))
-        rule->pattern = read_word(r, value);
-    else if (auth_is_key(value, "group"))
-        rule->group = read_word(r, value);
-    else if (auth_is_key(value, "key_header"))
-        rule->header = read_header(r, value);
-    else if (auth_is_key(value, "key_token"))
-        rule->token = (uint32_t)auth_read_count(r, value, UINT16_MAX);
-    else if (auth_is_key(value, "single_active"))
-        rule->is_single_active = auth_read_flag(r, value);
-    else
-        auth_error_at_field(r, value, "subject, group, key_token, key_header, single_active");
+    *(uint32_t *)field = (uint32_t)auth_count(r, value, UINT16_MAX);
 }
+
+static const struct block_key key_rule_keys[] = {
+    {"subject", read_word, BLOCK_FIELD(key_rule, pattern)},
+    {"group", read_word, BLOCK_FIELD(key_rule, group)},
+    {"key_token", read_token, BLOCK_FIELD(key_rule, token)},
+    {"key_header", read_header, BLOCK_FIELD(key_rule, header)},
+    {"single_active", auth_read_flag, BLOCK_FIELD(key_rule, is_single_active)},
+    {}};
 
 /* Returns what is wrong with a rule, or NULL. */
 static const char *find_error(const struct key_rule *rule)
@@ -79,9 +75,7 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
         struct key_rule rule = {0};
         unsigned errors = r->errors;
 
-        for (const struct conf_value *value = entry->kind == CONF_MAP ? entry->first : NULL;
-             value != NULL; value = value->next)
-            read_field(r, value, &rule);
+        block_read_short(r, entry, key_rule_keys, &rule);
         if (rule.pattern.len > 0)
             auth_check_spelling(r, entry->place, rule.pattern.data, auth_report);
         if (r->errors == errors && find_error(&rule) != NULL)

@@ -11,8 +11,9 @@
 
 #define AGE_SECONDS_MAX (INT64_C(10) * 365 * 24 * 3600)
 
-void last_value_read_age(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+void last_value_read_age(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    int64_t *out_ns = field;
     int64_t ns = auth_duration_ns(value);
 
     if (ns == 0 || (conf_is_text(value) && strcmp(value->text, "-1") == 0)) {
@@ -27,8 +28,10 @@ void last_value_read_age(struct auth_reading *r, const struct conf_value *value,
     }
 }
 
-static void read_grace(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+static void read_grace(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    int64_t *out_ns = field;
+
     last_value_read_age(r, value, out_ns);
     if (*out_ns < 0)
         auth_report(r, value->place, "grace: expected a duration above 0, such as 5s");
@@ -53,6 +56,23 @@ static const char *read_pattern(struct auth_reading *r, const struct conf_value 
     return NULL;
 }
 
+static void read_history(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(uint32_t *)field = (uint32_t)auth_count(r, value, LAST_VALUE_HISTORY_MAX);
+}
+
+static const struct block_key last_value_keys[] = {
+    {.names = "subject"}, /* read_rule(), since an entry may also be only a subject */
+    {"history", read_history, BLOCK_FIELD(last_value_rule, history_max)},
+    {"presence", auth_read_flag, BLOCK_FIELD(last_value_rule, is_presence)},
+    {"grace", read_grace, BLOCK_FIELD(last_value_rule, grace_ns)},
+    {"max_age", last_value_read_age, BLOCK_FIELD(last_value_rule, max_age_ns)},
+    {"max_messages", auth_read_limit, BLOCK_FIELD(last_value_rule, max_count)},
+    {"max_bytes", auth_read_limit, BLOCK_FIELD(last_value_rule, max_bytes)},
+    {"max_bytes_per_end_user", auth_read_limit,
+     BLOCK_FIELD(last_value_rule, max_bytes_per_end_user)},
+    {}};
+
 static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                       struct last_value_option *option)
 {
@@ -61,32 +81,10 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
                                    .max_count = -1,
                                    .max_bytes = -1,
                                    .grace_ns = LAST_VALUE_GRACE_DEFAULT_NS};
-    const struct conf_value *subject = entry;
+    const struct conf_value *subject =
+        entry->kind == CONF_MAP ? conf_find(entry, "subject") : entry;
 
-    if (entry->kind == CONF_MAP) {
-        subject = conf_find(entry, "subject");
-        for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
-            if (auth_is_key(value, "max_age"))
-                last_value_read_age(r, value, &rule.max_age_ns);
-            else if (auth_is_key(value, "history"))
-                rule.history_max = (uint32_t)auth_read_count(r, value, LAST_VALUE_HISTORY_MAX);
-            else if (auth_is_key(value, "presence"))
-                rule.is_presence = auth_read_flag(r, value);
-            else if (auth_is_key(value, "max_messages"))
-                auth_read_limit(r, value, &rule.max_count);
-            else if (auth_is_key(value, "max_bytes"))
-                auth_read_limit(r, value, &rule.max_bytes);
-            else if (auth_is_key(value, "max_bytes_per_end_user"))
-                auth_read_limit(r, value, &rule.max_bytes_per_end_user);
-            else if (auth_is_key(value, "grace"))
-                read_grace(r, value, &rule.grace_ns);
-            else if (!auth_is_key(value, "subject")) {
-                auth_error_at_key(r, value,
-                                  "subject history presence grace max_age max_messages max_bytes "
-                                  "max_bytes_per_end_user");
-            }
-        }
-    }
+    block_read(r, entry, last_value_keys, &rule);
     if (subject == NULL) {
         auth_report(r, entry->place, "last_value: this entry has no subject");
         return;
@@ -104,9 +102,10 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         auth_report(r, entry->place, "out of memory");
 }
 
-void last_value_read(struct auth_reading *r, const struct conf_value *list,
-                     struct last_value_option *option)
+void last_value_read(struct auth_reading *r, const struct conf_value *list, void *field)
 {
+    struct last_value_option *option = field;
+
     if (r->sources->lacks_store) {
         auth_report(r, list->key_place,
                     "last_value: this natter-node was built without that module; build it with "

@@ -4,16 +4,16 @@
 #include "node/config/mappings.h"
 #include "node/config/read/auth_read.h"
 
-static struct bytes read_text(struct auth_reading *r, const struct conf_value *value)
+static void read_text(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     if (conf_is_text(value))
-        return bytes_of(value->text, value->text_len);
-    auth_error(r, value, value->key, "a string for the mapping destination");
-    return bytes_of("", 0);
+        *(struct bytes *)field = bytes_of(value->text, value->text_len);
+    else
+        auth_error(r, value, value->key, "a string for the mapping destination");
 }
 
 /* Reads a weight such as 90 or "90%". */
-static int64_t read_weight(struct auth_reading *r, const struct conf_value *value)
+static void read_weight(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     struct bytes rest = bytes_of(conf_is_text(value) ? value->text : "", value->text_len);
     uint64_t weight = 0;
@@ -21,8 +21,14 @@ static int64_t read_weight(struct auth_reading *r, const struct conf_value *valu
     bytes_skip(&rest, "+");
     if (!bytes_to_u64(bytes_take_until(&rest, '%'), 100, &weight) || rest.len > 0)
         auth_report(r, value->place, "weight: expected 0 to 100%%");
-    return (int64_t)weight;
+    *(int64_t *)field = (int64_t)weight;
 }
+
+static const struct block_key destination_keys[] = {
+    {"destination dest", read_text, BLOCK_FIELD(mapping_destination, subject)},
+    {"weight", read_weight, BLOCK_FIELD(mapping_destination, weight)},
+    {"cluster", read_text, BLOCK_FIELD(mapping_destination, cluster)},
+    {}};
 
 static void read_destination(struct auth_reading *r, const struct conf_value *entry,
                              struct mapping_destination *out)
@@ -34,16 +40,7 @@ static void read_destination(struct auth_reading *r, const struct conf_value *en
         auth_report(r, entry->place, "Expected an entry for the mapping destination");
         return;
     }
-    for (const struct conf_value *field = entry->first; field != NULL; field = field->next) {
-        if (auth_is_key(field, "destination dest"))
-            out->subject = read_text(r, field);
-        else if (auth_is_key(field, "cluster"))
-            out->cluster = read_text(r, field);
-        else if (auth_is_key(field, "weight"))
-            out->weight = read_weight(r, field);
-        else
-            auth_error_at_key(r, field, "destination weight cluster");
-    }
+    block_read(r, entry, destination_keys, out);
     if (r->errors == errors && out->subject.len == 0)
         auth_report(r, entry->place, "Missing destination for mapping destination");
     if (r->errors == errors && out->weight < 0)
@@ -58,7 +55,8 @@ static size_t read_destinations(struct auth_reading *r, const struct conf_value 
     size_t count = 0;
 
     if (conf_is_text(value)) {
-        *out = (struct mapping_destination){.subject = read_text(r, value), .weight = 100};
+        *out = (struct mapping_destination){.weight = 100};
+        read_text(r, value, &out->subject);
         return 1;
     }
     CONF_EACH (entry, value) {
@@ -88,10 +86,9 @@ static void read_mapping(struct auth_reading *r, const struct conf_value *value,
     auth_check_spelling(r, value->key_place, value->key, auth_warn);
 }
 
-void mappings_read(struct auth_reading *r, const struct conf_value *block,
-                   struct mappings **mappings)
+static void read_block(struct auth_reading *r, const struct conf_value *block, bool is_unrouted,
+                       struct mappings **mappings)
 {
-    bool is_unrouted = auth_is_key(block, "unrouted");
     const struct conf_value *value =
         auth_first_field(r, block, is_unrouted ? "unrouted" : "mappings");
 
@@ -107,4 +104,14 @@ void mappings_read(struct auth_reading *r, const struct conf_value *block,
         if (!is_number || !value->used_as_variable) /* a variable, such as a weight */
             read_mapping(r, value, *mappings);
     }
+}
+
+void mappings_read(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_block(r, value, false, field);
+}
+
+void mappings_read_unrouted(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_block(r, value, true, field);
 }

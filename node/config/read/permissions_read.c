@@ -10,6 +10,16 @@
 
 /* --- subject lists --------------------------------------------------------------------------- */
 
+struct list_block {
+    struct permission_list *list;
+    bool may_have_queue;
+};
+
+struct allow_and_deny {
+    struct list_block allow;
+    struct list_block deny;
+};
+
 static void read_entry(struct auth_reading *r, const struct conf_value *value,
                        struct permission_list *list, bool may_have_queue)
 {
@@ -34,51 +44,84 @@ static void read_entry(struct auth_reading *r, const struct conf_value *value,
     }
 }
 
+static void read_list(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    const struct list_block *block = field;
+
+    CONF_EACH (item, value)
+        read_entry(r, item, block->list, block->may_have_queue);
+}
+
+static const struct block_key allow_and_deny_keys[] = {
+    {"allow", read_list, BLOCK_FIELD(allow_and_deny, allow)},
+    {"deny", read_list, BLOCK_FIELD(allow_and_deny, deny)},
+    {}};
+
 /* Reads a plain list of allowed subjects, or a map with "allow" and "deny". */
 static void read_allow_and_deny(struct auth_reading *r, const struct conf_value *value,
-                                struct permission_list *allow, struct permission_list *deny,
-                                bool may_have_queue)
+                                struct allow_and_deny lists)
 {
-    if (value->kind != CONF_MAP) {
-        CONF_EACH (item, value)
-            read_entry(r, item, allow, may_have_queue);
-        return;
-    }
-    for (const struct conf_value *member = value->first; member != NULL; member = member->next) {
-        if (!auth_is_key(member, "allow deny")) {
-            auth_error_at_key(r, member, "allow deny");
-            continue;
-        }
-        CONF_EACH (item, member)
-            read_entry(r, item, auth_is_key(member, "allow") ? allow : deny, may_have_queue);
-    }
+    if (value->kind == CONF_MAP)
+        block_read(r, value, allow_and_deny_keys, &lists);
+    else
+        read_list(r, value, &lists.allow);
+}
+
+static void read_publish(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct permissions *p = field;
+
+    read_allow_and_deny(
+        r, value, (struct allow_and_deny){{&p->publish_allow, false}, {&p->publish_deny, false}});
+}
+
+static void read_subscribe(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct permissions *p = field;
+
+    read_allow_and_deny(
+        r, value, (struct allow_and_deny){{&p->subscribe_allow, true}, {&p->subscribe_deny, true}});
 }
 
 /* --- responses ------------------------------------------------------------------------------- */
 
-static void read_responses(struct auth_reading *r, const struct conf_value *value,
-                           struct permissions *p)
+static void read_max(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    if (value->kind != CONF_INTEGER)
+        auth_error(r, value, "max", "an integer");
+    *(int64_t *)field = value->integer;
+}
+
+static void read_expires(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), field))
+        auth_error(r, value, "expires", "a duration such as \"1m\"");
+}
+
+static const struct block_key response_keys[] = {
+    {"max max_msgs max_messages max_responses", read_max, BLOCK_FIELD(permissions, responses_max)},
+    {"expires expiration ttl", read_expires, BLOCK_FIELD(permissions, responses_expires_ns)},
+    {}};
+
+static void read_responses(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct permissions *p = field;
+
     if (value->kind != CONF_BOOL &&
         !auth_expect_map(r, value, "allow_responses", "true, false or a map"))
         return;
     p->has_responses = value->kind == CONF_MAP || value->boolean;
     p->responses_max = p->responses_expires_ns = 0;
-    for (const struct conf_value *m = value->first; m != NULL; m = m->next) {
-        if (auth_is_key(m, "max max_msgs max_messages max_responses")) {
-            if (m->kind != CONF_INTEGER)
-                auth_error(r, m, "max", "an integer");
-            p->responses_max = m->integer;
-        } else if (!auth_is_key(m, "expires expiration ttl")) {
-            auth_error_at_key(r, m, "max expires");
-        } else if (m->kind != CONF_STRING ||
-                   !conf_parse_duration(bytes_of_str(m->text), &p->responses_expires_ns)) {
-            auth_error(r, m, "expires", "a duration such as \"1m\"");
-        }
-    }
+    block_read(r, value, response_keys, p);
 }
 
 /* --- the permissions block ------------------------------------------------------------------- */
+
+static const struct block_key permission_keys[] = {
+    {"publish pub import", .read = read_publish},
+    {"subscribe sub export", .read = read_subscribe},
+    {"allow_responses publish_allow_responses", .read = read_responses},
+    {}};
 
 const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block)
 {
@@ -93,16 +136,7 @@ const struct permissions *permissions_read(struct auth_reading *r, const struct 
     }
     p->next = r->auth->permissions;
     r->auth->permissions = p;
-    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "publish pub import"))
-            read_allow_and_deny(r, value, &p->publish_allow, &p->publish_deny, false);
-        else if (auth_is_key(value, "subscribe sub export"))
-            read_allow_and_deny(r, value, &p->subscribe_allow, &p->subscribe_deny, true);
-        else if (auth_is_key(value, "allow_responses publish_allow_responses"))
-            read_responses(r, value, p);
-        else
-            auth_error_at_key(r, value, "publish subscribe allow_responses");
-    }
+    block_read(r, block, permission_keys, p);
     if (p->has_responses)
         permissions_allow_responses(p, p->responses_max, p->responses_expires_ns);
     return p;

@@ -8,10 +8,22 @@
 
 #include <strings.h>
 
-bool rate_limit_is_key(const struct conf_value *value)
-{
-    return auth_is_key(value, RATE_LIMIT_KEYS);
-}
+/* The values depend on each other, so they are collected first. Each may be NULL. */
+struct rate_values {
+    const struct conf_value *messages;
+    const struct conf_value *bytes;
+    const struct conf_value *messages_burst;
+    const struct conf_value *bytes_burst;
+    const struct conf_value *over_limit;
+};
+
+const struct block_key rate_limit_keys[] = {
+    {"max_messages_per_second", block_keep_value, BLOCK_FIELD(rate_values, messages)},
+    {"max_bytes_per_second", block_keep_value, BLOCK_FIELD(rate_values, bytes)},
+    {"max_messages_burst", block_keep_value, BLOCK_FIELD(rate_values, messages_burst)},
+    {"max_bytes_burst", block_keep_value, BLOCK_FIELD(rate_values, bytes_burst)},
+    {"over_limit", block_keep_value, BLOCK_FIELD(rate_values, over_limit)},
+    {}};
 
 /* Returns 0 for "no limit", or after reporting an error. */
 static uint64_t read_amount(struct auth_reading *r, const struct conf_value *value)
@@ -59,22 +71,20 @@ static bool read_drops(struct auth_reading *r, const struct conf_value *value, b
 struct rate_limit *rate_limit_read(struct auth_reading *r, const struct conf_value *block)
 {
     struct rate_limit_limits limits = {0};
+    struct rate_values values = {};
     unsigned errors = r->errors;
     struct rate_limit *rate_limit;
     bool has_rate;
 
-    if (block->kind != CONF_MAP)
-        return NULL;
-    limits.messages_per_second = read_amount(r, conf_find(block, "max_messages_per_second"));
-    limits.bytes_per_second = read_amount(r, conf_find(block, "max_bytes_per_second"));
+    block_read_part(r, block, rate_limit_keys, &values);
+    limits.messages_per_second = read_amount(r, values.messages);
+    limits.bytes_per_second = read_amount(r, values.bytes);
     if (r->errors != errors)
         return NULL;
     has_rate = limits.messages_per_second > 0 || limits.bytes_per_second > 0;
-    limits.messages_burst =
-        read_burst(r, conf_find(block, "max_messages_burst"), limits.messages_per_second);
-    limits.bytes_burst =
-        read_burst(r, conf_find(block, "max_bytes_burst"), limits.bytes_per_second);
-    limits.drops = read_drops(r, conf_find(block, "over_limit"), has_rate);
+    limits.messages_burst = read_burst(r, values.messages_burst, limits.messages_per_second);
+    limits.bytes_burst = read_burst(r, values.bytes_burst, limits.bytes_per_second);
+    limits.drops = read_drops(r, values.over_limit, has_rate);
     if (r->errors != errors || !has_rate)
         return NULL;
     rate_limit = auth_allocate(r, sizeof *rate_limit);

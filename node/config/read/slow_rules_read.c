@@ -11,9 +11,9 @@
 #define EVERY_NS_MAX ((int64_t)(3600 * CLOCK_NS_PER_SEC))
 #define PENDING_BYTES_MIN 1024
 
-static void read_subject(struct auth_reading *r, const struct conf_value *value,
-                         struct slow_rule *rule)
+static void read_subject(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    struct slow_rule *rule = field;
     const char *text = auth_text(r, value, "slow_subscribers: subject");
 
     if (text == NULL)
@@ -24,16 +24,40 @@ static void read_subject(struct auth_reading *r, const struct conf_value *value,
         auth_report(r, value->place, "slow_subscribers: \"%.200s\" is not a valid subject", text);
 }
 
-static void expect_word(struct auth_reading *r, const struct conf_value *value, const char *word)
+struct rule_block {
+    struct slow_rule rule;
+    unsigned action_count;
+};
+
+/* Each action is a key with one possible value, <word>. */
+static void read_action(struct auth_reading *r, const struct conf_value *value, const char *word,
+                        enum slow_action action, struct rule_block *block)
 {
     if (!conf_is_text(value) || strcasecmp(value->text, word) != 0)
         auth_report(r, value->place, "slow_subscribers: expected \"%.20s: %s\"", value->key, word);
+    block->rule.action = action;
+    block->action_count++;
+}
+
+static void read_keep(struct auth_reading *r, const struct conf_value *value, void *block)
+{
+    read_action(r, value, "latest", SLOW_KEEP_LATEST, block);
+}
+
+static void read_drop(struct auth_reading *r, const struct conf_value *value, void *block)
+{
+    read_action(r, value, "oldest", SLOW_DROP_OLDEST, block);
+}
+
+static void read_disconnect(struct auth_reading *r, const struct conf_value *value, void *block)
+{
+    read_action(r, value, "true", SLOW_DISCONNECT, block);
 }
 
 /* Parses the text as it was written, because the configuration language takes 1m for a million. */
-static void read_every(struct auth_reading *r, const struct conf_value *value,
-                       struct slow_rule *rule)
+static void read_every(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    struct slow_rule *rule = field;
     int64_t ns = 0;
 
     if (!conf_is_text(value) || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
@@ -45,9 +69,10 @@ static void read_every(struct auth_reading *r, const struct conf_value *value,
     rule->every_ns = (uint64_t)ns;
 }
 
-static void read_pending(struct auth_reading *r, const struct conf_value *value,
-                         struct slow_rule *rule)
+static void read_pending(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    struct slow_rule *rule = field;
+
     if (value->kind != CONF_INTEGER || value->integer < PENDING_BYTES_MIN) {
         auth_report(r, value->place,
                     "slow_subscribers: max_pending: expected a size of at least 1kb, such as 4mb");
@@ -56,29 +81,14 @@ static void read_pending(struct auth_reading *r, const struct conf_value *value,
     rule->pending_max = (size_t)value->integer;
 }
 
-/* Returns whether the field names an action. */
-static bool read_field(struct auth_reading *r, const struct conf_value *value,
-                       struct slow_rule *rule)
-{
-    if (auth_is_key(value, "keep")) {
-        expect_word(r, value, "latest");
-        rule->action = SLOW_KEEP_LATEST;
-    } else if (auth_is_key(value, "drop")) {
-        expect_word(r, value, "oldest");
-        rule->action = SLOW_DROP_OLDEST;
-    } else if (auth_is_key(value, "disconnect")) {
-        expect_word(r, value, "true");
-    } else if (auth_is_key(value, "subject")) {
-        read_subject(r, value, rule);
-    } else if (auth_is_key(value, "every")) {
-        read_every(r, value, rule);
-    } else if (auth_is_key(value, "max_pending")) {
-        read_pending(r, value, rule);
-    } else {
-        auth_error_at_key(r, value, "subject keep drop disconnect every max_pending");
-    }
-    return auth_is_key(value, "keep drop disconnect");
-}
+static const struct block_key slow_rule_keys[] = {
+    {"subject", read_subject, BLOCK_FIELD(rule_block, rule)},
+    {"keep", .read = read_keep},
+    {"drop", .read = read_drop},
+    {"disconnect", .read = read_disconnect},
+    {"every", read_every, BLOCK_FIELD(rule_block, rule)},
+    {"max_pending", read_pending, BLOCK_FIELD(rule_block, rule)},
+    {}};
 
 /* Sets the rule's <id> and <text>. */
 static void describe(struct slow_rule *rule, const struct conf_value *map)
@@ -95,16 +105,15 @@ static void describe(struct slow_rule *rule, const struct conf_value *map)
 
 static void read_rule(struct auth_reading *r, const struct conf_value *map, struct slow_rule *rule)
 {
-    unsigned actions = 0;
+    struct rule_block block = {
+        .rule = {.subject = bytes_of_str(">"), .pending_max = SLOW_RULE_PENDING_DEFAULT}};
 
-    *rule =
-        (struct slow_rule){.subject = bytes_of_str(">"), .pending_max = SLOW_RULE_PENDING_DEFAULT};
     if (!auth_expect_map(r, map, "slow_subscribers",
                          "a rule such as { subject: \"prices.>\", keep: latest }"))
         return;
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
-        actions += read_field(r, value, rule);
-    if (actions != 1) {
+    block_read(r, map, slow_rule_keys, &block);
+    *rule = block.rule;
+    if (block.action_count != 1) {
         auth_report(r, map->place,
                     "slow_subscribers: a rule needs one of \"keep: latest\", \"drop: oldest\" and "
                     "\"disconnect: true\"");
@@ -119,7 +128,7 @@ static void read_rule(struct auth_reading *r, const struct conf_value *map, stru
     }
 }
 
-const struct slow_rule_list *slow_rules_read(struct auth_reading *r, const struct conf_value *value)
+void slow_rules_read(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     struct slow_rule_list *list;
     size_t count = 0;
@@ -127,15 +136,15 @@ const struct slow_rule_list *slow_rules_read(struct auth_reading *r, const struc
     CONF_EACH (map, value)
         count++;
     if (count == 0)
-        return NULL;
+        return;
     if (count > SLOW_RULES_MAX) {
         auth_report(r, value->place, "slow_subscribers: expected at most %d rules", SLOW_RULES_MAX);
-        return NULL;
+        return;
     }
     list = auth_allocate(r, sizeof *list + count * sizeof list->rules[0]);
     if (list == NULL)
-        return NULL;
+        return;
     CONF_EACH (map, value)
         read_rule(r, map, &list->rules[list->count++]);
-    return list;
+    *(const struct slow_rule_list **)field = list;
 }

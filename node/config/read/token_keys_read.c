@@ -6,12 +6,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* "Key" means the name of an option here, as in auth_is_key(). */
-bool token_keys_is_key(const struct conf_value *value)
-{
-    return auth_is_key(
-        value, "secret_file key_file jwks_file jwks_url jwks_ca_file jwks_allow_http kubernetes");
-}
+/* Exactly one of the sources must be set. */
+enum source { SECRET_FILE, KEY_FILE, JWKS_FILE, JWKS_URL, KUBERNETES, SOURCE_COUNT };
+
+struct key_source {
+    const struct conf_value *of[SOURCE_COUNT];
+    const char *ca_file;
+    const struct conf_value *allow_http;
+};
+
+const struct block_key key_source_keys[] = {
+    {"secret_file", block_keep_value, BLOCK_FIELD(key_source, of[SECRET_FILE])},
+    {"key_file", block_keep_value, BLOCK_FIELD(key_source, of[KEY_FILE])},
+    {"jwks_file", block_keep_value, BLOCK_FIELD(key_source, of[JWKS_FILE])},
+    {"jwks_url", block_keep_value, BLOCK_FIELD(key_source, of[JWKS_URL])},
+    {"jwks_ca_file", auth_read_text, BLOCK_FIELD(key_source, ca_file)},
+    {"jwks_allow_http", block_keep_value, BLOCK_FIELD(key_source, allow_http)},
+    {"kubernetes", block_keep_value, BLOCK_FIELD(key_source, of[KUBERNETES])},
+    {}};
 
 /* Returns NULL, or what is wrong. With plain HTTP, anybody on the way could bring keys, and log in as anybody. */
 static const char *check_url(const struct token_keys *keys, bool allows_http)
@@ -65,24 +77,25 @@ static const char *use_api_server(struct auth_reading *r, struct token_keys *key
 
 struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_value *entry)
 {
+    struct key_source block = {};
     const struct conf_value *source = NULL;
     unsigned errors = r->errors;
     struct token_keys *keys = auth_allocate(r, sizeof *keys);
     const char *reason = NULL;
-    bool allows_http = false;
+    bool allows_http;
     size_t count = 0;
 
     if (keys == NULL)
         return NULL;
     keys->next = r->auth->token_keys;
     r->auth->token_keys = keys;
-    for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "jwks_ca_file")) {
-            auth_read_text(r, value, &keys->ca_file);
-        } else if (auth_is_key(value, "jwks_allow_http")) {
-            allows_http = value->kind == CONF_BOOL && value->boolean;
-        } else if (token_keys_is_key(value)) {
-            source = value;
+    block_read_part(r, entry, key_source_keys, &block);
+    keys->ca_file = block.ca_file;
+    allows_http = block.allow_http != NULL && block.allow_http->kind == CONF_BOOL &&
+                  block.allow_http->boolean;
+    for (size_t i = 0; i < SOURCE_COUNT; i++) {
+        if (block.of[i] != NULL) {
+            source = block.of[i];
             count++;
         }
     }
@@ -92,11 +105,11 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
             "tokens: expected one of secret_file, key_file, jwks_file, jwks_url and kubernetes");
         return NULL;
     }
-    keys->format = auth_is_key(source, "secret_file") ? JWT_KEYS_SECRETS
-                   : auth_is_key(source, "key_file")  ? JWT_KEYS_PEM
-                                                      : JWT_KEYS_JWKS;
-    auth_read_text(r, source, auth_is_key(source, "jwks_url") ? &keys->url : &keys->file);
-    if (r->errors == errors && auth_is_key(source, "kubernetes"))
+    keys->format = source == block.of[SECRET_FILE] ? JWT_KEYS_SECRETS
+                   : source == block.of[KEY_FILE]  ? JWT_KEYS_PEM
+                                                   : JWT_KEYS_JWKS;
+    auth_read_text(r, source, source == block.of[JWKS_URL] ? &keys->url : &keys->file);
+    if (r->errors == errors && source == block.of[KUBERNETES])
         reason = use_api_server(r, keys);
     else if (r->errors == errors)
         reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys, 0);

@@ -16,36 +16,35 @@
 
 #define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
 
+static const struct block_key end_user_limit_keys[] = {
+    {"max_connections max_conn", auth_read_limit, BLOCK_FIELD(token_limits, connections)},
+    {"max_subscriptions max_subs", auth_read_limit, BLOCK_FIELD(token_limits, subscriptions)},
+    {"max_payload max_pay", auth_read_limit, BLOCK_FIELD(token_limits, payload_bytes)},
+    {"max_subject", auth_read_limit, BLOCK_FIELD(token_limits, subject_bytes)},
+    {"max_deliveries_per_second", auth_read_limit,
+     BLOCK_FIELD(token_limits, deliveries_per_second)},
+    {.more = rate_limit_keys, .is_separate = true},
+    {}};
+
 static void read_end_user_limits(struct auth_reading *r, const struct conf_value *block,
-                                 struct token_issuer *issuer)
+                                 void *field)
 {
-    for (const struct conf_value *value = auth_first_field(r, block, "limits"); value != NULL;
-         value = value->next) {
-        if (auth_is_key(value, "max_connections max_conn"))
-            auth_read_limit(r, value, &issuer->limits.connections);
-        else if (auth_is_key(value, "max_subscriptions max_subs"))
-            auth_read_limit(r, value, &issuer->limits.subscriptions);
-        else if (auth_is_key(value, "max_payload max_pay"))
-            auth_read_limit(r, value, &issuer->limits.payload_bytes);
-        else if (auth_is_key(value, "max_subject"))
-            auth_read_limit(r, value, &issuer->limits.subject_bytes);
-        else if (auth_is_key(value, "max_deliveries_per_second"))
-            auth_read_limit(r, value, &issuer->limits.deliveries_per_second);
-        else if (!rate_limit_is_key(value)) {
-            auth_error_at_key(r, value,
-                              "max_connections max_subscriptions max_payload max_subject "
-                              "max_deliveries_per_second " RATE_LIMIT_KEYS);
-        }
-        issuer->user.has_default_rate &= !auth_is_key(value, "max_messages_per_second");
-        issuer->user.has_default_byte_rate &= !auth_is_key(value, "max_bytes_per_second");
-    }
+    struct token_issuer *issuer = field;
+
+    if (!auth_expect_map(r, block, "limits", "a map"))
+        return;
+    block_read(r, block, end_user_limit_keys, &issuer->limits);
+    issuer->user.has_default_rate &= conf_find(block, "max_messages_per_second") == NULL;
+    issuer->user.has_default_byte_rate &= conf_find(block, "max_bytes_per_second") == NULL;
     issuer->user.rate_limit = rate_limit_read(r, block);
 }
 
 /* An empty list or a repeated key would silently require less than it seems to. */
 static void read_required_claims(struct auth_reading *r, const struct conf_value *block,
-                                 struct token_issuer *issuer)
+                                 void *field)
 {
+    struct token_issuer *issuer = field;
+
     for (const struct conf_value *claim = auth_first_field(r, block, "require"); claim != NULL;
          claim = claim->next) {
         if (claim->replaced != NULL || (claim->kind == CONF_ARRAY && claim->first == NULL))
@@ -67,43 +66,31 @@ static void read_required_claims(struct auth_reading *r, const struct conf_value
     }
 }
 
-static void read_issuer_field(struct auth_reading *r, const struct conf_value *value,
-                              struct token_issuer *issuer)
+static void read_backends(struct auth_reading *r, const struct conf_value *value, void *is_end_user)
 {
-    if (auth_is_key(value, "issuer"))
-        auth_read_text(r, value, &issuer->issuer);
-    else if (auth_is_key(value, "audience"))
-        auth_read_text(r, value, &issuer->audience);
-    else if (auth_is_key(value, "require"))
-        read_required_claims(r, value, issuer);
-    else if (auth_is_key(value, "name_claim"))
-        auth_read_text(r, value, &issuer->name_claim);
-    else if (auth_is_key(value, "account"))
-        auth_read_text(r, value, &issuer->user.account);
-    else if (auth_is_key(value, "permissions_claim"))
-        auth_read_text(r, value, &issuer->permissions_claim);
-    else if (auth_is_key(value, "backends"))
-        issuer->user.is_end_user = !auth_read_flag(r, value);
-    else if (auth_is_key(value, "sender_header"))
-        issuer->user.names_sender = auth_read_flag(r, value);
-    else if (auth_is_key(value, "check_only_at_login"))
-        issuer->checks_only_at_login = auth_read_flag(r, value);
-    else if (auth_is_key(value, "revocable"))
-        issuer->is_revocable = auth_read_flag(r, value);
-    else if (auth_is_key(value, "limits"))
-        read_end_user_limits(r, value, issuer);
-    else if (auth_is_key(value, "permissions allowed_connection_types slow_subscribers "
-                                "confirm_subscriptions"))
-        auth_read_user_field(r, value, &issuer->user);
-    else if (!token_keys_is_key(value)) {
-        auth_error_at_key(
-            r, value,
-            "issuer audience require name_claim account permissions permissions_claim backends "
-            "sender_header check_only_at_login revocable limits allowed_connection_types "
-            "slow_subscribers confirm_subscriptions secret_file key_file jwks_file jwks_url "
-            "jwks_ca_file jwks_allow_http kubernetes");
-    }
+    *(bool *)is_end_user = !auth_flag(r, value);
 }
+
+static const struct block_key issuer_keys[] = {
+    {"issuer", auth_read_text, BLOCK_FIELD(token_issuer, issuer)},
+    {"audience", auth_read_text, BLOCK_FIELD(token_issuer, audience)},
+    {"require", .read = read_required_claims},
+    {"name_claim", auth_read_text, BLOCK_FIELD(token_issuer, name_claim)},
+    {"account", auth_read_text, BLOCK_FIELD(token_issuer, user.account)},
+    {"permissions", auth_read_permissions, BLOCK_FIELD(token_issuer, user.permissions)},
+    {"permissions_claim", auth_read_text, BLOCK_FIELD(token_issuer, permissions_claim)},
+    {"backends", read_backends, BLOCK_FIELD(token_issuer, user.is_end_user)},
+    {"sender_header", auth_read_flag, BLOCK_FIELD(token_issuer, user.names_sender)},
+    {"check_only_at_login", auth_read_flag, BLOCK_FIELD(token_issuer, checks_only_at_login)},
+    {"revocable", auth_read_flag, BLOCK_FIELD(token_issuer, is_revocable)},
+    {"limits", .read = read_end_user_limits},
+    {"allowed_connection_types", auth_read_connection_types,
+     BLOCK_FIELD(token_issuer, user.connection_types)},
+    {"slow_subscribers", slow_rules_read,
+     BLOCK_FIELD(token_issuer, user.slow_rules.of[SLOW_OF_USER])},
+    {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(token_issuer, user.confirms)},
+    {.more = key_source_keys, .is_separate = true},
+    {}};
 
 static bool has_end_users(const struct token_issuer *issuer)
 {
@@ -209,8 +196,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
                                              .nkey = "",
                                              .account = AUTH_GLOBAL_ACCOUNT,
                                              .place = map->place}};
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
-        read_issuer_field(r, value, issuer);
+    block_read(r, map, issuer_keys, issuer);
     issuer->keys = token_keys_read(r, map);
     if (issuer->issuer == NULL && issuer->keys != NULL)
         issuer->issuer = issuer->keys->issuer;
@@ -234,7 +220,7 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
     *end = issuer;
 }
 
-void tokens_read(struct auth_reading *r, const struct conf_value *list)
+void tokens_read(struct auth_reading *r, const struct conf_value *list, void *)
 {
     r->is_in_tokens = true;
     for (const struct conf_value *map = auth_first_item(r, list, "tokens"); map != NULL;

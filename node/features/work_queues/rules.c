@@ -10,8 +10,6 @@
 
 #include <stdlib.h>
 
-#define FIELDS "subject, group, max_in_flight, max_work, max_wait, max_pending, dead_letter"
-#define WAIT_LIMIT "10m; for longer waits, store the jobs"
 #define MINUTE_NS (60 * (int64_t)CLOCK_NS_PER_SEC)
 
 /* Leaves *out unchanged after reporting an error. <check> may be NULL. */
@@ -44,35 +42,55 @@ static int64_t read_time(struct auth_reading *r, const struct conf_value *value,
     return ns;
 }
 
-static void read_subject(struct auth_reading *r, const struct conf_value *value, const char **out)
+static void read_subject(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    read_name(r, value, subject_check_subscription, "\"jobs.>\"", out);
-    if (*out != NULL)
-        auth_check_spelling(r, value->place, *out, auth_report);
+    const char **subject = field;
+
+    read_name(r, value, subject_check_subscription, "\"jobs.>\"", subject);
+    if (*subject != NULL)
+        auth_check_spelling(r, value->place, *subject, auth_report);
 }
 
-static void read_members(struct auth_reading *r, const struct conf_value *entry,
-                         struct work_queue_rule *rule)
+static void read_group(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    for (const struct conf_value *value = entry->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "subject"))
-            read_subject(r, value, &rule->subject);
-        else if (auth_is_key(value, "group"))
-            read_name(r, value, NULL, "workers", &rule->group);
-        else if (auth_is_key(value, "dead_letter"))
-            read_name(r, value, subject_check_publish, "dead.jobs", &rule->dead_letter);
-        else if (auth_is_key(value, "max_in_flight"))
-            rule->max_in_flight = auth_read_count(r, value, WORK_QUEUE_IN_FLIGHT_MAX);
-        else if (auth_is_key(value, "max_pending"))
-            rule->max_pending = auth_read_count(r, value, INT64_C(1) << 40);
-        else if (auth_is_key(value, "max_work"))
-            rule->max_work_ns = read_time(r, value, 24 * 60, "24h");
-        else if (auth_is_key(value, "max_wait"))
-            rule->max_wait_ns = read_time(r, value, INTAKE_WAIT_MINUTES_MAX, WAIT_LIMIT);
-        else
-            auth_error_at_field(r, value, FIELDS);
-    }
+    read_name(r, value, NULL, "workers", field);
 }
+
+static void read_dead_letter(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_name(r, value, subject_check_publish, "dead.jobs", field);
+}
+
+static void read_max_in_flight(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(int64_t *)field = auth_count(r, value, WORK_QUEUE_IN_FLIGHT_MAX);
+}
+
+static void read_max_pending(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(int64_t *)field = auth_count(r, value, INT64_C(1) << 40);
+}
+
+static void read_max_work(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(int64_t *)field = read_time(r, value, 24 * 60, "24h");
+}
+
+static void read_max_wait(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    *(int64_t *)field =
+        read_time(r, value, INTAKE_WAIT_MINUTES_MAX, "10m; for longer waits, store the jobs");
+}
+
+static const struct block_key work_queue_keys[] = {
+    {"subject", read_subject, BLOCK_FIELD(work_queue_rule, subject)},
+    {"group", read_group, BLOCK_FIELD(work_queue_rule, group)},
+    {"max_in_flight", read_max_in_flight, BLOCK_FIELD(work_queue_rule, max_in_flight)},
+    {"max_work", read_max_work, BLOCK_FIELD(work_queue_rule, max_work_ns)},
+    {"max_wait", read_max_wait, BLOCK_FIELD(work_queue_rule, max_wait_ns)},
+    {"max_pending", read_max_pending, BLOCK_FIELD(work_queue_rule, max_pending)},
+    {"dead_letter", read_dead_letter, BLOCK_FIELD(work_queue_rule, dead_letter)},
+    {}};
 
 /* Returns why the rule cannot be added, or NULL. */
 static const char *find_error(const struct work_queue_option *option,
@@ -121,8 +139,7 @@ void work_queue_read(struct auth_reading *r, const struct conf_value *list,
             .max_in_flight = 1, .max_work_ns = MINUTE_NS, .max_pending = 8 << 20};
         unsigned errors = r->errors;
 
-        if (entry->kind == CONF_MAP)
-            read_members(r, entry, &rule);
+        block_read_short(r, entry, work_queue_keys, &rule);
         if (r->errors != errors)
             continue;
         if (rule.subject == NULL || rule.group == NULL) {

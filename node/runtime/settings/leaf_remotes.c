@@ -1,7 +1,7 @@
 #include "node/runtime/settings/leaf_remotes.h"
 
 #include "lib/base/conf.h"
-#include "lib/base/suggest.h"
+#include "lib/base/text.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/authorization.h"
 #include "lib/net/tls/context.h"
@@ -20,42 +20,50 @@
 #define PROXY_PORT 80 /* of a URL without a port */
 #define NO_ACCOUNT "expected the name of an account in accounts"
 
-static void report(struct reading *r, const struct conf_value *value, const char *problem)
+/* The listener of a remote's reading has the reading of all settings as its argument. */
+static struct reading *settings_of(const struct auth_reading *r)
 {
-    reading_report(r, true, value->place, "leafnodes.remotes: %s", problem);
+    return r->listener->arg;
 }
 
-static void report_unknown(struct reading *r, const struct conf_value *value, const char *keys)
+static void report_remote_error(void *arg, struct conf_place place, const char *text)
 {
-    char text[UNKNOWN_KEY_TEXT_MAX];
-
-    unknown_key_describe(value, keys, text);
-    reading_report(r, true, value->key_place, "leafnodes.remotes: %s", text);
+    reading_report(arg, true, place, "leafnodes.remotes: %s", text);
 }
 
-static void read_flag(struct reading *r, const struct conf_value *value, bool *flag)
+static void report_remote_warning(void *arg, struct conf_place place, const char *text)
+{
+    reading_report(arg, false, place, "leafnodes.remotes: %s", text);
+}
+
+static void report(struct auth_reading *r, const struct conf_value *value, const char *problem)
+{
+    auth_report(r, value->place, "%s", problem);
+}
+
+static void read_flag(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     if (value->kind == CONF_BOOL)
-        *flag = value->boolean;
+        *(bool *)field = value->boolean;
     else
-        reading_report(r, true, value->place, "leafnodes.remotes: %s: expected true or false",
-                       value->key);
+        auth_report(r, value->place, "%s: expected true or false", value->key);
 }
 
 /* Parses a duration with a copy of the row of leafnodes.dial_timeout, so that the same syntax and range apply. 0
  * remains 0, and choose_timeouts() replaces it later. */
-static void read_timeout(struct reading *r, const struct conf_value *value, int64_t *ns)
+static void read_timeout(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    struct option row = *option_by_name(reading_program(r), "leafnodes.dial_timeout");
+    int64_t *ns = field;
+    struct option row = *option_by_name(reading_program(settings_of(r)), "leafnodes.dial_timeout");
     struct options read = {0};
     struct value_problem problem = {""};
     bool is_read;
 
     row.name = value->key;
     row.default_number = 0;
-    is_read = option_set_from_conf(reading_program(r), &row, &read, value, &problem);
+    is_read = option_set_from_conf(reading_program(settings_of(r)), &row, &read, value, &problem);
     if (problem.text[0] != '\0')
-        reading_report(r, !is_read, value->place, "leafnodes.remotes: %s", problem.text);
+        (is_read ? auth_warn : auth_report)(r, value->place, "%s", problem.text);
     *ns = read.leafnode_dial_timeout_ns;
 }
 
@@ -129,8 +137,10 @@ static const char *add_url(struct bytes text, struct leaf_remote *remote)
     return "out of memory, or too many URLs";
 }
 
-static void read_urls(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
+static void read_urls(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    struct leaf_remote *remote = field;
+
     CONF_EACH (item, value) {
         const char *problem = conf_is_text(item)
                                   ? add_url(bytes_of(item->text, item->text_len), remote)
@@ -168,55 +178,66 @@ static const char *set_proxy(struct seed_url *proxy, struct bytes url, struct by
     return proxy->user == NULL || proxy->password == NULL ? "out of memory" : NULL;
 }
 
-static void read_proxy(struct reading *r, const struct conf_value *value,
-                       struct leaf_remote *remote)
-{
-    static const char usage[] = "expected { url, username, password, timeout }";
-    struct bytes url = bytes_of("", 0);
-    struct bytes user = url;
-    struct bytes password = url;
-    const char *problem = value->kind == CONF_MAP ? NULL : usage;
+struct proxy_block {
+    struct bytes url;
+    struct bytes user;
+    struct bytes password;
+    int64_t timeout_ns;
+};
 
-    for (const struct conf_value *m = value->first; problem == NULL && m != NULL; m = m->next) {
-        if (auth_is_key(m, "timeout"))
-            read_timeout(r, m, &remote->proxy_timeout_ns);
-        else if (auth_is_key(m, "url") && conf_is_text(m))
-            url = bytes_of(m->text, m->text_len);
-        else if (auth_is_key(m, "username") && conf_is_text(m))
-            user = bytes_of(m->text, m->text_len);
-        else if (auth_is_key(m, "password") && conf_is_text(m))
-            password = bytes_of(m->text, m->text_len);
-        else if (auth_is_key(m, "url username password"))
-            problem = usage;
-        else if (!m->used_as_variable)
-            report_unknown(r, m, "url username password timeout");
-    }
+/* A value that is no text has no data. */
+static void read_proxy_text(struct auth_reading *, const struct conf_value *value, void *field)
+{
+    *(struct bytes *)field = bytes_of(value->text, value->text_len);
+}
+
+static const struct block_key proxy_keys[] = {
+    {"url", read_proxy_text, BLOCK_FIELD(proxy_block, url)},
+    {"username", read_proxy_text, BLOCK_FIELD(proxy_block, user)},
+    {"password", read_proxy_text, BLOCK_FIELD(proxy_block, password)},
+    {"timeout", read_timeout, BLOCK_FIELD(proxy_block, timeout_ns)},
+    {}};
+
+static void read_proxy(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    struct leaf_remote *remote = field;
+    struct proxy_block block = {
+        .url = bytes_of("", 0), .user = bytes_of("", 0), .password = bytes_of("", 0)};
+    const char *problem = "expected { url, username, password, timeout }";
+
+    block_read(r, value, proxy_keys, &block);
+    remote->proxy_timeout_ns = block.timeout_ns;
     seed_url_free(&remote->proxy);
-    if (problem == NULL)
-        problem = set_proxy(&remote->proxy, url, user, password);
+    if (value->kind == CONF_MAP && block.url.data != NULL && block.user.data != NULL &&
+        block.password.data != NULL)
+        problem = set_proxy(&remote->proxy, block.url, block.user, block.password);
     if (problem != NULL)
-        reading_report(r, true, value->place, "leafnodes.remotes: proxy: %s", problem);
+        auth_report(r, value->place, "proxy: %s", problem);
 }
 
 /* --- accounts and subjects -------------------------------------------------------------------- */
 
-bool leaf_remotes_have_account(const struct options *options, const char *name)
+static bool has_account(const struct auth *auth, const char *name)
 {
-    const struct auth *auth = options->auth;
-
     return auth == NULL || auth_has_account(auth, name) ||
            (auth_is_external(auth) && nkey_is_valid(NKEY_ACCOUNT, name));
 }
 
-static void read_account(struct reading *r, const struct options *options,
-                         const struct conf_value *value, struct leaf_remote *remote)
+bool leaf_remotes_have_account(const struct options *options, const char *name)
 {
-    if (!conf_is_text(value) || !leaf_remotes_have_account(options, value->text)) {
+    return has_account(options->auth, name);
+}
+
+static void read_account(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    char **account = field;
+
+    if (!conf_is_text(value) || !has_account(r->auth, value->text)) {
         report(r, value, "account: " NO_ACCOUNT);
         return;
     }
-    free(remote->account);
-    remote->account = bytes_dup(bytes_of(value->text, value->text_len));
+    free(*account);
+    *account = bytes_dup(bytes_of(value->text, value->text_len));
 }
 
 static bool is_pattern(const struct conf_value *value)
@@ -226,8 +247,10 @@ static bool is_pattern(const struct conf_value *value)
 }
 
 /* Adds a subject or a list of subjects. */
-static void read_subjects(struct reading *r, const struct conf_value *value, char **subjects)
+static void read_subjects(struct auth_reading *r, const struct conf_value *value, void *field)
 {
+    char **subjects = field;
+
     CONF_EACH (item, value) {
         char *longer;
 
@@ -256,28 +279,29 @@ static void free_tls(struct tls_settings *tls)
 
 /* The tls block of a remote has the same keys as leafnodes.tls. So this reads the block into temporary options, and
  * moves the result to <remote>. */
-static void read_tls(struct reading *r, const struct conf_value *value, struct leaf_remote *remote)
+static void read_tls(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    struct options *options = options_new(reading_program(r));
+    struct leaf_remote *remote = field;
+    struct options *options = options_new(reading_program(settings_of(r)));
 
     if (options == NULL) {
         report(r, value, "out of memory");
         return;
     }
     options->leafnode_tls.timeout_ns = 0; /* see choose_timeouts() */
-    reading_read_block(r, "leafnodes.tls", value, options);
+    reading_read_block(settings_of(r), "leafnodes.tls", value, options);
     free_tls(&remote->tls);
     remote->tls = options->leafnode_tls;
     remote->tls_first = options->leafnode_tls_first_ns != 0;
     remote->needs_tls = true;
     options->leafnode_tls = (struct tls_settings){0};
-    options_free(reading_program(r), options);
+    options_free(reading_program(settings_of(r)), options);
 }
 
 /* --- a remote --------------------------------------------------------------------------------- */
 
-static void read_key(struct reading *r, const struct conf_value *value, struct leaf_remote *remote,
-                     const char **field)
+static void read_key(struct auth_reading *r, const struct conf_value *value,
+                     struct leaf_remote *remote, const char **field)
 {
     if (!conf_is_text(value))
         report(r, value, "expected the name of a file");
@@ -287,69 +311,55 @@ static void read_key(struct reading *r, const struct conf_value *value, struct l
         *field = value->text;
 }
 
-/* Reports a member that natter does not read. */
-static void report_unread(struct reading *r, const struct conf_value *value)
+static void read_credentials(struct auth_reading *r, const struct conf_value *value, void *remote)
 {
-    const char *reason = NULL; /* natter does less than nats-server, without harm */
-
-    if (auth_is_key(value, "compression ws_compression ws_compress websocket_compression "
-                           "websocket_compress"))
-        reason = "connections to hubs are not compressed";
-    if (auth_is_key(value, "ws_no_masking websocket_no_masking"))
-        reason = "frames are always masked, which all hubs accept";
-    if (auth_is_key(value, "jetstream_cluster_migrate js_cluster_migrate"))
-        reason = "natter-node keeps no streams";
-    if (reason != NULL) {
-        reading_report(r, false, value->key_place, "leafnodes.remotes: %s is ignored: %s",
-                       value->key, reason);
-    } else if (!value->used_as_variable) {
-        report_unknown(
-            r, value,
-            "url account deny_imports deny_exports credentials nkey tls proxy hub disabled "
-            "isolate request_isolation no_randomize ignore_discovered_servers dial_timeout "
-            "first_info_timeout");
-    }
+    read_key(r, value, remote, &((struct leaf_remote *)remote)->credentials);
 }
 
-/* Reads one key of a remote. The words in each string are the key and its aliases. */
-static void read_member(struct reading *r, const struct options *options,
-                        const struct conf_value *value, struct leaf_remote *remote)
+static void read_nkey(struct auth_reading *r, const struct conf_value *value, void *remote)
 {
-    if (auth_is_key(value, "url urls"))
-        read_urls(r, value, remote);
-    else if (auth_is_key(value, "account local"))
-        read_account(r, options, value, remote);
-    else if (auth_is_key(value, "deny_imports deny_import"))
-        read_subjects(r, value, &remote->denied_imports);
-    else if (auth_is_key(value, "deny_exports deny_export"))
-        read_subjects(r, value, &remote->denied_exports);
-    else if (auth_is_key(value, "hub"))
-        read_flag(r, value, &remote->is_leaf);
-    else if (auth_is_key(value, "ignore_discovered_servers"))
-        read_flag(r, value, &remote->ignores_learned);
-    else if (auth_is_key(value, "isolate_leafnode_interest isolate"))
-        read_flag(r, value, &remote->is_isolated);
-    else if (auth_is_key(value, "request_isolation"))
-        read_flag(r, value, &remote->requests_isolation);
-    else if (auth_is_key(value, "no_randomize dont_randomize"))
-        read_flag(r, value, &remote->keeps_order);
-    else if (auth_is_key(value, "disabled"))
-        read_flag(r, value, &remote->is_disabled);
-    else if (auth_is_key(value, "dial_timeout"))
-        read_timeout(r, value, &remote->dial_timeout_ns);
-    else if (auth_is_key(value, "first_info_timeout"))
-        read_timeout(r, value, &remote->first_info_timeout_ns);
-    else if (auth_is_key(value, "proxy"))
-        read_proxy(r, value, remote);
-    else if (auth_is_key(value, "tls"))
-        read_tls(r, value, remote);
-    else if (auth_is_key(value, "credentials creds"))
-        read_key(r, value, remote, &remote->credentials);
-    else if (auth_is_key(value, "nkey seed"))
-        read_key(r, value, remote, &remote->nkey);
-    else
-        report_unread(r, value);
+    read_key(r, value, remote, &((struct leaf_remote *)remote)->nkey);
 }
+
+static void ignore_compression(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    auth_warn(r, value->key_place, "%s is ignored: connections to hubs are not compressed",
+              value->key);
+}
+
+static void ignore_no_masking(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    auth_warn(r, value->key_place, "%s is ignored: frames are always masked, which all hubs accept",
+              value->key);
+}
+
+static void ignore_migration(struct auth_reading *r, const struct conf_value *value, void *)
+{
+    auth_warn(r, value->key_place, "%s is ignored: natter-node keeps no streams", value->key);
+}
+
+static const struct block_key remote_keys[] = {
+    {"url urls", .read = read_urls},
+    {"account local", read_account, BLOCK_FIELD(leaf_remote, account)},
+    {"deny_imports deny_import", read_subjects, BLOCK_FIELD(leaf_remote, denied_imports)},
+    {"deny_exports deny_export", read_subjects, BLOCK_FIELD(leaf_remote, denied_exports)},
+    {"credentials creds", .read = read_credentials},
+    {"nkey seed", .read = read_nkey},
+    {"tls", .read = read_tls},
+    {"proxy", .read = read_proxy},
+    {"hub", read_flag, BLOCK_FIELD(leaf_remote, is_leaf)},
+    {"disabled", read_flag, BLOCK_FIELD(leaf_remote, is_disabled)},
+    {"isolate isolate_leafnode_interest", read_flag, BLOCK_FIELD(leaf_remote, is_isolated)},
+    {"request_isolation", read_flag, BLOCK_FIELD(leaf_remote, requests_isolation)},
+    {"no_randomize dont_randomize", read_flag, BLOCK_FIELD(leaf_remote, keeps_order)},
+    {"ignore_discovered_servers", read_flag, BLOCK_FIELD(leaf_remote, ignores_learned)},
+    {"dial_timeout", read_timeout, BLOCK_FIELD(leaf_remote, dial_timeout_ns)},
+    {"first_info_timeout", read_timeout, BLOCK_FIELD(leaf_remote, first_info_timeout_ns)},
+    {"compression ws_compression ws_compress websocket_compression websocket_compress",
+     .read = ignore_compression, .is_hidden = true},
+    {"ws_no_masking websocket_no_masking", .read = ignore_no_masking, .is_hidden = true},
+    {"jetstream_cluster_migrate js_cluster_migrate", .read = ignore_migration, .is_hidden = true},
+    {}};
 
 static int64_t longer_of(int64_t a_ns, int64_t b_ns)
 {
@@ -375,7 +385,7 @@ static void choose_timeouts(const struct options *options, struct leaf_remote *r
 }
 
 /* Reads the remote's files, so that a configuration that passes also works. */
-static void check_files(struct reading *r, const struct leaf_remote *remote)
+static void check_files(struct auth_reading *r, const struct leaf_remote *remote)
 {
     struct net_error error;
     struct user_key key;
@@ -383,7 +393,7 @@ static void check_files(struct reading *r, const struct leaf_remote *remote)
         remote->needs_tls ? tls_context_new(TLS_CLIENT, &remote->tls, &error) : NULL;
 
     if (remote->needs_tls && context == NULL)
-        reading_report(r, true, remote->source->place, "leafnodes.remotes: tls: %s", error.text);
+        auth_report(r, remote->source->place, "tls: %s", error.text);
     tls_context_unref(context);
     if (!leaf_key_load(&key, remote, &error))
         report(r, remote->source, error.text);
@@ -404,13 +414,14 @@ static void free_remote(struct leaf_remote *remote)
 static bool names_url(const struct conf_value *remote)
 {
     for (const struct conf_value *m = remote->first; m != NULL; m = m->next) {
-        if (auth_is_key(m, "url urls") && (m->kind != CONF_ARRAY || m->first != NULL))
+        if (text_has_word_nocase("url urls", m->key) && (m->kind != CONF_ARRAY || m->first != NULL))
             return true;
     }
     return false;
 }
 
-static void read_remote(struct reading *r, struct options *options, const struct conf_value *value)
+static void read_remote(struct auth_reading *r, struct options *options,
+                        const struct conf_value *value)
 {
     struct leaf_remote remote = {.source = value};
 
@@ -419,8 +430,7 @@ static void read_remote(struct reading *r, struct options *options, const struct
         return;
     }
     remote.account = strdup(AUTH_GLOBAL_ACCOUNT);
-    for (const struct conf_value *member = value->first; member != NULL; member = member->next)
-        read_member(r, options, member, &remote);
+    block_read(r, value, remote_keys, &remote);
     if (remote.is_disabled) {
         free_remote(&remote);
         return;
@@ -480,16 +490,19 @@ static void build_users(struct reading *r, struct options *options)
 
 /* --- both ------------------------------------------------------------------------------------- */
 
-void leaf_remotes_build(struct reading *r, struct options *options)
+void leaf_remotes_build(struct reading *settings, struct options *options)
 {
     const struct conf_value *list = options->leafnode_remotes;
+    struct auth_listener listener = {
+        .complain = report_remote_error, .warn = report_remote_warning, .arg = settings};
+    struct auth_reading r = {.listener = &listener, .auth = options->auth}; /* which may be NULL */
     size_t count = 0;
 
-    build_users(r, options);
+    build_users(settings, options);
     if (list == NULL)
         return;
     if (list->kind != CONF_ARRAY) {
-        report(r, list, "expected a list of { url, account }");
+        report(&r, list, "expected a list of { url, account }");
         return;
     }
     for (const struct conf_value *item = list->first; item != NULL; item = item->next)
@@ -498,11 +511,11 @@ void leaf_remotes_build(struct reading *r, struct options *options)
         return;
     options->leaf_remotes = calloc(count, sizeof *options->leaf_remotes);
     if (options->leaf_remotes == NULL) {
-        report(r, list, "out of memory");
+        report(&r, list, "out of memory");
         return;
     }
     for (const struct conf_value *item = list->first; item != NULL; item = item->next)
-        read_remote(r, options, item);
+        read_remote(&r, options, item);
 }
 
 void leaf_remotes_free(struct options *options)

@@ -1,6 +1,6 @@
 "use strict";
-// docs/reference/blocks.md lists exactly the keys that the hand-written parsers accept, and -t suggests each of them.
-// The test offers every word of the parsers' sources to every block, and sees which ones -t calls unknown.
+// docs/reference/blocks.md lists exactly the keys in the readers' tables (node/config/read/block.h). The test also
+// offers every known key to every block, and sees which ones -t accepts and suggests.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -49,8 +49,35 @@ const BLOCKS = {
     "http.users of natter-lookupd": ["http { users: [ { @ } ] }"],
 };
 
-// These parsers do not name unknown keys, so the test takes the keys from their source.
-const FROM_SOURCE = { jetstream: "node/config/read/jetstream_read.c", "tls.certs": "lib/net/tls/settings.c" };
+// For each heading, its tables in the source.
+const TABLES = {
+    authorization: ["authorization_keys"],
+    Users: ["user_keys"],
+    Permissions: ["permission_keys"],
+    "publish and subscribe": ["allow_and_deny_keys"],
+    allow_responses: ["response_keys"],
+    "Rate limits": ["rate_limit_keys", "user_limit_keys"],
+    Accounts: ["account_keys"],
+    "Account limits": ["account_limit_keys"],
+    Exports: ["export_keys", "export_kind_keys"],
+    Imports: ["import_keys"],
+    "Import sources": ["import_source_keys"],
+    Mappings: ["destination_keys"],
+    "Token issuers": ["issuer_keys", "key_source_keys"],
+    "End-user limits": ["end_user_limit_keys"],
+    last_value: ["last_value_keys"],
+    slow_subscribers: ["slow_rule_keys"],
+    queue_groups: ["key_rule_keys"],
+    work_queues: ["work_queue_keys"],
+    "Auth callout": ["callout_keys"],
+    resolver: ["resolver_keys", "full_resolver_keys", "cache_resolver_keys"],
+    "leafnodes.authorization.users": ["leaf_user_keys"],
+    "leafnodes.remotes": ["remote_keys"],
+    proxy: ["proxy_keys"],
+    jetstream: ["jetstream_keys"],
+    "http.users of natter-lookupd": ["http_user_keys"],
+};
+const ACCOUNT_KEYS_OF_MODULES = ["work_queues"];
 
 // Each section's <keys>, and its <names>: the keys without aliases and unsupported ones.
 const sections = new Map(
@@ -78,22 +105,19 @@ const parsers = ["node", "lookupd"]
     .filter((name) => /\.[ch]$/.test(name))
     .map(read)
     .filter((text) => text.includes("struct conf_value"));
-const wordsIn = (source) =>
-    matches(source, /"((?:[^"\\\n]|\\.)*)"/g)
-        .filter((text) => /^[a-z0-9_, ]+$/.test(text))
-        .flatMap((text) => text.match(/\b[a-z]\w*/g) ?? []);
-const keysReadBy = (source) =>
-    matches(source, /\b(?:auth_is_key|conf_find|file_in)\(\s*[\w>-]+,([^)]*)\)/g).flatMap(wordsIn);
-const candidates = sorted([...documented, ...[...parsers, read("node/modules.c")].flatMap(wordsIn)]).filter(
-    (word) => word !== "include",
+const tables = new Map(
+    parsers
+        .flatMap((source) => [...source.matchAll(/^(?:static )?const struct block_key (\w+)\[\] = \{([^;]*);/gm)])
+        .map(([, name, rows]) => [name, matches(rows, /"([^"]*)"/g).flatMap((names) => names.split(" "))]),
 );
+const keysLookedUpBy = (source) => matches(source, /\b(?:conf_find|file_in)\(\s*[\w>-]+,\s*"(\w+)"/g);
+const candidates = sorted([...documented, ...[...tables.values()].flat()]);
 
 /** Returns the suggestion, or null, for each of <keys> that -t rejects as unknown in this configuration. */
 function unknownKeys(title, configuration, keys) {
     const isDaemon = title.includes("lookupd");
     const unknown = new Map();
 
-    // A wrong value ends the reading of a proxy block, so each value is a valid string.
     fs.writeFileSync(file, configuration.replace("@", keys.map((key) => `\n${key}: "1s"`).join("") + "\n"));
     const { stderr, error } = spawnSync(isDaemon ? programs.daemon : programs.node, ["-t", "-c", file]);
     assert.ifError(error);
@@ -152,18 +176,28 @@ for (const [title, configurations] of Object.entries(BLOCKS)) {
     });
 }
 
-for (const [title, source] of Object.entries(FROM_SOURCE)) {
-    it(`${title}: the reference lists exactly the keys that are read`, () => {
-        assert.deepEqual(listedFor(title, "keys"), sorted(keysReadBy(read(source))));
+for (const [title, names] of Object.entries(TABLES)) {
+    it(`${title}: the reference lists exactly the keys of its tables`, () => {
+        const ofModules = title === "Accounts" ? ACCOUNT_KEYS_OF_MODULES : [];
+
+        assert.deepEqual(
+            sorted(sections.get(title).keys),
+            sorted([...names.flatMap((name) => tables.get(name)), ...ofModules]),
+        );
     });
 }
 
+it("tls.certs: the reference lists exactly the keys that are read", () => {
+    assert.deepEqual(listedFor("tls.certs", "keys"), sorted(keysLookedUpBy(read("lib/net/tls/settings.c"))));
+});
+
 it("no block is missing from the reference or from this test", () => {
+    assert.deepEqual(sorted(tables.keys()), sorted(Object.values(TABLES).flat()));
+    assert.deepEqual(sorted(sections.keys()), sorted([...Object.keys(TABLES), "tls.certs"]));
     assert.deepEqual(
-        sorted(parsers.flatMap(keysReadBy)).filter((key) => !documented.includes(key)),
+        sorted(parsers.flatMap(keysLookedUpBy)).filter((key) => !documented.includes(key)),
         [],
     );
-    assert.deepEqual(sorted(sections.keys()), sorted(Object.keys({ ...BLOCKS, ...FROM_SOURCE })));
 });
 
 it("each key has a type, a default and a description", () => {

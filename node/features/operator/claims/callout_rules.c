@@ -134,6 +134,39 @@ static void read_key(struct auth_reading *r, const struct conf_value *value, enu
                     kind == NKEY_CURVE ? 'X' : 'A');
 }
 
+static void read_issuer(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_key(r, value, NKEY_ACCOUNT, field);
+}
+
+static void read_xkey(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_key(r, value, NKEY_CURVE, field);
+}
+
+static void read_account(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_name(r, value, "account", field);
+}
+
+static void read_users(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_names(r, value, NULL, *(json_t **)field);
+}
+
+static void read_accounts(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_names(r, value, "allowed account", *(json_t **)field);
+}
+
+static const struct block_key callout_keys[] = {
+    {"issuer", read_issuer, BLOCK_FIELD(callout_rules, issuer)},
+    {"auth_users users", read_users, BLOCK_FIELD(callout_rules, users)},
+    {"account acc", read_account, BLOCK_FIELD(callout_rules, account)},
+    {"allowed_accounts", read_accounts, BLOCK_FIELD(callout_rules, accounts)},
+    {"xkey key", read_xkey, BLOCK_FIELD(callout_rules, xkey)},
+    {}};
+
 static bool copy_list(struct permission_list *list)
 {
     struct permission_list shared = *list;
@@ -191,20 +224,7 @@ void callout_read(struct auth_reading *r, const struct conf_value *block)
     r->auth->also_enters = "the auth callout decides";
     if (r->auth->kind == AUTH_OPEN)
         r->auth->kind = AUTH_USERS;
-    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "issuer"))
-            read_key(r, value, NKEY_ACCOUNT, &rules->issuer);
-        else if (auth_is_key(value, "xkey key"))
-            read_key(r, value, NKEY_CURVE, &rules->xkey);
-        else if (auth_is_key(value, "account acc"))
-            read_name(r, value, "account", &rules->account);
-        else if (auth_is_key(value, "auth_users users"))
-            read_names(r, value, NULL, rules->users);
-        else if (auth_is_key(value, "allowed_accounts"))
-            read_names(r, value, "allowed account", rules->accounts);
-        else
-            auth_error_at_key(r, value, "issuer auth_users account allowed_accounts xkey");
-    }
+    block_read(r, block, callout_keys, rules);
     if (rules->issuer[0] == '\0' || json_array_size(rules->users) == 0)
         auth_report(r, block->key_place, "Authorization callouts require %s to be specified",
                     rules->issuer[0] == '\0' ? "an issuer" : "authorized users");

@@ -1,6 +1,7 @@
 #include "node/features/operator/claims/operator.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/base/text_file.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/version.h"
@@ -59,39 +60,48 @@ static void set_url(struct auth_reading *r, struct conf_place place, struct byte
     }
 }
 
-static void read_duration(struct auth_reading *r, const struct conf_value *value, int64_t *out_ns)
+static void read_duration(struct auth_reading *r, const struct conf_value *value, int64_t min_ns,
+                          int64_t *out_ns)
 {
     *out_ns = auth_duration_ns(value);
-    if (*out_ns < 0 || (*out_ns == 0 && !auth_is_key(value, "ttl")))
+    if (*out_ns < min_ns)
         auth_report(r, value->place, "resolver: %s: expected a duration such as \"2m\"",
                     value->key);
 }
+
+static void read_period(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_duration(r, value, 1, field);
+}
+
+static void read_ttl(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_duration(r, value, 0, field);
+}
+
+static const struct block_key resolver_keys[] = {
+    {.names = "type"}, /* read_resolver() */
+    {"dir", auth_read_text, BLOCK_FIELD(resolver_options, dir)},
+    {"limit", auth_read_limit, BLOCK_FIELD(resolver_options, limit)},
+    {"timeout", read_period, BLOCK_FIELD(resolver_options, timeout_ns)},
+    {}};
+
+static const struct block_key full_resolver_keys[] = {
+    {.more = resolver_keys},
+    {"interval", read_period, BLOCK_FIELD(resolver_options, interval_ns)},
+    {"allow_delete", auth_read_flag, BLOCK_FIELD(resolver_options, allows_delete)},
+    {"hard_delete", auth_read_flag, BLOCK_FIELD(resolver_options, deletes_hard)},
+    {}};
+
+static const struct block_key cache_resolver_keys[] = {
+    {.more = resolver_keys}, {"ttl", read_ttl, BLOCK_FIELD(resolver_options, ttl_ns)}, {}};
 
 static void read_directory(struct auth_reading *r, const struct conf_value *block,
                            struct resolver_options *o)
 {
     bool is_full = o->type == RESOLVER_FULL;
 
-    for (const struct conf_value *value = block->first; value != NULL; value = value->next) {
-        if (auth_is_key(value, "dir"))
-            auth_read_text(r, value, &o->dir);
-        else if (auth_is_key(value, "limit"))
-            auth_read_limit(r, value, &o->limit);
-        else if (auth_is_key(value, "timeout"))
-            read_duration(r, value, &o->timeout_ns);
-        else if (auth_is_key(value, is_full ? "interval" : "ttl"))
-            read_duration(r, value, is_full ? &o->interval_ns : &o->ttl_ns);
-        else if (is_full && auth_is_key(value, "allow_delete"))
-            o->allows_delete = auth_read_flag(r, value);
-        else if (is_full && auth_is_key(value, "hard_delete"))
-            o->deletes_hard = auth_read_flag(r, value);
-        else if (!auth_is_key(value, "type")) {
-            auth_error_at_field(
-                r, value,
-                is_full ? "type, dir, limit, timeout, interval, allow_delete, hard_delete"
-                        : "type, dir, limit, timeout, ttl");
-        }
-    }
+    block_read_short(r, block, is_full ? full_resolver_keys : cache_resolver_keys, o);
     if (o->limit <= 0)
         o->limit = is_full ? 0 : CACHE_LIMIT_DEFAULT;
     if (o->dir == NULL || o->dir[0] == '\0')
@@ -308,7 +318,7 @@ static void refuse_other_logins(struct auth_reading *r, const struct auth_source
     refuse_option(r, s->unrouted, "not available with an operator; remove it");
     for (const struct conf_value *m = s->authorization == NULL ? NULL : s->authorization->first;
          m != NULL; m = m->next) {
-        if (m->key != NULL && !auth_is_key(m, "timeout confirm_subscriptions"))
+        if (m->key != NULL && !text_has_word_nocase("timeout confirm_subscriptions", m->key))
             refuse_option(r, m, in_tokens);
     }
     if (r->errors == 0 && r->auth->kind != AUTH_OPEN) {
