@@ -53,6 +53,8 @@ enum status_fate {
     X(STATUS_USER_CHANGED, "User Changed", CLOSES, "User Changed")    /* by a second CONNECT */    \
     X(STATUS_TOO_MANY_CONNECTIONS, "maximum connections exceeded", CLOSES_AND_LOGS,                \
       "Maximum Connections Exceeded")                                                              \
+    X(STATUS_ADDRESS_BLOCKED, "too many failed logins from this address; try again in a minute",   \
+      CLOSES_AND_LOGS, "Too Many Failed Logins")                                                   \
     X(STATUS_NODE_FULL, "maximum connections exceeded", CLOSES, "No Memory For More Clients")      \
     X(STATUS_ACCOUNT_FULL, "maximum account active connections exceeded", CLOSES_AND_LOGS,         \
       "Maximum Account Connections Exceeded")                                                      \

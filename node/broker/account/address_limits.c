@@ -1,5 +1,6 @@
 #include "node/broker/account/address_limits.h"
 
+#include "lib/base/minmax.h"
 #include "node/config/options.h"
 
 #include <stdlib.h>
@@ -7,8 +8,7 @@
 struct entry {
     uint64_t network;
     uint32_t connections;
-    uint32_t failures;
-    uint64_t failed_ns; /* the last failure */
+    uint64_t clear_ns; /* when all its failures are forgotten */
 };
 
 void address_limits_fini(struct address_limits *limits)
@@ -30,24 +30,23 @@ static struct entry *find_entry(const struct address_limits *limits, uint64_t ne
     return table_find(&limits->entries, bytes_hash_number(network), is_entry_of, &network);
 }
 
-static void forget_failures(struct entry *entry, uint64_t now_ns)
+/* The time in which one failure is forgotten. The option must not be 0. */
+static uint64_t ns_per_failure(const struct options *options)
 {
-    if (now_ns >= entry->failed_ns + ADDRESS_FAILURES_NS)
-        entry->failures = 0;
+    return ADDRESS_FAILURES_NS / (uint64_t)options->max_failed_logins_per_ip;
 }
 
-static bool has_too_many_failures(struct entry *entry, const struct options *options,
+static bool has_too_many_failures(const struct entry *entry, const struct options *options,
                                   uint64_t now_ns)
 {
-    forget_failures(entry, now_ns);
     return options->max_failed_logins_per_ip != 0 &&
-           entry->failures >= options->max_failed_logins_per_ip;
+           entry->clear_ns >
+               now_ns + (uint64_t)(options->max_failed_logins_per_ip - 1) * ns_per_failure(options);
 }
 
 static void drop_if_unused(struct address_limits *limits, struct entry *entry, uint64_t now_ns)
 {
-    forget_failures(entry, now_ns);
-    if (entry->connections > 0 || entry->failures > 0)
+    if (entry->connections > 0 || entry->clear_ns > now_ns)
         return;
     table_remove(&limits->entries, bytes_hash_number(entry->network), entry);
     free(entry);
@@ -93,26 +92,28 @@ static struct entry *take_entry(struct address_limits *limits, uint64_t network,
     return entry;
 }
 
-bool address_limits_enter(struct address_limits *limits, const struct options *options,
-                          uint64_t network, uint64_t now_ns, bool *is_counted)
+enum status address_limits_enter(struct address_limits *limits, const struct options *options,
+                                 uint64_t network, uint64_t now_ns, bool *is_counted)
 {
     uint32_t max_connections = (uint32_t)options->max_connections_per_ip;
     struct entry *entry;
-    bool may_enter = true;
+    enum status st = STATUS_OK;
 
     *is_counted = false;
     if (max_connections == 0 && options->max_failed_logins_per_ip == 0)
-        return true;
+        return STATUS_OK;
     account_lock_write(&limits->lock);
     entry = take_entry(limits, network, now_ns);
     if (entry != NULL) {
-        may_enter = (max_connections == 0 || entry->connections < max_connections) &&
-                    !has_too_many_failures(entry, options, now_ns);
-        entry->connections += may_enter;
-        *is_counted = may_enter;
+        if (has_too_many_failures(entry, options, now_ns))
+            st = STATUS_ADDRESS_BLOCKED;
+        else if (max_connections != 0 && entry->connections >= max_connections)
+            st = STATUS_TOO_MANY_CONNECTIONS;
+        *is_counted = st == STATUS_OK;
+        entry->connections += *is_counted;
     }
     account_lock_write_end(&limits->lock);
-    return may_enter;
+    return st;
 }
 
 void address_limits_leave(struct address_limits *limits, uint64_t network, uint64_t now_ns)
@@ -152,10 +153,9 @@ void address_limits_note_failure(struct address_limits *limits, const struct opt
         return;
     account_lock_write(&limits->lock);
     entry = take_entry(limits, network, now_ns);
-    if (entry != NULL) {
-        forget_failures(entry, now_ns);
-        entry->failures++;
-        entry->failed_ns = now_ns;
-    }
+    /* A blocked address can still fail to renew a token. That must not make the block any longer. */
+    if (entry != NULL)
+        entry->clear_ns = min_of(max_of(entry->clear_ns, now_ns) + ns_per_failure(options),
+                                 now_ns + ADDRESS_FAILURES_NS);
     account_lock_write_end(&limits->lock);
 }

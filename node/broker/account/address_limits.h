@@ -12,6 +12,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/table.h"
+#include "lib/nats/status.h"
 #include "node/broker/api/account_lock.h"
 
 #include <stdbool.h>
@@ -22,7 +23,8 @@
 /* The network of a load balancer's connection, unless its PROXY header has named a client. It has no limits. */
 #define ADDRESS_UNKNOWN UINT64_MAX
 
-/* The failed logins of an address add up, and are all forgotten this long after the latest one. */
+/* An address may fail max_failed_logins_per_ip times at once. Its failures are forgotten one by one, as many in this
+ * time, so typos at a lower rate never add up to a block. */
 #define ADDRESS_FAILURES_NS (60 * CLOCK_NS_PER_SEC)
 
 struct options;
@@ -36,10 +38,11 @@ struct address_limits {
 
 void address_limits_fini(struct address_limits *limits);
 
-/* Counts a connection from <network>. False if the address has too many, or too many failed logins; it is not counted
- * then. Sets *is_counted if address_limits_leave() must be called when it closes. */
-bool address_limits_enter(struct address_limits *limits, const struct options *options,
-                          uint64_t network, uint64_t now_ns, bool *is_counted);
+/* Counts a connection from <network>. Sets *is_counted if address_limits_leave() must be called when it closes.
+ *   STATUS_ADDRESS_BLOCKED       the address has too many failed logins
+ *   STATUS_TOO_MANY_CONNECTIONS */
+enum status address_limits_enter(struct address_limits *limits, const struct options *options,
+                                 uint64_t network, uint64_t now_ns, bool *is_counted);
 
 /* A connection that was counted has closed. */
 void address_limits_leave(struct address_limits *limits, uint64_t network, uint64_t now_ns);

@@ -279,15 +279,19 @@ static enum status admit_user(struct peer *p, const struct user *user, struct lo
     return st;
 }
 
-/* True if its address has too many failed logins. Then nobody learns whether the password is right. */
-static bool is_blocked(struct peer *p)
+/* False if its address has too many failed logins. Then nobody learns whether the password is right. */
+static bool address_allows_login(const struct peer *p)
 {
     struct shard *shard = p->shard;
-    bool is_allowed = address_limits_allow_login(&shard->broker->address_limits, shard->options,
-                                                 p->network, shard->now_ns);
 
-    login_of(p)->has_failed |= !is_allowed;
-    return !is_allowed;
+    return address_limits_allow_login(&shard->broker->address_limits, shard->options, p->network,
+                                      shard->now_ns);
+}
+
+static enum status refuse_blocked(struct peer *p)
+{
+    login_of(p)->has_failed = true;
+    return STATUS_ADDRESS_BLOCKED;
 }
 
 /* Hands a slow check to the runtime. The peer waits for login_answer(), and its login timeout stops. */
@@ -381,6 +385,36 @@ static bool has_proved_secret(const struct auth *auth, const struct credentials 
            (text_is_set(credentials->password) && text_is_set(user->password));
 }
 
+/* Whether a peer that has logged in with a signed token shows the next one. In operator mode an auth callout may check
+ * any other secret in CONNECT, so there must be none. */
+static bool is_renewal(struct peer *p, const struct connect_options *connect)
+{
+    const struct user *user = login_of(p)->user;
+
+    if (user == nullptr || login_of(p)->has_password)
+        return false;
+    if (is_external(p))
+        return connect->jwt != nullptr && connect->pass == nullptr &&
+               connect->auth_token == nullptr;
+    return user->kind == AUTH_JWT && connect->auth_token != nullptr &&
+           jwt_is_token(bytes_of_str(connect->auth_token));
+}
+
+/* The neighbours of somebody who mistypes a password must keep their connections, so they may renew their tokens.
+ * Only the signature is checked, which nobody can guess: not the configured token, and no password. */
+static enum status check_while_blocked(struct peer *p, const struct connect_options *connect)
+{
+    struct token_issuer *issuer;
+    const char *reason;
+
+    if (!login_of(p)->is_renewing)
+        return refuse_blocked(p);
+    if (is_external(p))
+        return ask_authority(p, nullptr);
+    issuer = tokens_find_issuer(auth_of(p), connect->auth_token, &reason);
+    return issuer != nullptr ? check_token(p, issuer, connect->auth_token) : refuse_blocked(p);
+}
+
 /* In operator mode, the authority alone decides. Otherwise the order is: users in the configuration, issuers of JWTs,
  * auth callout, and last the slow check of a password hash. */
 enum status login_check(struct peer *p)
@@ -416,8 +450,9 @@ enum status login_check(struct peer *p)
         return log_refusal(p, LOGIN_FOREIGN_PAGE);
     if (!login_is_required(p) && login_find_default_user(p, &result.user))
         return rules->accept(p, result.user);
-    if (is_blocked(p))
-        return STATUS_TOO_MANY_CONNECTIONS;
+    login->is_renewing = is_renewal(p, connect);
+    if (!address_allows_login(p))
+        return check_while_blocked(p, connect);
     if (is_external(p))
         return ask_authority(p, NULL);
     verdict = credentials_check(auth_of(p), &credentials, &result);
@@ -433,6 +468,7 @@ enum status login_check(struct peer *p)
         issuer = tokens_find_issuer(auth_of(p), credentials.token, &reason);
     if (issuer != NULL)
         return check_token(p, issuer, credentials.token);
+    login->is_renewing = false; /* no issuer knows the token, so it is checked like a password */
     if (asks_service)
         return ask_authority(p, login->has_credentials ? NULL : result.user);
     if (!login->has_credentials)
@@ -451,8 +487,8 @@ static enum status apply_answer(struct peer *p, enum status result, const struct
         login_of(p)->is_known_wrong = false; /* a Redis client may try again */
         return log_refusal(p, NULL);
     }
-    if (is_blocked(p))
-        return STATUS_TOO_MANY_CONNECTIONS;
+    if (!login_of(p)->is_renewing && !address_allows_login(p))
+        return refuse_blocked(p);
     if (result == STATUS_AUTH_UNAVAILABLE)
         return refuse_unavailable(p, refusal.text);
     if (result == STATUS_NODE_FULL)
@@ -533,15 +569,15 @@ void login_set_user(struct peer *p, const struct user *user)
 
 /* --- limits ----------------------------------------------------------------------------------- */
 
-bool login_enter_node(struct peer *p)
+enum status login_enter_node(struct peer *p)
 {
-    return !broker_is_full(p->shard->broker, p->shard->options) &&
-           login_enter_address(p, p->network);
+    return broker_is_full(p->shard->broker, p->shard->options) ? STATUS_TOO_MANY_CONNECTIONS
+                                                               : login_enter_address(p, p->network);
 }
 
 /* A trusted proxy connects for many clients, so its own address is not limited. It enters as ADDRESS_UNKNOWN, and a
  * later call names the address of the client. */
-bool login_enter_address(struct peer *p, uint64_t network)
+enum status login_enter_address(struct peer *p, uint64_t network)
 {
     struct shard *shard = p->shard;
     const char *proxies = shard->options->websocket_trusted_proxies;

@@ -60,10 +60,13 @@ struct login {
     bool is_counted_by_address; /* see login_enter_node() */
     bool has_task;              /* see login_wait() */
     bool is_turned_away : 1;    /* see client_session_turn_away() */
-    bool is_known_wrong : 1;    /* see login_count_wrong_password() */
-    bool is_overdue : 1;        /* the busy node has read it too late; HTTP gets 503 */
-    bool is_on_loopback : 1;    /* at the WebSocket port; whatever X-Forwarded-For says */
-    bool is_foreign : 1;        /* see login_demand_secret() */
+    bool is_blocked : 1;        /* it was turned away for the failed logins of its address */
+    bool is_renewing
+        : 1; /* it has logged in with a token, and the current attempt has another one */
+    bool is_known_wrong : 1; /* see login_count_wrong_password() */
+    bool is_overdue : 1;     /* the busy node has read it too late; HTTP gets 503 */
+    bool is_on_loopback : 1; /* at the WebSocket port; whatever X-Forwarded-For says */
+    bool is_foreign : 1;     /* see login_demand_secret() */
 };
 
 /* The part of a login that differs between the kinds of connection. */
@@ -148,8 +151,8 @@ void login_demand_secret(struct peer *p);
 /* Checks the credentials in its CONNECT, and returns the result of rules->accept() if they are right. If the peer has a
  * <verification> afterwards, login_answer() follows.
  *   STATUS_NOT_AUTHORIZED
- *   STATUS_TOO_MANY_CONNECTIONS  its address has too many failed logins (address_limits.h), or its end user too many
- *                                connections (tokens.h)
+ *   STATUS_ADDRESS_BLOCKED       its address has too many failed logins (address_limits.h), unless it renews a token
+ *   STATUS_TOO_MANY_CONNECTIONS  its end user has too many connections (tokens.h)
  *   STATUS_AUTH_UNAVAILABLE         too many checks are running */
 enum status login_check(struct peer *p);
 
@@ -172,12 +175,20 @@ void login_set_user(struct peer *p, const struct user *user);
 
 /* --- limits --- */
 
-/* Counts the connection towards max_connections_per_ip. False if it is above that limit or above max_connections, or if
- * its address has too many failed logins. The caller has added it to the broker's <connections> or <leaf_logins>. */
-bool login_enter_node(struct peer *p);
+/* Counts the connection towards max_connections_per_ip. The caller has added it to the broker's <connections> or
+ * <leaf_logins>.
+ *   STATUS_TOO_MANY_CONNECTIONS  it is above that limit or above max_connections
+ *   STATUS_ADDRESS_BLOCKED       its address has too many failed logins */
+enum status login_enter_node(struct peer *p);
 
 /* Does the same for the limits of <network>, when a connection that has entered with ADDRESS_UNKNOWN learns it. */
-bool login_enter_address(struct peer *p, uint64_t network);
+enum status login_enter_address(struct peer *p, uint64_t network);
+
+/* Returns the refusal that a connection with <is_turned_away> waits for. */
+static inline enum status login_turned_away_status(const struct login *login)
+{
+    return login->is_blocked ? STATUS_ADDRESS_BLOCKED : STATUS_TOO_MANY_CONNECTIONS;
+}
 
 /* Takes that back. It does nothing the second time. */
 void login_leave_node(struct peer *p);

@@ -217,7 +217,7 @@ static enum status read_connect(struct client *c, struct bytes json)
 static enum status on_connect(struct client *c, const struct event *e)
 {
     enum status st =
-        c->login.is_turned_away ? STATUS_TOO_MANY_CONNECTIONS : read_connect(c, e->args);
+        c->login.is_turned_away ? login_turned_away_status(&c->login) : read_connect(c, e->args);
 
     /* Until a PING measures the round trip time, nats-server takes the time from the start to CONNECT. */
     if (c->peer.rtt_ns == 0 && c->peer.shard->now_ns > c->peer.started_ns)
@@ -515,7 +515,7 @@ struct client *client_session_begin(const struct peer_setup *setup)
 {
     struct peer_setup of_client = *setup;
     struct client *c;
-    enum status st;
+    enum status st, entered;
 
     if (setup->kind == NULL)
         of_client.kind = &client_kind;
@@ -532,10 +532,9 @@ struct client *client_session_begin(const struct peer_setup *setup)
         client_send_info(c, false);
     log_event(LOG_DEBUG, "client.connected", "cid=%llu ip=%s port=%u shard=%u",
               (unsigned long long)setup->cid, setup->ip, setup->port, setup->shard->index);
-    if (!login_enter_node(&c->peer))
-        st = STATUS_TOO_MANY_CONNECTIONS;
-    if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL)
-        client_session_turn_away(c, st);
+    entered = login_enter_node(&c->peer);
+    if (entered != STATUS_OK || st == STATUS_ACCOUNT_FULL)
+        client_session_turn_away(c, entered != STATUS_OK ? entered : st);
     else if (st != STATUS_OK)
         peer_close(&c->peer, st);
     return c;
@@ -553,10 +552,19 @@ void client_session_turn_away(struct client *c, enum status why)
         return;
     }
     c->login.is_turned_away = true;
+    c->login.is_blocked = why == STATUS_ADDRESS_BLOCKED;
     if (atomic_fetch_add(&shard->broker->turned_away, 1) >= CLIENTS_TURNED_AWAY_MAX)
         peer_close(&c->peer, why);
     atomic_fetch_sub(&shard->broker->connections, 1);
     /* The client may already have joined an account, as the user for clients without credentials. */
     if (c->login.is_admitted)
         account_leave(c->account);
+}
+
+void client_session_enter_address(struct client *c, uint64_t network)
+{
+    enum status st = login_enter_address(&c->peer, network);
+
+    if (st != STATUS_OK)
+        client_session_turn_away(c, st);
 }

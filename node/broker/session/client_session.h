@@ -38,6 +38,9 @@ struct client *client_session_begin(const struct peer_setup *setup);
  * These clients count towards CLIENTS_TURNED_AWAY_MAX in place of max_connections. */
 void client_session_turn_away(struct client *c, enum status why);
 
+/* A proxy has named the client's address. Turns the client away if that <network> is over its limits. */
+void client_session_enter_address(struct client *c, uint64_t network);
+
 /* --- for the sessions of other protocols --- */
 
 /* Call it before operations are processed. False if the client is not admitted, or has to wait. */

@@ -27,11 +27,14 @@ const char *leaf_login_account(const struct leaf *leaf)
 
 enum status leaf_login_enter(struct leaf *leaf)
 {
+    enum status st;
+
     leaf->is_counted = true;
     atomic_fetch_add(&leaf->peer.shard->broker->leaf_logins, 1);
     atomic_fetch_add(&leaf->account->leaf_logins, 1);
-    if (!login_enter_node(&leaf->peer))
-        return STATUS_TOO_MANY_CONNECTIONS;
+    st = login_enter_node(&leaf->peer);
+    if (st != STATUS_OK)
+        return st;
     if (!login_has_memory(&leaf->peer))
         return STATUS_NODE_FULL;
     return account_has_too_many_leafs(leaf->account) ? STATUS_ACCOUNT_FULL

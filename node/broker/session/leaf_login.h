@@ -24,6 +24,7 @@ bool leaf_login_set_permissions(struct leaf *leaf);
 /* Counts a leaf node that has entered its account towards the limits of connections. Close its earlier connections
  * first: they may be dead, and must not keep it out. Call leaf_login_leave() when it closes, also after an error.
  *   STATUS_TOO_MANY_CONNECTIONS  max_connections or max_connections_per_ip
+ *   STATUS_ADDRESS_BLOCKED       max_failed_logins_per_ip
  *   STATUS_NODE_FULL             see login_has_memory()
  *   STATUS_ACCOUNT_FULL          see account_has_too_many_leafs()
  *   STATUS_NO_SUBSCRIPTIONS_LEFT  see login_check_subscription_limit() */

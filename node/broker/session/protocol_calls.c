@@ -128,7 +128,7 @@ static void begin_check(struct client *c, const struct login_request *request)
     c->is_other_user = login->has_failed = false;
     login->may_retry = request->may_retry;
     if (login->is_turned_away)
-        st = STATUS_TOO_MANY_CONNECTIONS;
+        st = login_turned_away_status(login);
     else if (protocol_of(c)->is_http && login->is_overdue)
         st = STATUS_AUTH_TIMEOUT;
     else if (protocol_of(c)->is_http)

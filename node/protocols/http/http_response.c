@@ -458,6 +458,7 @@ int http_status_of(enum status why)
                                      [STATUS_DENIED] = 403,
                                      [STATUS_PAYLOAD_TOO_LARGE] = 413,
                                      [STATUS_TOO_MANY_CONNECTIONS] = 429,
+                                     [STATUS_ADDRESS_BLOCKED] = 429,
                                      [STATUS_ACCOUNT_FULL] = 429,
                                      [STATUS_TOO_MANY_SUBSCRIPTIONS] = 429,
                                      [STATUS_NO_SUBSCRIPTIONS_LEFT] = 429,

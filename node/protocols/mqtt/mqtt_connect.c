@@ -34,6 +34,7 @@ static enum mqtt_code code_of(const struct mqtt_client *m, enum status st)
     case STATUS_ACCOUNT_EXPIRED:
         return MQTT_NOT_AUTHORIZED;
     case STATUS_TOO_MANY_CONNECTIONS:
+    case STATUS_ADDRESS_BLOCKED:
     case STATUS_ACCOUNT_FULL:
     case STATUS_NO_SUBSCRIPTIONS_LEFT:
         return is_connected ? MQTT_QUOTA_EXCEEDED : MQTT_UNAVAILABLE;

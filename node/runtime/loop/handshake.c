@@ -171,7 +171,7 @@ static bool continue_upgrade(struct connection *conn)
     ssize_t result = opening->parse == NULL ? 0 : http_opening_read(opening, conn);
 
     if (result == 0 && websocket_stream_is(&conn->stream) && login_of(conn->peer)->is_turned_away)
-        return close_peer(conn, STATUS_TOO_MANY_CONNECTIONS);
+        return close_peer(conn, login_turned_away_status(login_of(conn->peer)));
     if (result == 0 && websocket_stream_is(&conn->stream))
         result = websocket_stream_accept(&conn->stream);
     if (result == STREAM_AGAIN)
@@ -355,8 +355,8 @@ static bool read_proxy_header(struct connection *conn)
         log_event(LOG_DEBUG, "client.proxied", "cid=%llu ip=%s port=%u", (unsigned long long)p->cid,
                   p->ip, p->port);
     }
-    if (header != PROXY_HEADER_LOCAL && !login_enter_address(p, address_network(p->ip)))
-        client_session_turn_away(client_of(p), STATUS_TOO_MANY_CONNECTIONS);
+    if (header != PROXY_HEADER_LOCAL)
+        client_session_enter_address(client_of(p), address_network(p->ip));
     return is_plain ? finish_handshake(conn) : !peer_is_closing(p);
 }
 

@@ -88,8 +88,7 @@ static bool take_forwarded_address(struct connection *conn, const struct http_re
 
     conn->proxy_ip = bytes_dup(bytes_of_str(p->ip)); /* for a successor */
     http_request_client(request, p->shard->options->websocket_trusted_proxies, p->ip, sizeof p->ip);
-    if (!login_enter_address(p, address_network(p->ip)))
-        client_session_turn_away(client_of(p), STATUS_TOO_MANY_CONNECTIONS);
+    client_session_enter_address(client_of(p), address_network(p->ip));
     return conn->proxy_ip != NULL;
 }
 

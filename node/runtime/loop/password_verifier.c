@@ -64,12 +64,13 @@ static enum status status_of(enum password_result result)
     return result == PASSWORD_REFUSED ? STATUS_AUTH_UNAVAILABLE : STATUS_NOT_AUTHORIZED;
 }
 
-/* Once an address has too many failed logins, its other passwords are not checked any more. */
+/* Once an address has too many failed logins, its other passwords are not checked any more. Its tokens are, because
+ * some of them may be renewals. */
 static void refuse_others_if_blocked(const struct verification *v)
 {
     struct shard *shard = v->slow.shard;
 
-    if (v->slow.check.result == PASSWORD_WRONG &&
+    if (v->slow.check.result == PASSWORD_WRONG && v->token.issuer == nullptr &&
         !address_limits_allow_login(&shard->broker->address_limits, shard->options,
                                     v->slow.check.item.network, shard->now_ns))
         password_thread_refuse_like(v->thread, &v->slow.check);

@@ -312,8 +312,10 @@ static const struct option options_table[] = {
     {"max_failed_logins_per_ip", NULL, NULL, NULL, SECTION_LIMITS, OPTION_INTEGER,
      FIELD(max_failed_logins_per_ip), .min = 0, .max = INT32_MAX, .default_label = "unlimited",
      .is_reloadable = true,
-     .help = "Block an IP address for one minute after this many failed authentication attempts. 0 "
-             "means unlimited. Intended for public nodes"},
+     .help =
+         "Failed authentication attempts that an IP address may make at once, and per minute after "
+         "that. "
+         "Beyond them, its new logins are refused. 0 means unlimited. Intended for public nodes"},
     {"max_control_line", NULL, NULL, NULL, SECTION_LIMITS, OPTION_SIZE, FIELD(max_control_line),
      .default_number = 4 * KIB, .min = 1, .max = CONTROL_LINE_BYTES_MAX, .is_capped = true,
      .zero_is_default = true, .is_reloadable = true,

@@ -550,7 +550,7 @@ it("counts the guesses of each browser behind a trusted proxy", async (t) => {
     await until(async () => (await ask("unknown", { authorization: "Bearer x" })) === 429);
     for (const jwt of [undefined, "other", "guess"])
         await logIn(node.port, { user: "backend", pass: "guess", jwt, auth_token: tokenOf("eve", { exp: 1 }) });
-    await listen(dial(node.port)).hears(/maximum connections/);
+    await listen(dial(node.port)).hears(/too many failed logins/);
 });
 
 it("counts a proxied request that names no client towards the proxy, not towards the previous client", async (t) => {

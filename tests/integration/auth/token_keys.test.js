@@ -571,3 +571,17 @@ it("an entry does not get the keys that another has fetched with a different CA,
     await node.logs(/token_keys\.loaded[^]*token_keys\.loaded/);
     assert.equal(await firstAnswer(node, token), CLOSED);
 });
+
+it("a client renews its token while the typos of a neighbour block their address", async () => {
+    const key = makeKey("EdDSA");
+    const tokens = [{ key_file: write("renewal.pem", key.shared), permissions: { subscribe: "a" } }];
+    const node = await startServer({
+        config: `max_failed_logins_per_ip: 1\nauthorization: ${JSON.stringify({ timeout: 45, tokens })}`,
+    });
+    cleanups.push(() => node.kill());
+    const client = await logIn(node.port, { auth_token: await sign(key) });
+    assert.equal(await firstAnswer(node, "typo"), REFUSED);
+    await client.ask(connectLine({ auth_token: await sign(key, "shop", "2h") }));
+    assert.equal(client.error, undefined);
+    assert.match(await firstAnswer(node, await sign(key)), /too many failed logins from this address/);
+});

@@ -51,7 +51,7 @@ describe("proxy_protocol", { concurrency: true }, () => {
             /Authorization Violation/,
         );
         await until(() => /ip=192.0.2.1 port=40000/.test(server.log));
-        await send(t, server.port, header("192.0.2.1") + HELLO).hears(/maximum connections exceeded/);
+        await send(t, server.port, header("192.0.2.1") + HELLO).hears(/too many failed logins/);
         await send(t, server.port, header("192.0.2.2") + HELLO).hears(/PONG/);
     });
 

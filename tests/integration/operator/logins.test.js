@@ -155,6 +155,19 @@ it("does not let a revoked user lock out its address", async () => {
     await server.stop();
 });
 
+it("lets a client renew its token while a neighbour blocks their address", async () => {
+    const operator = await Operator.create();
+    const ann = await (await operator.account("SHOP")).user("ann");
+    const server = await operatorNode(() => `${operator.config()}\nmax_failed_logins_per_ip: 1`);
+    const [renewing, guessing] = [await join(server.port, ann), await join(server.port, ann)];
+    assert.equal(await open(server.port, sending({ jwt: "typo" })).state(), VIOLATION);
+    renewing.connect(ann);
+    assert.equal(await renewing.state(), "ok");
+    guessing.connect(ann, { pass: "guess" });
+    assert.match(await guessing.state(), /too many failed logins/);
+    await server.stop();
+});
+
 describe("a node with a memory resolver", () => {
     let operator, server, admin, bystander;
     let more = "";

@@ -148,7 +148,7 @@ Test(logins, passwords_of_a_blocked_address_are_not_checked, .timeout = TIMEOUT)
     unblock_password_thread();
     read_until(&clients[0], "Authorization Violation");
     for (int i = 1; i < 10; i++)
-        read_until(&clients[i], "maximum connections exceeded");
+        read_until(&clients[i], "too many failed logins");
     for (int i = 0; i < 10; i++)
         stream_close(&clients[i]);
     stop_node();
@@ -174,7 +174,7 @@ Test(logins, guess_at_a_known_password_counts_once_and_before_its_check, .timeou
     await_waiting_passwords(0);
     unblock_password_thread();
     connect_to(&client, PORT_NATS);
-    read_until(&client, "maximum connections exceeded");
+    read_until(&client, "too many failed logins");
     stream_close(&client);
     stop_node();
 }

@@ -27,7 +27,8 @@ TestSuite(address_limits, .init = begin, .fini = end);
 static bool enter(uint64_t network)
 {
     bool is_counted;
-    bool may_enter = address_limits_enter(&limits, &options, network, now_ns, &is_counted);
+    bool may_enter =
+        address_limits_enter(&limits, &options, network, now_ns, &is_counted) == STATUS_OK;
 
     cr_expect_eq(is_counted, may_enter);
     return may_enter;
@@ -57,7 +58,7 @@ Test(address_limits, each_address_has_its_own_connections)
     cr_expect(enter(1));
 }
 
-Test(address_limits, failed_logins_block_an_address_for_a_minute)
+Test(address_limits, failed_logins_block_an_address_until_one_is_forgotten)
 {
     for (int i = 0; i < 3; i++) {
         cr_expect(enter(1) && may_log_in(1));
@@ -67,10 +68,37 @@ Test(address_limits, failed_logins_block_an_address_for_a_minute)
     cr_expect_not(enter(1));
     cr_expect_not(may_log_in(1));
     cr_expect(enter(2) && may_log_in(2));
-    now_ns += SECONDS(59);
+    now_ns += SECONDS(19);
     cr_expect_not(enter(1));
     now_ns += SECONDS(1);
     cr_expect(enter(1));
+}
+
+Test(address_limits, steady_trickle_of_typos_never_blocks_an_address)
+{
+    for (int i = 0; i < 100; i++, now_ns += SECONDS(25)) {
+        fail(1);
+        cr_assert(may_log_in(1), "after %d typos", i + 1);
+    }
+}
+
+Test(address_limits, guesser_gets_the_limit_once_and_then_once_per_minute)
+{
+    int guesses = 0;
+
+    for (int second = 0; second <= 600; second++, now_ns += SECONDS(1)) {
+        for (; may_log_in(1); guesses++)
+            fail(1);
+    }
+    cr_expect_eq(guesses, 3 + 10 * 3);
+}
+
+Test(address_limits, failures_during_a_block_do_not_add_up)
+{
+    for (int i = 0; i < 100; i++)
+        fail(1);
+    now_ns += SECONDS(20);
+    cr_expect(may_log_in(1));
 }
 
 Test(address_limits, unused_entries_are_freed)
@@ -86,7 +114,7 @@ Test(address_limits, nothing_is_counted_without_limits)
 
     options = (struct options){0};
     for (int i = 0; i < 10; i++)
-        cr_expect(address_limits_enter(&limits, &options, 1, now_ns, &is_counted));
+        cr_expect(address_limits_enter(&limits, &options, 1, now_ns, &is_counted) == STATUS_OK);
     fail(1);
     cr_expect(may_log_in(1));
     cr_expect_not(is_counted);
@@ -100,7 +128,7 @@ Test(address_limits, full_table_keeps_its_limits_and_makes_room_when_failures_ex
     cr_assert(enter(1) && enter(1));
     for (uint64_t network = 2; network <= ADDRESS_ENTRIES_MAX; network++)
         fail(network);
-    cr_expect(address_limits_enter(&limits, &options, 0, now_ns, &is_counted));
+    cr_expect(address_limits_enter(&limits, &options, 0, now_ns, &is_counted) == STATUS_OK);
     cr_expect_not(is_counted);
     cr_expect_eq(table_count(&limits.entries), ADDRESS_ENTRIES_MAX);
     now_ns += ADDRESS_FAILURES_NS;

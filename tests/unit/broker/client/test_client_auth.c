@@ -239,7 +239,7 @@ Test(client_auth, wrong_password_closes_the_connection)
     cr_expect(peer_is_closing(&c->peer));
 }
 
-#define BLOCKED "-ERR 'maximum connections exceeded'\r\n"
+#define BLOCKED "-ERR 'too many failed logins from this address; try again in a minute'\r\n"
 
 Test(client_auth, failed_logins_count_for_clients_that_are_already_connected)
 {

@@ -182,7 +182,7 @@ Test(leaf_session, address_with_failed_logins_has_to_wait)
     fixture.options.max_failed_logins_per_ip = 2;
     for (int i = 0; i < 2; i++)
         cr_expect_eq(status_after(CONNECT_ALI), STATUS_NOT_AUTHORIZED);
-    cr_expect_eq(status_after(CONNECT_ALI), STATUS_TOO_MANY_CONNECTIONS);
+    cr_expect_eq(status_after(CONNECT_ALI), STATUS_ADDRESS_BLOCKED);
 }
 
 /* --- password checks on another thread --- */

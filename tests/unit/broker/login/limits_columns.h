@@ -298,19 +298,23 @@ static bool answers_ping(struct peer *p)
 }
 
 #define VIOLATION "Authorization Violation"
+#define ADDRESS_IS_BLOCKED "too many failed logins from this address; try again in a minute"
 #define NODE_IS_FULL "maximum connections exceeded"
 #define ACCOUNT_IS_FULL "maximum account active connections exceeded"
 
-/* A Redis client stays connected after a wrong login. It learns no other reason than a full node or account. */
+/* A Redis client stays connected after a wrong login. It learns no other reason than a limit of connections or
+ * failed logins. */
 static bool is_refused(struct peer *p, const char *error)
 {
     bool is_full = strcmp(error, NODE_IS_FULL) == 0 || strcmp(error, ACCOUNT_IS_FULL) == 0;
+    bool is_blocked = strcmp(error, ADDRESS_IS_BLOCKED) == 0;
     const char *text;
 
     if (is_mqtt())
         return peer_is_closing(p) && status_text(p->status) != NULL &&
                strcmp(status_text(p->status), error) == 0 &&
-               (!is_full || count_of(hear(p), device_is_v5(p) ? "CONNACK 136" : "CONNACK 3") == 1);
+               (!(is_full || is_blocked) ||
+                count_of(hear(p), device_is_v5(p) ? "CONNACK 136" : "CONNACK 3") == 1);
     if (is_http() &&
         (client_of(p)->is_logged_in ? PAGE_OF(p)->query == NULL
                                     : p->status == STATUS_AUTH_TIMEOUT)) /* no request is open */
@@ -323,7 +327,8 @@ static bool is_refused(struct peer *p, const char *error)
     if (!peer_is_closing(p))
         return strcmp(error, VIOLATION) == 0 && count_of(text, "-NOAUTH ") == 1;
     return status_text(p->status) != NULL && strcmp(status_text(p->status), error) == 0 &&
-           count_of(text, "-ERR") == is_full &&
+           count_of(text, "-ERR") == (is_full || is_blocked) &&
+           count_of(text, "-ERR " ADDRESS_IS_BLOCKED) == is_blocked &&
            count_of(text, "-ERR max number of clients reached\r\n") == is_full;
 }
 

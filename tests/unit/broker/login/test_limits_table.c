@@ -191,7 +191,7 @@ static bool failed_logins(void)
     fixture.options.max_failed_logins_per_ip = 2;
     open_with(",\"user\":\"u\",\"pass\":\"y\"");
     open_with(",\"user\":\"u\",\"pass\":\"z\"");
-    return is_refused(open_peer(), NODE_IS_FULL);
+    return is_refused(open_peer(), ADDRESS_IS_BLOCKED);
 }
 
 /* --- connections ------------------------------------------------------------------------------ */

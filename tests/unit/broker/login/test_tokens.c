@@ -476,6 +476,45 @@ Test(tokens, reload_applies_new_templates)
     cr_expect(may_subscribe(ann, "new.red.ann"));
 }
 
+static void block_address(void)
+{
+    fixture.options.max_failed_logins_per_ip = 2;
+    for (int i = 0; i < 2; i++)
+        cr_assert_str_eq(heard(show("typo")), REFUSED);
+}
+
+Test(tokens, neighbour_of_a_blocked_address_renews_its_token)
+{
+    struct client *ann;
+
+    trust(OWN);
+    ann = end_user("ann", "");
+    block_address();
+    cr_expect_eq(show(token_of("bob", ""))->peer.status, STATUS_ADDRESS_BLOCKED);
+    say(ann, text_of("CONNECT {\"verbose\":true,\"auth_token\":\"%s\"}\r\n", token_of("ann", "")));
+    cr_expect_str_eq(heard(ann), "+OK\r\n");
+    cr_expect_not(ann->peer.is_closing);
+}
+
+Test(tokens, logged_in_client_of_a_blocked_address_cannot_guess_other_secrets)
+{
+    const char *token = token_of("ann", "");
+    const char *guesses[] = {
+        "\"user\":\"backend\",\"pass\":\"backend\"",
+        text_of("\"user\":\"backend\",\"pass\":\"backend\",\"auth_token\":\"%s\"", token),
+        "\"auth_token\":\"sesame\""};
+    struct client *clients[3];
+
+    trust(OWN);
+    for (int i = 0; i < 3; i++)
+        clients[i] = show(token);
+    block_address();
+    for (int i = 0; i < 3; i++) {
+        say(clients[i], text_of("CONNECT {%s}\r\n", guesses[i]));
+        cr_expect_eq(clients[i]->peer.status, STATUS_ADDRESS_BLOCKED, "%s", guesses[i]);
+    }
+}
+
 Test(tokens, reload_keeps_a_client_that_is_renewing_its_token)
 {
     struct client *ann;
