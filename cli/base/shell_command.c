@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/pidfd.h>
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -277,7 +277,7 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "cannot start the command: %s", strerror(errno));
         return false;
     }
-    child.end = (int)syscall(SYS_pidfd_open, child.pid, 0); /* glibc has it only since 2.36 */
+    child.end = pidfd_open(child.pid, 0);
     guard = c->subject == NULL ? start_guard(&child) : -1;
     is_complete = read_output(&child, out);
     has_background = !is_complete && is_readable(child.end);

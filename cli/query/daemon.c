@@ -126,11 +126,7 @@ CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64
 
     if (url == NULL || !set_text_option(curl, CURLOPT_URL, url) ||
         !set_text_option(curl, CURLOPT_USERAGENT, "natter/" NATTER_RELEASE) ||
-#if CURL_AT_LEAST_VERSION(7, 85, 0) /* which deprecates the option below */
         !set_text_option(curl, CURLOPT_PROTOCOLS_STR, "http,https") ||
-#else
-        curl_easy_setopt(curl, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS)) != 0 ||
-#endif
         !set_text_option(curl, CURLOPT_PROXY, "") ||
         !set_text_option(curl, CURLOPT_CAINFO,
                          ca_file != NULL ? ca_file : system_file_ca_certificates()) ||
@@ -183,9 +179,7 @@ static CURLcode send_request(const struct daemon *d, const struct daemon_request
         !set_text_option(d->curl, CURLOPT_POSTFIELDS, q->action != NULL ? "" : NULL))
         return CURLE_OUT_OF_MEMORY;
     curl_easy_setopt(d->curl, CURLOPT_PATH_AS_IS, 1L); /* a node's name may be ".." */
-#if CURL_AT_LEAST_VERSION(7, 87, 0)
     curl_easy_setopt(d->curl, CURLOPT_QUICK_EXIT, 1L); /* do not wait for DNS when closing */
-#endif
     curl_easy_setopt(d->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)d->timeout_ms);
     url = make_url(base, q);
     code = daemon_transfer(d->curl, url, d->common->tls_ca, d->timeout_ms + q->wait_ms, body,
