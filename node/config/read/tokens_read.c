@@ -120,6 +120,16 @@ static void check_revocable(struct auth_reading *r, const struct token_issuer *i
     }
 }
 
+/* Tokens without "aud", such as those of Clerk, name their application in "azp". */
+static bool names_application(const struct token_issuer *issuer)
+{
+    const struct required_claim *claim = issuer->required;
+
+    while (claim != nullptr && !text_equal(claim->name, "azp"))
+        claim = claim->next;
+    return issuer->audience != nullptr || claim != nullptr;
+}
+
 static void check_issuer(struct auth_reading *r, const struct token_issuer *issuer)
 {
     const struct permissions *templates = issuer->user.permissions;
@@ -146,8 +156,10 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
         auth_report(r, place, "tokens: max_deliveries_per_second does not apply to backends");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
-        (issuer->issuer == NULL || issuer->audience == NULL))
-        auth_report(r, place, "tokens: keys of a provider need an issuer and an audience");
+        (issuer->issuer == NULL || !names_application(issuer)))
+        auth_report(r, place,
+                    "tokens: keys of a provider need an issuer and an audience; "
+                    "if its tokens have no aud, use require { azp: ... } for the latter");
 }
 
 /* Two issuers can both have a user "ann", and those must not share an inbox. So only the first origin in an account

@@ -585,3 +585,20 @@ it("a client renews its token while the typos of a neighbour block their address
     assert.equal(client.error, undefined);
     assert.match(await firstAnswer(node, await sign(key)), /too many failed logins from this address/);
 });
+
+it("a required azp stands in for the audience, and no other claim does", async () => {
+    const key = makeKey("EdDSA");
+    const entry = { audience: undefined, jwks_file: write("azp.json", jwksOf(key)) };
+    const node = await nodeWithKeys("azp", { ...entry, require: { azp: "https://app.example.com" } });
+    const tokenFor = (azp) =>
+        new jose.SignJWT({ iss: "shop", azp, sub: "user_1" })
+            .setProtectedHeader({ alg: key.alg, kid: key.kid })
+            .setExpirationTime("1h")
+            .sign(key.signer);
+    assert.equal(await firstAnswer(node, await tokenFor("https://app.example.com")), ACCEPTED);
+    assert.equal(await firstAnswer(node, await tokenFor("https://other.example.com")), REFUSED);
+    assert.equal(await firstAnswer(node, await tokenFor(undefined)), REFUSED);
+    configure("azp", { ...entry, require: { sts: "active" } });
+    node.signal("SIGHUP");
+    await node.logs(/need an issuer and an audience/);
+});
