@@ -288,7 +288,7 @@ void plan_free_all_except(struct plan_cache *cache, const struct plan *kept);
 /* Whether <members> receivers such as <sub> get a template (output/outbox.h) rather than a finished text. Filling in a
  * template costs each of them a copy when its socket is written. So a group keeps its own text if it has 1/32 of the
  * shard's receivers. With fewer than four members that saves little, so it must be the majority. Only NATS clients get
- * templates. While the node has a large backlog, render_for_group() in receivers.c gives one to all of them. */
+ * templates. While the node has a large backlog, render_for_group() in fan_out.h gives one to all of them. */
 bool plan_shares_template(const struct plan *p, const struct subscription *sub, uint32_t members);
 
 /* For plan.c, at the end of a build: set <copies> from the first <plain_count> matches, set the audiences of the

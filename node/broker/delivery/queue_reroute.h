@@ -16,7 +16,7 @@
  * it back only if no other node has members. There is no common order across clusters. So the name is repeated once
  * more for each leaf connection, and the message crosses at most QUEUE_REROUTE_CROSSINGS_MAX.
  *
- * The repeated name is called the *mark* here, and source.reroutes is the number of repetitions. receivers.c calls
+ * The repeated name is called the *mark* here, and source.reroutes is the number of repetitions. Delivery calls
  * queue_reroute() if the plan has the group but no member can receive the message, and queue_reroute_absent() for
  * groups that are not in the plan.
  *

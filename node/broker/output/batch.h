@@ -14,7 +14,7 @@
  *
  * A *form* (struct form) describes the text that one group of receivers needs, and a *selection* says which messages
  * they get. A selection is the whole batch, or a *chain*: a list of message indexes, where next[i] follows i, and
- * BATCH_END ends it. delivery/receivers.c and delivery/forward.c call batch_render(), append the pieces to each
+ * BATCH_END ends it. delivery/fan_out.h and delivery/forward.c call batch_render(), append the pieces to each
  * outbox, and call batch_drop_pieces().
  *
  * A tail ends with the headers, the body and CR LF. So the headers begin at tail + tail_len - 2 - size.

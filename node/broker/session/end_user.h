@@ -2,7 +2,7 @@
  *
  * Backends receive these messages, and must be able to trust their reply subjects and the headers of the node.
  *
- * client_session.c calls these checks. For example, with the option sender_header the node adds "Nats-Sender: ann" to
+ * publish_checks.c calls these checks. For example, with the option sender_header the node adds "Nats-Sender: ann" to
  * each message of the user ann. If ann sends that header herself, the node replaces it, so she cannot pose as somebody
  * else. Without the option, an end user's message with that header is refused.
  *
