@@ -16,6 +16,10 @@
 #define MICRO_FIRST_NODE "first_node"
 #define MICRO_NODE_ID_SIZE 64
 
+/* An instance that another process registers has this member in its answers. It replaces the zone of the node, even if
+ * it is empty. */
+#define MICRO_ZONE "zone"
+
 /* A daemon leaves out the metadata beyond these limits, and says so. */
 #define MICRO_METADATA_BYTES_MAX 16384 /* of all keys and values */
 #define MICRO_METADATA_KEYS_MAX 64

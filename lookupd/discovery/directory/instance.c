@@ -120,12 +120,12 @@ static struct bytes find_description(struct bytes error)
     return description.len > 0 ? description : error;
 }
 
-enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, FIRST_NODE, ANSWER_MEMBERS };
+enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, FIRST_NODE, ZONE, ANSWER_MEMBERS };
 
 static bool scan_answer(struct bytes json, struct bytes members[ANSWER_MEMBERS])
 {
     static const char *const names[] = {"name",      "version",        "description", "metadata",
-                                        "endpoints", MICRO_FIRST_NODE, NULL};
+                                        "endpoints", MICRO_FIRST_NODE, MICRO_ZONE,    NULL};
 
     if (json.len > INSTANCE_ANSWER_MAX)
         return false;
@@ -220,7 +220,7 @@ static void read_metadata(struct bytes object, struct metadata *metadata)
 static bool own_texts(struct instance_profile *profile)
 {
     struct bytes *texts[] = {&profile->version, &profile->description, &profile->metadata,
-                             &profile->tags, &profile->address};
+                             &profile->tags,    &profile->address,     &profile->zone};
     char *at;
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
@@ -239,6 +239,7 @@ bool instance_profile_read(struct bytes json, struct instance_profile *out)
     struct metadata metadata = {.port = 0};
     char version[INSTANCE_TEXT_MAX];
     char description[INSTANCE_TEXT_MAX];
+    char zone[sizeof(struct instance){}.zone - 1];
     bool is_read;
 
     if (!scan_answer(json, members))
@@ -253,6 +254,8 @@ bool instance_profile_read(struct bytes json, struct instance_profile *out)
         .metadata = buffer_bytes(&metadata.json),
         .tags = buffer_bytes(&metadata.tags),
         .address = buffer_bytes(&metadata.address),
+        .zone = json_scan_text(members[ZONE], zone, sizeof zone),
+        .has_zone = members[ZONE].len > 0,
         .is_cut = metadata.is_cut,
         .port = (uint16_t)metadata.port};
     is_read = !metadata.json.has_failed && !metadata.tags.has_failed &&
@@ -357,6 +360,8 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
     if (!scan_answer(json, members))
         return false;
     out->profile_digest = bytes_digest(members[METADATA], bytes_digest(members[VERSION], 0));
+    if (members[ZONE].len > 0)
+        out->profile_digest = bytes_digest(members[ZONE], out->profile_digest);
     out->has_metadata = members[METADATA].len > 0;
     if (has_text(members[FIRST_NODE]))
         out->first_node = bytes_digest(json_scan_text(members[FIRST_NODE], id, sizeof id), 0);
@@ -414,7 +419,10 @@ void instance_update_zone(struct instance *instance)
     snprintf(ip, sizeof ip, "%.*s", BYTES_ARG(instance->address.text));
     zone = zones_find(&node->registry->options->zones,
                       instance->address.kind == INSTANCE_ADDRESS_NAME ? instance->client.ip : ip);
-    snprintf(instance->zone, sizeof instance->zone, "%s", zone != NULL ? zone : node->zone);
+    if (zone == nullptr && instance->profile.has_zone)
+        snprintf(instance->zone, sizeof instance->zone, "%.*s", BYTES_ARG(instance->profile.zone));
+    else
+        snprintf(instance->zone, sizeof instance->zone, "%s", zone != NULL ? zone : node->zone);
 }
 
 void instance_node_release(struct instance_node *node)

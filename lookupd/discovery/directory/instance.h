@@ -63,9 +63,11 @@ struct instance_profile {
     struct bytes metadata;
     struct bytes tags;    /* between MICRO_TAG_SEPARATOR; none is empty or has blanks around it */
     struct bytes address; /* as in the metadata; use instance.address */
+    struct bytes zone;    /* MICRO_ZONE */
     uint16_t port;        /* 0: none */
-    bool is_cut;          /* some metadata was left out */
-    char *memory;         /* of the texts */
+    bool has_zone;
+    bool is_cut;  /* some metadata was left out */
+    char *memory; /* of the texts */
     size_t bytes;
 };
 
@@ -81,7 +83,7 @@ struct instance_stats {
     bool fails_check;
     bool has_warning;          /* it is healthy, but not "passing" in Consul's API */
     bool has_metadata;         /* some libraries send it only with $SRV.INFO */
-    uint64_t profile_digest;   /* of version and metadata, as they were sent */
+    uint64_t profile_digest;   /* of version, zone and metadata, as they were sent */
     uint64_t endpoints_digest; /* of their names and subjects */
     uint64_t first_node; /* the digest of MICRO_FIRST_NODE; 0: it has no standby connections */
 };
@@ -114,7 +116,7 @@ struct instance {
     struct instance_address address; /* from the metadata, or else the client's IP address */
     /* That is a loopback address, which only the daemon's machine may get. */
     bool has_local_address;
-    char zone[65]; /* that of its address in the option "zones", or else that of <node> */
+    char zone[65]; /* that of its address in the option "zones", or else of its profile or <node> */
     struct host_name *host_name; /* see host_names.h; may be NULL */
     struct instance_profile profile;
     struct instance_stats stats;
@@ -180,7 +182,7 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out);
 /* Sets the fields of <client> that describe the machine of its node, <member>. Set client->ip first. */
 void instance_client_locate(struct instance_client *client, const struct member *member);
 
-/* Sets instance->zone from its current address and node. */
+/* Sets instance->zone from its current address, profile and node. */
 void instance_update_zone(struct instance *instance);
 
 /* Gives <member> a struct instance_node in its <watcher_state>, unless it has one. The member holds the first
