@@ -107,6 +107,12 @@ struct down_services {
     uint32_t count_of_account;
 };
 
+static bool until_check_output(void *arg, const struct instance *instance)
+{
+    *(struct bytes *)arg = instance->stats.check_output;
+    return instance->stats.check_output.len == 0;
+}
+
 static bool check_service(void *arg, const struct service *service)
 {
     struct down_services *down = arg;
@@ -121,6 +127,13 @@ static bool check_service(void *arg, const struct service *service)
     bool is_global = bytes_equal_str(service->account, REGISTRY_GLOBAL_ACCOUNT);
     const char *name = account_names_get(problems->registry, service->account);
     const struct directory_query query = {.account = service->account, .name = service->name};
+    const struct directory_query failing = {.account = service->account,
+                                            .cluster = service->cluster,
+                                            .name = service->name,
+                                            .statuses = DIRECTORY_STATUS(INSTANCE_FAILING)};
+    struct bytes output = bytes_of("", 0);
+    const char *state = broken > 0 ? "healthy instance. Each instance shows the reason"
+                                   : "instance left. Start one";
 
     if (service->down_since_wall_ns == 0 ||
         (broken > 0 && !directory_can_answer(directory_of(problems->registry), &query)))
@@ -129,13 +142,16 @@ static bool check_service(void *arg, const struct service *service)
     down->account = service->owner;
     if (down->count_of_account > SERVICES_OF_ACCOUNT_MAX)
         return true;
-    problems_add(problems, problem, "The service '%.*s'%s%.*s%s%s%s has no %s.",
+    if (directory_instances(directory_of(problems->registry), &failing, until_check_output,
+                            &output))
+        state = "healthy instance. A check says: ";
+    else
+        output = bytes_of("", 0);
+    problems_add(problems, problem, "The service '%.*s'%s%.*s%s%s%s has no %s%.*s.",
                  (int)(service->name.len < 128 ? service->name.len : 128), service->name.data,
                  is_global ? "" : " of account ", is_global ? 0 : (int)service->account.len,
                  service->account.data, name[0] == '\0' ? "" : " (", name,
-                 name[0] == '\0' ? "" : ")",
-                 broken > 0 ? "healthy instance. Each instance shows the reason"
-                            : "instance left. Start one");
+                 name[0] == '\0' ? "" : ")", state, BYTES_ARG(output));
     return true;
 }
 
