@@ -1,7 +1,7 @@
 add_subdirectory(load) # a library of its own, for tests/bench
 
 # Everything except main.c is a library, so that tests can link it.
-file(GLOB sources CONFIGURE_DEPENDS *.c base/*.c print/*.c client/*.c query/*.c commands/*/*.c)
+file(GLOB sources CONFIGURE_DEPENDS *.c base/*.c print/*.c client/*.c query/*.c commands/*/*.c commands/*/*/*.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(natter_cli STATIC ${sources})
 target_link_libraries(natter_cli

@@ -4,6 +4,7 @@
 #include "cli/base/supervisor.h"
 #include "cli/client/micro_service.h"
 #include "cli/commands/services/consul_files.h"
+#include "cli/commands/services/kubernetes/syncer.h"
 #include "cli/commands/services/sidecar_pool.h"
 #include "cli/commands/services/standby.h"
 #include "cli/query/daemon.h"
@@ -35,6 +36,8 @@ struct register_options {
     uint32_t connections;
     const char *config_dir;
     bool validates;
+    bool syncs_kubernetes;
+    struct syncer_options syncer;
 };
 static_assert(offsetof(struct register_options, common) == 0, "common comes first");
 
@@ -86,10 +89,12 @@ static bool serve(const struct registration *r, struct connection *c)
         return false;
     report_notice("registered %s as instance %s", r->label, micro_service_id());
     micro_service_refresh(c);
-    standby_start(c, r->options->connections - 1);
+    standby_start(c, r->options->syncs_kubernetes ? 0 : r->options->connections - 1);
     take_over_ns = r->options->config_dir != NULL ? clock_now_ns() + LISTING_NS : UINT64_MAX;
     while (!connection_has_ended()) {
         nats_Sleep(INTERRUPT_POLL_MS);
+        if (r->options->syncs_kubernetes)
+            syncer_refresh(c);
         micro_service_refresh(c);
         if (is_refused(r, c, &has_warned))
             return false;
@@ -141,6 +146,8 @@ static enum command_status stay_registered(const void *arg)
             report_skip_repeats(false);
             is_allowed = serve(r, &c);
             standby_stop();
+            if (is_allowed && r->options->syncs_kubernetes)
+                syncer_disconnect();
             connection_close(&c);
         }
         if (is_allowed)
@@ -220,6 +227,21 @@ static bool describes_service(const struct register_options *o)
            o->check.timeout_ms != defaults->check.timeout_ms;
 }
 
+static bool check_kubernetes_options(const struct register_options *o)
+{
+    const struct syncer_options *s = &o->syncer;
+
+    if (o->syncs_kubernetes &&
+        (o->config_dir != nullptr || o->program.count > 0 || count_checks(o) > 0))
+        return report_error("with --kubernetes, remove --config-dir, COMMAND and the checks");
+    if (!o->syncs_kubernetes &&
+        (s->server.url != nullptr || s->server.ca_file != nullptr ||
+         s->server.token_file != nullptr || s->server.period_ms != SYNCER_DEFAULT_PERIOD_MS ||
+         s->grants.count > 0 || s->ready_port != 0))
+        return report_error("--grant, --ready-port and the options --api-* need --kubernetes");
+    return true;
+}
+
 static bool check_options(const struct register_options *o)
 {
     json_auto_t *texts = json_pack("[s, s]", o->version, o->description);
@@ -295,7 +317,7 @@ static enum command_status run_register(const void *options)
     struct registration *r;
     char tcp[300];
 
-    if (!check_options(o))
+    if (!check_kubernetes_options(o) || !check_options(o))
         return COMMAND_USAGE;
     if (o->config_dir != NULL)
         return register_directory(o);
@@ -307,7 +329,13 @@ static enum command_status run_register(const void *options)
     r->checks[0] = o->check;
     r->checks[0].tcp = o->checks_tcp ? tcp : NULL;
     r->check_count = (size_t)count_checks(o);
-    /* Returning would free what the thread of the check still uses. */
+    /* Returning would free what the threads of the check and the syncer still use. */
+    if (o->syncs_kubernetes) {
+        enum command_status status = syncer_start(&o->syncer, o->name);
+
+        if (status != COMMAND_DONE)
+            _exit((int)status);
+    }
     if (o->program.count == 0)
         _exit((int)stay_registered(r));
     _exit(supervisor_run(&(struct supervisor_options){.program = &o->program,
@@ -349,6 +377,23 @@ static const struct args_option check_rows[] = {
      "timeout for each check"},
 };
 
+static const struct args_option kubernetes_rows[] = {
+    {0, "kubernetes", nullptr, ARGS_FLAG, 0, FIELD(syncs_kubernetes),
+     "also register the endpoints of Services"},
+    {0, "grant", "NAMESPACE=NAME", ARGS_LIST, 0, FIELD(syncer.grants),
+     "let a namespace take NAME, or any with *;\nseparate several with commas"},
+    {0, "api-server", "URL", ARGS_TEXT, 0, FIELD(syncer.server.url),
+     "the API server, if natter is not in a pod"},
+    {0, "api-ca", "FILE", ARGS_TEXT, 0, FIELD(syncer.server.ca_file), "its CA certificates"},
+    {0, "api-token-file", "FILE", ARGS_TEXT, 0, FIELD(syncer.server.token_file),
+     "a token for it, reread for each request"},
+    {0, "api-period", "DURATION", ARGS_DURATION, 0, FIELD(syncer.server.period_ms),
+     "length of a watch; the list is stale\nafter three periods"},
+    {0, "ready-port", "PORT", ARGS_PORT, 1, FIELD(syncer.ready_port),
+     "accept connections on this port once\nthe endpoints are registered"},
+};
+
+static const struct args_group kubernetes_group = ARGS_GROUP("Kubernetes", kubernetes_rows);
 static const struct args_group instance_group = ARGS_GROUP("Options", instance_options);
 static const struct args_group check_group = ARGS_GROUP("Health check", check_rows);
 
@@ -366,14 +411,19 @@ const struct command command_register = {
                "signal after --stop-delay, so that load balancers have stopped sending requests.\n"
                "\n"
                "With --config-dir, it runs one sidecar for each service, and SIGHUP rereads the\n"
-               "files. --address then applies to the services that have none.\n",
+               "files. --address then applies to the services that have none.\n"
+               "\n"
+               "With --kubernetes, it registers the endpoints of the Services that have the\n"
+               "label natter/register=true. NAME is then its own service, which fails while\n"
+               "its list is stale. Give all replicas for one Kubernetes cluster the same NAME.\n",
     .examples = "  natter register postgres --port 5432 --tag primary --check-tcp\n"
                 "  natter register redis --port 6379 --check 'redis-cli ping'\n"
                 "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"
                 "      -- python3 -m http.server 8080\n"
-                "  natter register --config-dir /etc/consul.d\n",
-    .groups = {&instance_group, &check_group, &command_connection_group, &command_discovery_group,
-               &command_common_group},
+                "  natter register --config-dir /etc/consul.d\n"
+                "  natter register Kubernetes-eu --kubernetes --grant shop=cart\n",
+    .groups = {&instance_group, &check_group, &kubernetes_group, &command_connection_group,
+               &command_discovery_group, &command_common_group},
     .operands = {{"NAME", false, FIELD(name), "the service: letters, digits, '-' and '_'"},
                  {"-- COMMAND...", false, FIELD(program), "a program and its arguments"}},
     .defaults =
@@ -382,6 +432,7 @@ const struct command command_register = {
             .description = "",
             .connections = 1 + STANDBY_MAX,
             .check = {.failures = 1, .interval_ms = 1000, .timeout_ms = 5000},
+            .syncer.server.period_ms = SYNCER_DEFAULT_PERIOD_MS,
             .stop_delay_ms = 3000},
     .options_bytes = sizeof(struct register_options),
     .run = run_register,
