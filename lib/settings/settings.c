@@ -12,7 +12,8 @@
 #include <strings.h>
 
 #define LINE_SIZE 1024
-#define NAME_SIZE 128 /* of a full option name */
+#define ERRORS_SHOWN_MAX 100 /* the wrong file can have one on each of a million lines */
+#define NAME_SIZE 128        /* of a full option name */
 
 /* The state while the arguments and the configuration file are read. */
 struct reading {
@@ -60,6 +61,12 @@ void reading_report(struct reading *r, bool is_error, struct conf_place place, c
 
     if (!is_error && r->is_merged)
         return;
+    if (is_error && r->errors >= ERRORS_SHOWN_MAX) {
+        if (r->errors++ == ERRORS_SHOWN_MAX)
+            r->listener->problem(r->listener->arg, true,
+                                 "there are more errors; correct these first");
+        return;
+    }
     va_start(args, format);
     vsnprintf(line + len, sizeof line - len, format, args);
     va_end(args);
@@ -298,7 +305,8 @@ static void read_entry(struct reading *r, struct bytes block, const struct conf_
 /* Recursive: as deep as the blocks in the table. */
 static void read_entries(struct reading *r, struct bytes block, const struct conf_value *map)
 {
-    for (const struct conf_value *value = map->first; value != NULL; value = value->next)
+    for (const struct conf_value *value = map->first;
+         value != NULL && r->errors <= ERRORS_SHOWN_MAX; value = value->next)
         read_entry(r, block, value);
 }
 

@@ -14,7 +14,9 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+/* Parsed JSON takes up to 80 times its size. */
 #define FILE_BYTES_MAX ((size_t)1 << 20)
+#define DIR_BYTES_MAX ((size_t)4 << 20)
 
 /* Consul's defaults. */
 #define NETWORK_TIMEOUT_MS 10000
@@ -71,6 +73,7 @@ struct reader {
     const char *path;
     const char *address;
     json_t *services; /* of all files so far */
+    size_t *bytes;    /* of all files so far */
     json_t *ignored;  /* its keys are the fields for this file's warning */
 };
 
@@ -307,6 +310,10 @@ static bool read_file(struct reader *r, bool is_hcl)
 
     if (text == NULL)
         return report_error("cannot read %s: %s", r->path, reason);
+    *r->bytes += strlen(text);
+    if (*r->bytes > DIR_BYTES_MAX)
+        return report_error("%s: together, the files are too large; the limit is %zu MiB", r->path,
+                            DIR_BYTES_MAX >> 20);
     if (text[strspn(text, " \t\r\n")] == '\0') {
         report_notice("%s: warning: skipping the file, because it is empty", r->path);
         return true;
@@ -351,12 +358,14 @@ static void warn_about_ignored(const struct reader *r)
 }
 
 /* Like Consul, skips directories and files with other extensions. */
-static bool read_entry(const char *dir, const char *name, const char *address, json_t *services)
+static bool read_entry(const char *dir, const char *name, const char *address, json_t *services,
+                       size_t *bytes)
 {
     const char *extension = strrchr(name, '.');
     char path[PATH_MAX];
     json_auto_t *ignored = json_object();
-    struct reader r = {.path = path, .address = address, .services = services, .ignored = ignored};
+    struct reader r = {
+        .path = path, .address = address, .services = services, .bytes = bytes, .ignored = ignored};
     struct stat file;
     bool is_hcl;
 
@@ -376,9 +385,11 @@ json_t *consul_files_read(const char *dir, const char *address)
     struct dirent **entries = NULL;
     int count = scandir(dir, &entries, NULL, alphasort);
     bool is_valid = count >= 0 || report_error("cannot read %s: %s", dir, strerror(errno));
+    size_t bytes = 0;
 
     for (int i = 0; i < count; i++) {
-        is_valid &= read_entry(dir, entries[i]->d_name, address, services);
+        is_valid &= bytes <= DIR_BYTES_MAX &&
+                    read_entry(dir, entries[i]->d_name, address, services, &bytes);
         free(entries[i]);
     }
     free(entries);

@@ -113,6 +113,13 @@ test("an empty service file is skipped with a warning, and a huge one is refused
     assert.match((await validate()).stderr, /c\.json: warning: .* empty[^]*has 2 services/);
     fs.writeFileSync(path.join(folder, "c.json"), `{"services": [${"{},".repeat(400_000)}{}]}`);
     assert.match((await validate()).stderr, /c\.json: it is too large; the limit is 1 MiB/);
+    for (const name of "cdefg") fs.writeFileSync(path.join(folder, `${name}.json`), "{}".padEnd(1_000_000));
+    assert.match((await validate()).stderr, /g\.json: together, the files are too large; the limit is 4 MiB/);
+});
+
+test("only the first errors of a configuration are shown", async () => {
+    const said = await check(Array.from({ length: 200 }, (_, i) => `key${i}: 1\n`).join(""));
+    assert.match(said, /"key99".*\n.*there are more errors.*\n$/);
 });
 
 test("a line of input that does not end is refused", async () => {
