@@ -93,9 +93,17 @@ static natsStatus copy_headers(natsMsg *to, natsMsg *from)
 natsStatus outgoing_publish(natsConnection *nats, const struct outgoing *out, natsMsg *copied)
 {
     natsMsg *msg = NULL;
-    natsStatus s =
-        natsMsg_Create(&msg, out->subject, out->reply, out->payload.data, (int)out->payload.len);
+    const char *data = out->payload.data;
+    int len = (int)out->payload.len;
+    natsStatus s;
 
+    /* Only headers need a natsMsg, which costs a copy, and wakes another thread of libnats to free it. */
+    if (copied == NULL && out->headers->count == 0) {
+        return out->reply == NULL
+                   ? natsConnection_Publish(nats, out->subject, data, len)
+                   : natsConnection_PublishRequest(nats, out->subject, out->reply, data, len);
+    }
+    s = natsMsg_Create(&msg, out->subject, out->reply, data, len);
     if (s == NATS_OK && copied != NULL)
         s = copy_headers(msg, copied);
     for (size_t i = 0; s == NATS_OK && i < out->headers->count; i++)

@@ -9,6 +9,7 @@
 #include "cli/print/output.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
+#include "lib/base/random.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
@@ -35,6 +36,14 @@ static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 /* A node answers with the stored messages that match the payload: see docs/reference/protocol.md. */
 #define LAST_VALUE_SUBJECT "$SYS.REQ.LAST_VALUE"
 
+/* The one subscription for all replies. For several requests, its subject ends with a wildcard. */
+struct replies {
+    natsSubscription *sub;
+    char subject[CONNECTION_INBOX_SIZE];
+};
+
+#define TOKEN_DIGITS 16 /* in place of that wildcard */
+
 /* One request with an inbox of its own, so that late replies to earlier requests are not
  * mistaken for its replies. */
 struct request {
@@ -42,7 +51,7 @@ struct request {
     struct connection *connection;
     struct outgoing out;
     char inbox[CONNECTION_INBOX_SIZE];
-    natsSubscription *sub;
+    struct replies *replies;
     uint64_t sent_ns;
     uint32_t reply_count;
     bool wants_all_values;  /* it asks for the last values of a pattern, which end with a status */
@@ -51,15 +60,33 @@ struct request {
     uint32_t in_time_count; /* replies received before that */
 };
 
+static natsStatus subscribe_to_replies(struct request *r)
+{
+    char *subject = r->replies->subject;
+    natsStatus s = connection_make_inbox(r->connection, NULL, subject);
+
+    if (s != NATS_OK)
+        return s;
+    if (r->options->count > 1) /* half of the 32 random digits remain */
+        memcpy(subject + strlen(subject) - TOKEN_DIGITS, ".*", sizeof ".*");
+    return inbox_subscribe_briefly(r->connection, subject, &r->replies->sub);
+}
+
 static natsStatus send_request(struct request *r)
 {
     natsConnection *nats = r->connection->nats;
-    natsStatus s = connection_make_inbox(r->connection, NULL, r->inbox);
+    natsStatus s = r->replies->sub == NULL ? subscribe_to_replies(r) : NATS_OK;
+    uint64_t token;
 
-    if (s == NATS_OK)
-        s = inbox_subscribe_briefly(r->connection, r->inbox, &r->sub);
     if (s != NATS_OK)
         return s;
+    memcpy(r->inbox, r->replies->subject, sizeof r->inbox);
+    if (r->options->count > 1) {
+        /* With a counter, a responder could forge the replies to later requests. */
+        if (!random_secure(&token, sizeof token))
+            return NATS_SYS_ERROR;
+        snprintf(strrchr(r->inbox, '*'), TOKEN_DIGITS + 1, "%0*" PRIx64, TOKEN_DIGITS, token);
+    }
     r->out.reply = r->inbox;
     r->sent_ns = clock_now_ns();
     return outgoing_publish(nats, &r->out, NULL);
@@ -212,6 +239,7 @@ static enum command_status request_all(const struct req_options *o, const struct
                                        struct template_message *message)
 {
     struct connection connection;
+    struct replies replies = {};
     uint64_t printed = 0;
     uint32_t interrupted_count = 0;
     enum connection_use use = o->count > 1 ? CONNECTION_TO_REQUEST_MANY : CONNECTION_TO_REQUEST;
@@ -221,7 +249,7 @@ static enum command_status request_all(const struct req_options *o, const struct
     if (status != COMMAND_DONE)
         return status;
     for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
-        struct request r = {.options = o, .connection = &connection};
+        struct request r = {.options = o, .connection = &connection, .replies = &replies};
 
         if (i > 1 && o->interval_ms > 0)
             nats_Sleep(o->interval_ms);
@@ -242,8 +270,8 @@ static enum command_status request_all(const struct req_options *o, const struct
             if (i < o->count)
                 connection_await(&connection);
         }
-        connection_unsubscribe(&connection, r.sub);
     }
+    connection_unsubscribe(&connection, replies.sub);
     if (status == COMMAND_DONE && interrupted_count > 0) {
         status =
             report_failure(COMMAND_FAILED, "%" PRIu32 " of %" PRIu32 " requests may have been lost",

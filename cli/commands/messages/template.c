@@ -174,8 +174,11 @@ static bool put_value(struct buffer *out, struct bytes inside, const struct temp
 /* The position of the first <braces> in <text>. Its length if there are none. */
 static size_t find_braces(struct bytes text, const char *braces)
 {
-    const char *found = text.len > 0 ? memmem(text.data, text.len, braces, 2) : NULL;
+    const char *found =
+        text.len > 0 ? memchr(text.data, *braces, text.len) : NULL; /* faster than memmem() */
 
+    if (found != NULL)
+        found = memmem(found, text.len - (size_t)(found - text.data), braces, 2);
     return found != NULL ? (size_t)(found - text.data) : text.len;
 }
 

@@ -26,7 +26,24 @@ test("a responder cannot guess the inbox of the next request", async () => {
     await broker.run(["req", "guess", "x", "--count", "3"]);
     await reply.ends();
     // The inboxes of libnats begin with the same twelve characters, and end in a counter.
-    assert.equal(new Set(reply.stdout.match(/_INBOX\.\w{12}/g)).size, 3);
+    assert.equal(new Set(reply.stdout.match(/(?<=_INBOX\.\w+\.)\w{12}/g)).size, 3);
+});
+
+test("--count subscribes once, and ignores late replies to earlier requests", async (t) => {
+    const subscriptions = [];
+    let previous;
+    const server = await fakeServer((line) => {
+        const [operation, ...words] = line.split(" ").filter(Boolean);
+        if (operation === "SUB") subscriptions.push(words.at(-1));
+        if (operation !== "PUB") return undefined;
+        const late = previous === undefined ? "" : `MSG ${previous} ${subscriptions[0]} 4\r\nlate\r\n`;
+        previous = words[1];
+        return `${late}MSG ${previous} ${subscriptions.at(-1)} 2\r\nok\r\n`;
+    });
+    t.after(() => server.close());
+    const req = await broker.run(["req", "ask", "x", "--count", "3", "--raw", "--server", server.url]);
+    assert.equal(req.stdout, "ok\nok\nok\n");
+    assert.equal(subscriptions.length, 1);
 });
 
 test("a request without subscribers exits with 4 at once", async () => {
@@ -192,7 +209,8 @@ test("--count continues after a disconnect, repeats no request, and exits with 1
     const requests = [];
     let inbox, sid;
     const server = await fakeServer((line) => {
-        if (line.startsWith("SUB ")) [, inbox, sid] = line.split(/ +/);
+        if (line.startsWith("SUB ")) sid = line.split(/ +/)[2];
+        if (line.startsWith("PUB ")) inbox = line.split(/ +/)[2];
         if (!/^m\d$/.test(line)) return undefined;
         requests.push(line);
         return line === "m2" ? HANG_UP : `MSG ${inbox} ${sid} 2\r\n${line}\r\n`;
