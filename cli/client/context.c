@@ -270,8 +270,7 @@ const char *context_selected(void)
         return NULL;
     text = text_file_read(path, sizeof name - 1, TEXT_FILE_REGULAR, &reason);
     if (text == NULL) {
-        /* A link to /dev/null selects nothing. */
-        if (errno != ENOENT && errno != ENOTDIR && !system_file_is_special(path))
+        if (errno != ENOENT && errno != ENOTDIR)
             report_notice("warning: no context is selected, because %s cannot be read: %s", path,
                           reason);
         return NULL;

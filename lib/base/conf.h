@@ -93,7 +93,7 @@ struct conf; /* the tree and its memory */
  * counts. Returns NULL and fills *error if a file cannot be read or has a syntax error. */
 struct conf *conf_read_file(const char *path, struct conf_error *error);
 
-/* Like conf_read_file(), for a running server: refuses pipes, devices and directories, because reading a pipe can wait
+/* Like conf_read_file(), for a running server: refuses pipes and terminals, because reading from them can wait
  * forever. */
 struct conf *conf_read_file_again(const char *path, struct conf_error *error);
 

@@ -4,6 +4,7 @@
 #include "lib/base/minmax.h"
 #include "lib/base/secret.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,8 +38,8 @@ static const char *read_all(int fd, size_t bytes_max, enum text_file_kind kind, 
 
     if (fstat(fd, &status) != 0)
         return strerror(errno);
-    if (kind == TEXT_FILE_REGULAR && !S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode))
-        return "it is a pipe or a device, but a running server reads only regular files";
+    if (kind == TEXT_FILE_REGULAR && (S_ISFIFO(status.st_mode) || isatty(fd)))
+        return "it is a pipe or a terminal, for which a running server cannot wait";
     /* A regular file fits at once, so realloc() leaves no copy of a secret behind. */
     wanted = min_of((size_t)status.st_size, bytes_max) + 1;
     for (; text->len <= bytes_max; wanted = 1) {
@@ -64,7 +65,7 @@ char *text_file_read_at(int dir_fd, const char *path, size_t bytes_max, enum tex
     struct buffer text = {.max = SIZE_MAX};
     struct bytes content;
     int fd = openat(dir_fd, text_file_expand_home(path, expanded),
-                    O_RDONLY | O_CLOEXEC | (kind == TEXT_FILE_REGULAR ? O_NONBLOCK : 0));
+                    O_RDONLY | O_CLOEXEC | O_NOCTTY | (kind == TEXT_FILE_REGULAR ? O_NONBLOCK : 0));
 
     if (fd < 0) {
         *reason = strerror(errno);
@@ -79,6 +80,7 @@ char *text_file_read_at(int dir_fd, const char *path, size_t bytes_max, enum tex
         errno = EIO;
         return nullptr;
     }
+    assert(text.data != nullptr);
     content = buffer_bytes(&text);
     bytes_skip(&content, TEXT_FILE_BOM);
     memmove(text.data, content.data, content.len);

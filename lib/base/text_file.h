@@ -16,7 +16,7 @@
 #define TEXT_FILE_PEM_BYTES_MAX ((size_t)16 << 20) /* for TLS certificates and keys */
 
 enum text_file_kind {
-    TEXT_FILE_REGULAR, /* for a running server, which must not wait for a pipe or a device */
+    TEXT_FILE_REGULAR, /* for a running server, which must not wait for a pipe or a terminal */
     TEXT_FILE_ANY
 };
 

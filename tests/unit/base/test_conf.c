@@ -498,11 +498,11 @@ Test(conf, number_of_values_is_limited)
 Test(conf, copies_of_variables_count_towards_the_size)
 {
     static char text[70000 + 1000 * 4];
-    char *at = text + sprintf(text, "a: {b: x%069000d}\nlist: [", 0);
+    size_t len = (size_t)snprintf(text, sizeof text, "a: {b: x%069000d}\nlist: [", 0);
 
     for (int i = 0; i < 1000; i++)
-        at = stpcpy(at, "$a,");
-    stpcpy(at, "]");
+        len += (size_t)snprintf(text + len, sizeof text - len, "$a,");
+    text[len] = ']';
     cr_expect_not(is_valid(text));
     cr_expect_not_null(strstr(error.message, "too large; the limit is 64 MiB"));
 }

@@ -465,8 +465,9 @@ Test(settings_program, unusable_password_file_is_refused_with_the_reason)
                  "cannot read the file: it is too large; the limit is 16 KiB");
     remove("keys");
     cr_assert_eq(mkfifo("keys", 0600), 0);
-    EXPECT_ERROR(error_in(GUILD), "cannot read the file: it is a pipe or a device, but a running "
-                                  "server reads only regular files");
+    EXPECT_ERROR(
+        error_in(GUILD),
+        "cannot read the file: it is a pipe or a terminal, for which a running server cannot wait");
     remove("keys");
     cr_expect_not_null(strstr(passwords_in("$2b$11$ab"), "this is a bcrypt hash"));
 }
