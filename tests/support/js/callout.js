@@ -3,7 +3,6 @@
 
 const { connect } = require("@nats-io/transport-node");
 const { payloadOf, signToken } = require("./operator.js");
-const { logIn } = require("../harness");
 
 // The members of an answer that admits the user of <request>. <outer> has "aud" without an operator.
 const admit = (request, signer, outer, nats = {}) => ({
@@ -40,4 +39,4 @@ async function startService(options, signer, decide, xkey) {
     return Object.assign(nc, { requests, last: () => requests.at(-1).nats });
 }
 
-module.exports = { admit, logIn, startService };
+module.exports = { admit, startService };
