@@ -37,6 +37,9 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/shards --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/end-users LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/end-users --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/interfaces LABELS bench slow
+        COMMAND ${CMAKE_COMMAND} -E env NATTER_BIN=${CMAKE_BINARY_DIR}/bin
+        ${CMAKE_CURRENT_SOURCE_DIR}/interfaces/run --quick)
 
     # Some clients flood the node, and another one measures its latency. Sanitizers make the node too slow for that.
     if(NOT NATTER_SANITIZE)
