@@ -29,15 +29,6 @@ void conf_lexer_init(struct conf_lexer *lx, char *text, size_t len, const char *
         .at = text, .end = text + len, .line_start = text, .line = 1, .file = file, .error = error};
 }
 
-/* True for Unicode spaces, zero-width spaces and the byte order mark. */
-static bool is_unicode_blank(uint32_t point)
-{
-    return point == 0x85 || point == 0xa0 || point == 0x1680 ||
-           (point >= 0x2000 && point <= 0x200b) || point == 0x2028 || point == 0x2029 ||
-           point == 0x202f || point == 0x205f || point == 0x2060 || point == 0x3000 ||
-           point == 0xfeff;
-}
-
 /* Returns the next byte without replacing Unicode blanks; for quotes, blocks and comments. */
 static int peek_raw(const struct conf_lexer *lx)
 {
@@ -53,7 +44,7 @@ int conf_lexer_peek(struct conf_lexer *lx)
     if (c < 0x80)
         return c;
     len = utf8_read(bytes_of(lx->at, (size_t)(lx->end - lx->at)), &point);
-    if (len == 0 || !is_unicode_blank(point))
+    if (len == 0 || !utf8_is_blank(point))
         return c;
     memset(lx->at, ' ', len);
     return ' ';

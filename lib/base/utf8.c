@@ -45,6 +45,14 @@ bool utf8_is_valid(struct bytes text)
     return text.len == 0;
 }
 
+bool utf8_is_blank(uint32_t point)
+{
+    return point == 0x85 || point == 0xa0 || point == 0x1680 ||
+           (point >= 0x2000 && point <= 0x200b) || point == 0x2028 || point == 0x2029 ||
+           point == 0x202f || point == 0x205f || point == 0x2060 || point == 0x3000 ||
+           point == 0xfeff;
+}
+
 bool utf8_is_control(uint32_t point)
 {
     return point <= 0x1f || (point >= 0x7f && point <= 0x9f) || point == 0x61c || point == 0x200e ||

@@ -21,6 +21,9 @@ size_t utf8_write(uint32_t point, char *out);
 bool utf8_is_valid(struct bytes text);
 bool utf8_is_control(uint32_t point);
 
+/* True for the spaces beyond ASCII, zero-width spaces and the byte order mark. */
+bool utf8_is_blank(uint32_t point);
+
 /* Returns the length of the first character of <text>, or 0 if its first byte must be escaped. */
 size_t utf8_printable_len(struct bytes text);
 

@@ -350,8 +350,9 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
 struct auth *auth_build_leafnodes(const struct auth_leaf_sources *sources,
                                   const struct auth_listener *listener)
 {
-    struct auth_reading r = {
-        .listener = listener, .sources = &(struct auth_sources){}, .auth = auth_new()};
+    struct auth_reading r = {.listener = listener,
+                             .sources = &(struct auth_sources){.respeller = sources->respeller},
+                             .auth = auth_new()};
 
     if (r.auth == NULL) {
         auth_report(&r, (struct conf_place){0}, "out of memory");

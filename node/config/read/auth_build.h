@@ -78,6 +78,7 @@ struct auth_leaf_sources {
     struct conf_place place;        /* of this user */
     const char *account;            /* of users without their own */
     const struct conf_value *users; /* NULL: none */
+    struct respeller respeller;
 };
 
 /* Builds a configuration with only these users; each can have its own account. Errors are as with auth_build(). */

@@ -35,12 +35,20 @@ auth_report(struct auth_reading *r, struct conf_place place, const char *format,
 __attribute__((format(printf, 3, 4))) void
 auth_warn(struct auth_reading *r, struct conf_place place, const char *format, ...);
 
-/* Reports a rule that has the syntax of another protocol, such as "secret/#", with the right spelling. <report> is
- * auth_warn() for options that nats-server has, too, and otherwise auth_report(). */
-typedef void auth_report_fn(struct auth_reading *r, struct conf_place place, const char *format,
-                            ...);
-void auth_check_spelling(struct auth_reading *r, struct conf_place place, const char *text,
-                         auth_report_fn *report);
+/* Checks any configured subject, part of one, or queue group for typing errors that leave it valid: quotes, invisible
+ * characters, a list in one string. Skips what is between "{{" and "}}". Returns false after reporting an error. */
+bool auth_check_name(struct auth_reading *r, struct conf_place place, struct bytes name);
+
+enum rule_use {
+    RULE_SHARED = 0,      /* nats-server has the option too, and accepts any valid subject */
+    RULE_OWN = 1 << 0,    /* only natter has the option */
+    RULE_DENIES = 1 << 1, /* if it matches nothing, it opens the node */
+};
+
+/* The same for a pattern, which is also checked for the syntax of other protocols, such as "secret/#". <use> has flags
+ * of enum rule_use, and decides whether that is an error or a warning. The caller checks that the pattern is valid. */
+bool auth_check_rule(struct auth_reading *r, struct conf_place place, struct bytes rule,
+                     unsigned use);
 
 /* Reports a value of the wrong type: "<what>: expected <expected>, but got ...". */
 void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,

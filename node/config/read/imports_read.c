@@ -62,12 +62,12 @@ static void read_subject(struct auth_reading *r, const struct conf_value *value,
 {
     const char *text = auth_text(r, value, value->key);
 
-    if (text != NULL && subject_check_subscription(bytes_of_str(text)) != STATUS_OK) {
-        auth_report(r, value->place, "%.100s: \"%.200s\" is not a valid subject", value->key, text);
-    } else if (text != NULL) {
-        auth_check_spelling(r, value->place, text, auth_warn);
+    if (text == NULL || !auth_check_rule(r, value->place, bytes_of_str(text), RULE_SHARED))
+        return;
+    if (subject_check_subscription(bytes_of_str(text)) == STATUS_OK)
         *(const char **)field = text;
-    }
+    else
+        auth_report(r, value->place, "%.100s: \"%.200s\" is not a valid subject", value->key, text);
 }
 
 /* An entry is either a stream or a service; a second one is an error. */
@@ -217,10 +217,18 @@ static void read_source(struct auth_reading *r, const struct conf_value *map, vo
         auth_report(r, map->place, "Expect an account name and a subject");
 }
 
+static void read_prefix(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    const char *text = auth_text(r, value, value->key);
+
+    if (text != NULL && auth_check_name(r, value->place, bytes_of_str(text)))
+        *(const char **)field = text;
+}
+
 static const struct block_key import_keys[] = {
     {"stream", .read = read_source},
     {"service", .read = read_source},
-    {"prefix", auth_read_text, BLOCK_FIELD(import_block, entry.prefix)},
+    {"prefix", read_prefix, BLOCK_FIELD(import_block, entry.prefix)},
     {"to", read_subject, BLOCK_FIELD(import_block, entry.to)},
     {"share", auth_read_flag, BLOCK_FIELD(import_block, entry.shares)},
     {"allow_trace", auth_read_flag, BLOCK_FIELD(import_block, entry.allows_trace)},

@@ -16,6 +16,19 @@ static void read_word(struct auth_reading *r, const struct conf_value *value, vo
         auth_report(r, value->place, "%s: expected a string without spaces", value->key);
 }
 
+static void read_subject(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    if (!conf_is_text(value) ||
+        auth_check_rule(r, value->place, bytes_of_str(value->text), RULE_OWN))
+        read_word(r, value, field);
+}
+
+static void read_group(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    if (!conf_is_text(value) || auth_check_name(r, value->place, bytes_of_str(value->text)))
+        read_word(r, value, field);
+}
+
 static void read_header(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     struct bytes name = bytes_of("", 0);
@@ -35,8 +48,8 @@ static void read_token(struct auth_reading *r, const struct conf_value *value, v
 }
 
 static const struct block_key key_rule_keys[] = {
-    {"subject", read_word, BLOCK_FIELD(key_rule, pattern)},
-    {"group", read_word, BLOCK_FIELD(key_rule, group)},
+    {"subject", read_subject, BLOCK_FIELD(key_rule, pattern)},
+    {"group", read_group, BLOCK_FIELD(key_rule, group)},
     {"key_token", read_token, BLOCK_FIELD(key_rule, token)},
     {"key_header", read_header, BLOCK_FIELD(key_rule, header)},
     {"single_active", auth_read_flag, BLOCK_FIELD(key_rule, is_single_active)},
@@ -76,8 +89,6 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
         unsigned errors = r->errors;
 
         block_read_short(r, entry, key_rule_keys, &rule);
-        if (rule.pattern.len > 0)
-            auth_check_spelling(r, entry->place, rule.pattern.data, auth_report);
         if (r->errors == errors && find_error(&rule) != NULL)
             auth_report(r, entry->place, "queue_groups: %s", find_error(&rule));
         if (r->errors == errors)

@@ -43,11 +43,10 @@ static const char *read_pattern(struct auth_reading *r, const struct conf_value 
     const char *text = auth_text(r, value, "last_value");
     struct bytes pattern;
 
-    if (text == NULL)
+    if (text == NULL || !auth_check_rule(r, value->place, bytes_of_str(text), RULE_OWN))
         return NULL;
-    auth_check_spelling(r, value->place, text, auth_report);
     pattern = bytes_of_str(text);
-    if (pattern.len > 0 && pattern.len <= LAST_VALUE_SUBJECT_MAX && bytes_is_word(pattern) &&
+    if (pattern.len > 0 && pattern.len <= LAST_VALUE_SUBJECT_MAX &&
         subject_check_subscription(pattern) == STATUS_OK)
         return text;
     auth_report(r, value->place,

@@ -12,6 +12,12 @@ static void read_text(struct auth_reading *r, const struct conf_value *value, vo
         auth_error(r, value, value->key, "a string for the mapping destination");
 }
 
+static void read_subject(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    read_text(r, value, field);
+    auth_check_name(r, value->place, *(struct bytes *)field);
+}
+
 /* Reads a weight such as 90 or "90%". */
 static void read_weight(struct auth_reading *r, const struct conf_value *value, void *field)
 {
@@ -25,7 +31,7 @@ static void read_weight(struct auth_reading *r, const struct conf_value *value, 
 }
 
 static const struct block_key destination_keys[] = {
-    {"destination dest", read_text, BLOCK_FIELD(mapping_destination, subject)},
+    {"destination dest", read_subject, BLOCK_FIELD(mapping_destination, subject)},
     {"weight", read_weight, BLOCK_FIELD(mapping_destination, weight)},
     {"cluster", read_text, BLOCK_FIELD(mapping_destination, cluster)},
     {}};
@@ -56,7 +62,7 @@ static size_t read_destinations(struct auth_reading *r, const struct conf_value 
 
     if (conf_is_text(value)) {
         *out = (struct mapping_destination){.weight = 100};
-        read_text(r, value, &out->subject);
+        read_subject(r, value, &out->subject);
         return 1;
     }
     CONF_EACH (entry, value) {
@@ -78,12 +84,13 @@ static void read_mapping(struct auth_reading *r, const struct conf_value *value,
     unsigned errors = r->errors;
     size_t count = read_destinations(r, value, destinations);
 
+    if (!auth_check_rule(r, value->key_place, source, RULE_SHARED))
+        return;
     if (subject_check_subscription(source) != STATUS_OK || !bytes_is_word(source))
         auth_report(r, value->key_place, "Subject \"%.100s\" is not a valid subject", value->key);
     else if (r->errors == errors && !mappings_add(mappings, source, destinations, count, &refusal))
         auth_report(r, value->place, "Error adding mapping for \"%.100s\" : %s", value->key,
                     refusal.text);
-    auth_check_spelling(r, value->key_place, value->key, auth_warn);
 }
 
 static void read_block(struct auth_reading *r, const struct conf_value *block, bool is_unrouted,

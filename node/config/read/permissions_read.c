@@ -13,6 +13,7 @@
 struct list_block {
     struct permission_list *list;
     bool may_have_queue;
+    bool denies;
 };
 
 struct allow_and_deny {
@@ -20,9 +21,29 @@ struct allow_and_deny {
     struct list_block deny;
 };
 
-static void read_entry(struct auth_reading *r, const struct conf_value *value,
-                       struct permission_list *list, bool may_have_queue)
+/* Blanks around the subject and the queue group do no harm. Returns false after reporting an error. */
+static bool check_entry(struct auth_reading *r, struct conf_place place, struct bytes rest,
+                        bool denies)
 {
+    struct bytes word;
+
+    bytes_take_word(&rest, &word);
+    if (!auth_check_rule(r, place, word,
+                         (r->is_in_tokens ? RULE_OWN : RULE_SHARED) | (denies ? RULE_DENIES : 0)))
+        return false;
+    if (!r->is_in_tokens && memmem(word.data, word.len, "{{", 2) != nullptr) {
+        (denies ? auth_report : auth_warn)(
+            r, place,
+            "\"%.200s\" is taken literally, because {{...}} works only in authorization.tokens",
+            word.data);
+    }
+    return !bytes_take_word(&rest, &word) || auth_check_name(r, place, word);
+}
+
+static void read_entry(struct auth_reading *r, const struct conf_value *value,
+                       const struct list_block *block)
+{
+    struct permission_list *list = block->list;
     struct permission_entry entry;
     const char *text;
 
@@ -31,10 +52,9 @@ static void read_entry(struct auth_reading *r, const struct conf_value *value,
         return;
     }
     text = auth_text(r, value, "permissions");
-    if (text == NULL)
+    if (text == NULL || !check_entry(r, value->place, bytes_of_str(text), block->denies))
         return;
-    auth_check_spelling(r, value->place, text, r->is_in_tokens ? auth_report : auth_warn);
-    if (!permission_entry_parse(&entry, bytes_of_str(text), may_have_queue)) {
+    if (!permission_entry_parse(&entry, bytes_of_str(text), block->may_have_queue)) {
         auth_report(r, value->place, "subject \"%.200s\" is not a valid subject", text);
     } else if (list->count == PERMISSION_ENTRIES_MAX) {
         auth_report(r, value->place, "permissions: there are more than %d entries",
@@ -48,8 +68,13 @@ static void read_list(struct auth_reading *r, const struct conf_value *value, vo
 {
     const struct list_block *block = field;
 
+    /* As in nats-server. Only users with tokens need an entry for each subject. */
+    if (value->kind == CONF_ARRAY && value->first == nullptr && !block->denies && !r->is_in_tokens)
+        auth_warn(r, value->place,
+                  "%s: an empty list restricts nothing; to allow no subject, write deny: \">\"",
+                  value->key);
     CONF_EACH (item, value)
-        read_entry(r, item, block->list, block->may_have_queue);
+        read_entry(r, item, block);
 }
 
 static const struct block_key allow_and_deny_keys[] = {
@@ -71,8 +96,9 @@ static void read_publish(struct auth_reading *r, const struct conf_value *value,
 {
     struct permissions *p = field;
 
-    read_allow_and_deny(
-        r, value, (struct allow_and_deny){{&p->publish_allow, false}, {&p->publish_deny, false}});
+    read_allow_and_deny(r, value,
+                        (struct allow_and_deny){{&p->publish_allow, .denies = false},
+                                                {&p->publish_deny, .denies = true}});
 }
 
 static void read_subscribe(struct auth_reading *r, const struct conf_value *value, void *field)
@@ -80,7 +106,9 @@ static void read_subscribe(struct auth_reading *r, const struct conf_value *valu
     struct permissions *p = field;
 
     read_allow_and_deny(
-        r, value, (struct allow_and_deny){{&p->subscribe_allow, true}, {&p->subscribe_deny, true}});
+        r, value,
+        (struct allow_and_deny){{&p->subscribe_allow, .may_have_queue = true},
+                                {&p->subscribe_deny, .may_have_queue = true, .denies = true}});
 }
 
 /* --- responses ------------------------------------------------------------------------------- */

@@ -16,11 +16,10 @@ static void read_subject(struct auth_reading *r, const struct conf_value *value,
     struct slow_rule *rule = field;
     const char *text = auth_text(r, value, "slow_subscribers: subject");
 
-    if (text == NULL)
+    if (text == NULL || !auth_check_rule(r, value->place, bytes_of_str(text), RULE_OWN))
         return;
-    auth_check_spelling(r, value->place, text, auth_report);
     rule->subject = bytes_of_str(text);
-    if (!bytes_is_word(rule->subject) || subject_check_subscription(rule->subject) != STATUS_OK)
+    if (subject_check_subscription(rule->subject) != STATUS_OK)
         auth_report(r, value->place, "slow_subscribers: \"%.200s\" is not a valid subject", text);
 }
 

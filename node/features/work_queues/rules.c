@@ -19,6 +19,8 @@ static void read_name(struct auth_reading *r, const struct conf_value *value,
     const char *text = auth_text(r, value, value->key);
     struct bytes name = bytes_of_str(text == NULL ? "" : text);
 
+    if (!auth_check_name(r, value->place, name))
+        return;
     if (name.len > 0 && name.len <= WORK_QUEUE_NAME_MAX && bytes_is_word(name) &&
         (check == NULL || check(name) == STATUS_OK))
         *out = text;
@@ -48,7 +50,7 @@ static void read_subject(struct auth_reading *r, const struct conf_value *value,
 
     read_name(r, value, subject_check_subscription, "\"jobs.>\"", subject);
     if (*subject != NULL)
-        auth_check_spelling(r, value->place, *subject, auth_report);
+        auth_check_rule(r, value->place, bytes_of_str(*subject), RULE_OWN);
 }
 
 static void read_group(struct auth_reading *r, const struct conf_value *value, void *field)

@@ -254,6 +254,9 @@ static void read_subjects(struct auth_reading *r, const struct conf_value *value
     CONF_EACH (item, value) {
         char *longer;
 
+        if (conf_is_text(item) &&
+            !auth_check_rule(r, item->place, bytes_of(item->text, item->text_len), RULE_DENIES))
+            return;
         if (!is_pattern(item) ||
             asprintf(&longer, "%s%s ", *subjects == NULL ? "" : *subjects, item->text) < 0) {
             report(r, item, is_pattern(item) ? "out of memory" : "expected a subject");
@@ -457,7 +460,7 @@ static void report_auth_warning(void *arg, struct conf_place place, const char *
     reading_report(arg, false, place, "leafnodes.authorization: %s", text);
 }
 
-static void build_users(struct reading *r, struct options *options)
+static void build_users(struct reading *r, struct options *options, struct respeller respeller)
 {
     struct auth_leaf_sources sources = {.user = options->leafnode_user,
                                         .password = options->leafnode_password,
@@ -465,7 +468,8 @@ static void build_users(struct reading *r, struct options *options)
                                         .place = reading_place(r, "leafnodes.authorization.user",
                                                                "leafnodes.authorization.password"),
                                         .account = options->leafnode_account,
-                                        .users = options->leafnode_users};
+                                        .users = options->leafnode_users,
+                                        .respeller = respeller};
     struct auth_listener listener = {
         .complain = report_auth_error, .warn = report_auth_warning, .arg = r};
     struct auth *auth = auth_build_leafnodes(&sources, &listener);
@@ -490,15 +494,18 @@ static void build_users(struct reading *r, struct options *options)
 
 /* --- both ------------------------------------------------------------------------------------- */
 
-void leaf_remotes_build(struct reading *settings, struct options *options)
+void leaf_remotes_build(struct reading *settings, struct options *options,
+                        struct respeller respeller)
 {
     const struct conf_value *list = options->leafnode_remotes;
     struct auth_listener listener = {
         .complain = report_remote_error, .warn = report_remote_warning, .arg = settings};
-    struct auth_reading r = {.listener = &listener, .auth = options->auth}; /* which may be NULL */
+    struct auth_reading r = {.listener = &listener,
+                             .sources = &(struct auth_sources){.respeller = respeller},
+                             .auth = options->auth};
     size_t count = 0;
 
-    build_users(settings, options);
+    build_users(settings, options, respeller);
     if (list == NULL)
         return;
     if (list->kind != CONF_ARRAY) {

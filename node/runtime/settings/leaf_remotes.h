@@ -7,6 +7,8 @@
 #ifndef NATTER_NODE_RUNTIME_SETTINGS_LEAF_REMOTES_H
 #define NATTER_NODE_RUNTIME_SETTINGS_LEAF_REMOTES_H
 
+#include "node/config/read/auth_build.h"
+
 #include <stdbool.h>
 
 struct options;
@@ -14,7 +16,8 @@ struct reading;
 
 /* Builds options->leaf_remotes and options->leaf_auth. Call it after auth_build(). Leaves out disabled remotes.
  * Reports errors; then there may be fewer. */
-void leaf_remotes_build(struct reading *reading, struct options *options);
+void leaf_remotes_build(struct reading *reading, struct options *options,
+                        struct respeller respeller);
 void leaf_remotes_free(struct options *options);
 
 /* Whether leaf nodes and hubs can be connected with this account. True if the accounts had errors. */

@@ -416,7 +416,7 @@ void settings_derive(struct reading *r, struct options *o)
     add_port_users(r, o, &sources);
     add_modules(o, &sources);
     o->auth = auth_build(&sources, &listener);
-    leaf_remotes_build(r, o);
+    leaf_remotes_build(r, o, sources.respeller);
     if (o->auth == NULL)
         return;
     MODULES_CALL(derive, r, o);

@@ -58,7 +58,7 @@ Test(last_value_read, invalid_entries_are_rejected)
 {
     static const char *const rows[][2] = {
         {"\"a..b\"", "expected a subject"},
-        {"\"a b\"", "expected a subject"},
+        {"\"a b\"", "a space, which no subject"},
         {"\"\"", "expected a subject"},
         {"[ a ]", "expected a string"},
         {"{ max_age: 1s }", "has no subject"},

@@ -105,7 +105,8 @@ Test(mappings_read, errors_have_a_position)
          "1:22: destination: expected a string for the mapping destination, but got an array"},
         {"{ a: 5, b: {destination: 1.5, weight: 50} }", "(good)"},
         {"{ \"a..b\": c }", "1:5: Subject \"a..b\" is not a valid subject"},
-        {"{ \"a b\": c }", "1:5: Subject \"a b\" is not a valid subject"},
+        {"{ \"a b\": c }",
+         "1:5: \"a\" is followed by U+0020, a space, which no subject or queue group can contain"},
         {"{ \"a.*\": \"b.$2\" }",
          "1:12: Error adding mapping for \"a.*\" : invalid mapping destination: "
          "wildcard index out of range in $2: [2]"},

@@ -60,8 +60,8 @@ Test(slow_rules, mistakes_are_explained)
         {"{ keep: latest, every: \"2h\" }", "expected a time from 1ms to 1h"},
         {"{ drop: oldest, max_pending: 5 }", "at least 1kb"},
         {"{ disconnect: true, max_pending: 1mb }", "remove max_pending"},
+        {"{ subject: \"a b\", keep: latest }", "a space, which no subject"},
         {"{ subject: \"a..b\", keep: latest }", "not a valid subject"},
-        {"{ subject: \"a b\", keep: latest }", "not a valid subject"},
         {"{ keep: latest, often: 1 }", "unknown field \"often\""},
         {"\"prices.>\"", "expected a rule such as"},
     };

@@ -42,7 +42,8 @@ Test(work_queue_option, invalid_entries_are_rejected)
     static const char *const rows[][2] = {
         {"a", "needs a subject and a group"},
         {"{ subject: \"a..b\", group: w }", "subject is not valid"},
-        {"{ subject: a, group: \"w w\" }", "group is not valid"},
+        {"{ subject: a, group: \"w w\" }", "a space, which no subject or queue group"},
+        {"{ subject: a, group: \"\" }", "group is not valid"},
         {"{ subject: a, group: w, max_wait: 11m }", "up to 10m"},
         {"{ subject: a, group: w, max_wait: 0s }", "up to 10m"},
         {"{ subject: a, group: w, max_in_flight: 0 }", "from 1"},
