@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define TIMEOUT_MAX_SECONDS (365 * 24 * 3600.0)
-#define TIMEOUT_ADVISED_SECONDS 60.0
+constexpr int64_t TIMEOUT_MAX_SECONDS = INT64_C(365) * 24 * 3600;
+constexpr int64_t TIMEOUT_ADVISED_SECONDS = 60;
 
 /* --- errors and warnings --------------------------------------------------------------------- */
 
@@ -114,17 +114,16 @@ int64_t auth_count(struct auth_reading *r, const struct conf_value *value, int64
     return 0;
 }
 
-/* Reads the text as it was written, because the configuration language takes 1m for a million. */
 int64_t auth_duration_ns(const struct conf_value *value)
 {
-    struct bytes text =
-        conf_is_text(value) ? bytes_of(value->text, value->text_len) : bytes_of("", 0);
     uint64_t seconds;
     int64_t ns;
 
-    if (bytes_to_u64(text, UINT32_MAX, &seconds))
+    /* These options also take their seconds in quotes. */
+    if (value->kind == CONF_STRING &&
+        bytes_to_u64(bytes_of(value->text, value->text_len), UINT32_MAX, &seconds))
         return (int64_t)(seconds * CLOCK_NS_PER_SEC);
-    return conf_parse_duration(text, &ns) ? ns : -1;
+    return conf_get_duration(value, &ns) != CONF_DURATION_INVALID && ns < INT64_MAX ? ns : -1;
 }
 
 /* Whether a value is false or "disabled". */
@@ -358,27 +357,19 @@ static void apply_defaults(struct auth_reading *r, size_t first, const struct us
 
 static void read_timeout(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    double seconds = value->kind == CONF_FLOAT ? value->number : (double)value->integer;
-    int64_t ns = 0;
-    bool is_number = value->kind == CONF_INTEGER || value->kind == CONF_FLOAT;
-    bool is_text =
-        value->kind == CONF_STRING && conf_parse_duration(bytes_of_str(value->text), &ns);
+    int64_t ns;
 
-    if (is_text)
-        seconds = (double)ns / (double)CLOCK_NS_PER_SEC;
-    if ((!is_number && !is_text) || seconds < 0 || seconds > TIMEOUT_MAX_SECONDS) {
-        auth_report(r, value->place, "timeout: expected seconds, up to %.0f of them",
-                    TIMEOUT_MAX_SECONDS);
+    if (conf_get_duration(value, &ns) == CONF_DURATION_INVALID || ns < 0 ||
+        ns > TIMEOUT_MAX_SECONDS * (int64_t)CLOCK_NS_PER_SEC) {
+        auth_report(r, value->place, "timeout: expected seconds, up to %lld of them",
+                    (long long)TIMEOUT_MAX_SECONDS);
         return;
     }
-    if (seconds > TIMEOUT_ADVISED_SECONDS) {
-        auth_warn(r, value->place,
-                  "timeout: %.0f seconds is very long; a duration needs quotes, such as \"1m\"",
-                  seconds);
-    }
-    if (seconds > 0) {
-        *(int64_t *)field = (int64_t)(seconds * (double)CLOCK_NS_PER_SEC);
-    }
+    if (ns > TIMEOUT_ADVISED_SECONDS * (int64_t)CLOCK_NS_PER_SEC)
+        auth_warn(r, value->place, "timeout: %.0f seconds is very long",
+                  (double)ns / (double)CLOCK_NS_PER_SEC);
+    if (ns > 0)
+        *(int64_t *)field = ns;
 }
 
 /* Ignores the value if credentials were given on the command line. */

@@ -121,8 +121,7 @@ static void read_threshold(struct auth_reading *r, const struct conf_value *valu
     int64_t ns;
 
     block->response = value;
-    if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
-        ns <= 0)
+    if (conf_get_duration(value, &ns) != CONF_DURATION_WITH_UNIT || ns <= 0)
         auth_error(r, value, value->key, "how long to wait, such as \"2m\"");
     else
         block->export.threshold_ns = ns;

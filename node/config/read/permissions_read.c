@@ -122,7 +122,7 @@ static void read_max(struct auth_reading *r, const struct conf_value *value, voi
 
 static void read_expires(struct auth_reading *r, const struct conf_value *value, void *field)
 {
-    if (value->kind != CONF_STRING || !conf_parse_duration(bytes_of_str(value->text), field))
+    if (conf_get_duration(value, field) != CONF_DURATION_WITH_UNIT)
         auth_error(r, value, "expires", "a duration such as \"1m\"");
 }
 

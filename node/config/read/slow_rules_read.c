@@ -53,13 +53,12 @@ static void read_disconnect(struct auth_reading *r, const struct conf_value *val
     read_action(r, value, "true", SLOW_DISCONNECT, block);
 }
 
-/* Parses the text as it was written, because the configuration language takes 1m for a million. */
 static void read_every(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     struct slow_rule *rule = field;
     int64_t ns = 0;
 
-    if (!conf_is_text(value) || !conf_parse_duration(bytes_of_str(value->text), &ns) ||
+    if (conf_get_duration(value, &ns) != CONF_DURATION_WITH_UNIT ||
         (ns != 0 && ns < EVERY_NS_MIN) || ns > EVERY_NS_MAX) {
         auth_report(r, value->place,
                     "slow_subscribers: every: expected a time from 1ms to 1h, such as 100ms");

@@ -27,6 +27,9 @@ Test(auth, timeout_defaults_to_two_seconds)
                  (int64_t)(CLOCK_NS_PER_SEC / 2));
     cr_expect_eq(build_auth("authorization { token: t, timeout: \"3s\" }")->timeout_ns,
                  (int64_t)(3 * CLOCK_NS_PER_SEC));
+    cr_expect_eq(build_auth("authorization { token: t, timeout: 1m }")->timeout_ns,
+                 (int64_t)(60 * CLOCK_NS_PER_SEC));
+    cr_expect(is_refused_with("authorization { timeout: 2k }", "timeout: expected seconds"));
     cr_expect(is_refused("authorization { timeout: true }",
                          "1:26: timeout: expected seconds, up to 31536000 of them"));
 }

@@ -85,7 +85,7 @@ Test(imports, service_import_has_response_settings, .fini = end)
 
     cr_assert_not_null(
         build_auth(EXPORTER
-                   "{service: a}, {service: \"b.*\", response: chunked, threshold: 1s}" IMPORTER
+                   "{service: a}, {service: \"b.*\", response: chunked, threshold: 1m}" IMPORTER
                    "{service: {account: A, subject: a}},"
                    "{service: {account: A, subject: \"b.*\"}, to: \"my.$1.b\", share: true}" END),
         "%s", complaints);
@@ -95,7 +95,7 @@ Test(imports, service_import_has_response_settings, .fini = end)
     cr_expect_not(import->shares);
     import++;
     cr_expect_eq(import->response, RESPONSE_STREAM);
-    cr_expect_eq(import->threshold_ns, 1000000000);
+    cr_expect_eq(import->threshold_ns, 60000000000);
     cr_expect(import->shares);
     cr_expect_str_eq(exporter_pattern(import, "my.x.b"), "b.x");
 }

@@ -85,6 +85,8 @@ Test(permissions, allow_responses_alone_permits_only_responses)
     cr_expect_eq(p->responses_max, 5);
     cr_expect_eq(p->responses_expires_ns, (int64_t)(60 * CLOCK_NS_PER_SEC));
     cr_expect(may_publish(p, "foo"));
+    p = read_user_permissions("{ allow_responses: { expires: 1m } }");
+    cr_expect_eq(p->responses_expires_ns, (int64_t)(60 * CLOCK_NS_PER_SEC));
     p = read_user_permissions("{ allow_responses: { max: -1, expires: \"-1s\" } }");
     cr_expect_eq(p->responses_max, -1);
     cr_expect_lt(p->responses_expires_ns, 0);

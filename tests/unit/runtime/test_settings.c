@@ -352,7 +352,7 @@ Test(settings, ignored_option_causes_exactly_one_warning)
         "write_timeout: close",
         "accounts { A { msg_trace: a.b } }",
         "accounts { A { exports: [ { service: s, latency: l } ] } }",
-        "authorization { token: t, timeout: 1m }",
+        "authorization { token: t, timeout: 5m }",
         "authorization { users: [ { user: a } ] }",
         "authorization { user: a }",
     };
