@@ -238,6 +238,24 @@ test("failed request keeps the rows, and says that they are old", async () => {
     await page.sees("flood", "tbody");
 });
 
+test("a broken service comes first, although it is on the second page of the API", async () => {
+    await page.evaluate(() => {
+        const { fetch } = window;
+        const services = Array.from({ length: 1001 }, (_, i) => ({
+            ...{ name: `job-${i}`, status: i === 1000 ? "down" : "ok", since: new Date().toISOString() },
+            ...{ healthy: 1, instances: 1, nodes: 1, requests: 0, errors: 0 },
+        }));
+        window.fetch = async (url, options) => {
+            if (!String(url).includes("services?account=MANY")) return fetch(url, options);
+            const offset = Number(new URL(url).searchParams.get("offset"));
+            return Response.json({ services: services.slice(offset, offset + 1000), total: services.length });
+        };
+    });
+    await page.goTo("services?account=MANY");
+    await page.sees(/^job-1000\s+down/, "tbody");
+    await page.sees(/The first 1\D?000 of 1\D?001/, "#app");
+});
+
 test("the answers of a full daemon are called incomplete, and not empty", async () => {
     await page.evaluate(() => {
         const { fetch } = window;

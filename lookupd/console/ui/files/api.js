@@ -56,6 +56,17 @@ export async function get(path, timeoutMs = TIMEOUT_MS) {
     }
 }
 
+// Like get(), but the member <list> has the items of all pages, up to <max>. <path> must have the parameter "limit".
+export async function getAll(path, list, max = Infinity) {
+    const first = await get(path);
+    while (first[list].length < Math.min(first.total, max)) {
+        const next = await get(`${path}&offset=${first[list].length}`);
+        if (next[list].length === 0) break;
+        first[list].push(...next[list]);
+    }
+    return first;
+}
+
 // The daemon may wait for other nodes, and the browser for a password: no time limit.
 export async function post(path) {
     return (await open(path, { method: "POST" })).json();

@@ -8,7 +8,7 @@
 //
 // When the daemon does not respond, the page keeps what it has, says so, and tries again every second.
 
-import { get, onPost } from "./api.js";
+import { get, getAll, onPost } from "./api.js";
 import { compareNames, isolate, plural, whole } from "./format.js";
 import { readLatestEvents } from "./incidents.js";
 
@@ -147,15 +147,7 @@ export async function logIn() {
 
 // --- polling
 
-async function readNodes() {
-    const first = await get(`nodes?limit=${PAGE}`);
-    while (first.nodes.length < first.total) {
-        const next = await get(`nodes?limit=${PAGE}&offset=${first.nodes.length}`);
-        if (next.nodes.length === 0) break;
-        first.nodes.push(...next.nodes);
-    }
-    return first;
-}
+const readNodes = () => getAll(`nodes?limit=${PAGE}`, "nodes");
 
 function say(text) {
     cluster.notice = { text, at: Date.now() };

@@ -1,9 +1,10 @@
 // drain: the button that drains or undrains a node, and how far a drain has come.
 
-import { explain, get, post } from "./api.js";
+import { explain, getAll, post } from "./api.js";
 import { cluster, fullName, redraw, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
+import { LINKS_MAX } from "./links.js";
 import { addressOf, announce, confirm, errorLine, icon } from "./parts.js";
 import { watched } from "./poll.js";
 
@@ -19,8 +20,10 @@ const watchLeafNodes = watched(
     async (ids) => {
         const counts = new Map();
         for (const id of ids.split(" ")) {
-            const { leafnodes, missing_nodes: missing } = await get(
+            const { leafnodes, missing_nodes: missing } = await getAll(
                 `leafnodes?${new URLSearchParams({ node: id, limit: 1000 })}`,
+                "leafnodes",
+                LINKS_MAX,
             );
             if (missing.length === 0) counts.set(id, leafnodes.filter(({ kind }) => kind === "leaf").length);
         }

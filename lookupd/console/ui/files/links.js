@@ -1,7 +1,7 @@
 // links: what routes and the connections to leaf nodes have in common: their rates, how they are drawn, and their
 // columns.
 
-import { get } from "./api.js";
+import { getAll } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { milliseconds, short, size, whole } from "./format.js";
@@ -29,13 +29,15 @@ function addRates(rows, lastRows) {
     }
 }
 
+export const LINKS_MAX = 5000; // that the daemon lists
+
 // Like watched(), for /routes or /leafnodes of one node or of all. Adds <rows>, each with `rates`: null, or { in, out,
 // bytes } per second.
 export function watchLinks(name) {
     let askedCount = 1; // nodes
     const watch = watched(
         async (path, round, last) => {
-            const answer = await get(path);
+            const answer = await getAll(path, name, LINKS_MAX);
             addRates(answer[name], last?.[name] ?? []);
             return answer;
         },

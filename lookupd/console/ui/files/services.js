@@ -2,7 +2,7 @@
 // all states. All texts come from tenants: they are never used as markup, or as the address of a link.
 
 import { accountField, accountOf } from "./accounts.js";
-import { get } from "./api.js";
+import { getAll } from "./api.js";
 import { redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, milliseconds, plural, whole } from "./format.js";
@@ -33,13 +33,18 @@ export function leave() {
     search = "";
 }
 
+const SHOWN_MAX = 1000;
+
+const firstOf = (items) =>
+    items.length > SHOWN_MAX && h("p", { class: "legend" }, `The first ${whole(SHOWN_MAX)} of ${whole(items.length)}.`);
+
 const HEALTHY = ["ok", "moving"]; // as in the API's count "healthy", which only the list has
 const WORST_FIRST = ["down", "failing", "silent", "degraded", "moving", "new", "ok"];
 const rankOf = ({ status }) => WORST_FIRST.indexOf(status);
 
 const watch = watched(
     async (path, round, last) => {
-        const answer = await get(path).catch((problem) => {
+        const answer = await getAll(path, path.startsWith("services?") ? "services" : "instances").catch((problem) => {
             if (problem.message === "SERVICE_NOT_FOUND") return { instances: [] };
             throw problem;
         });
@@ -154,10 +159,11 @@ function list(route) {
               : table({
                     label: "Services",
                     columns,
-                    rows: sorted(rows, columns, sorting),
+                    rows: sorted(rows, columns, sorting).slice(0, SHOWN_MAX),
                     sorting,
                     keyOf: (service) => `${service.cluster} ${service.name}`,
                 }),
+        firstOf(rows),
     ];
 }
 
@@ -245,7 +251,8 @@ function one(route) {
             ? note(problem ?? "Loading instances…")
             : instances.length === 0
               ? !isIncomplete(answer) && note("This service is not running in this account.")
-              : worstFirst(instances).map(instanceCard),
+              : worstFirst(instances).slice(0, SHOWN_MAX).map(instanceCard),
+        firstOf(instances ?? []),
     ];
 }
 
