@@ -198,6 +198,47 @@ static void wait_for_nodes(struct web *web, struct api_later *later, struct http
     web->waiting_count++;
 }
 
+/* A response whose next part is written when the client has taken the one before. */
+struct parts {
+    const struct registry *registry;
+    struct api_reply reply;
+};
+
+static void send_next_part(void *arg, struct http_stream *stream)
+{
+    struct parts *parts = arg;
+    struct buffer out = {.max = HTTP_ANSWER_BYTES_MAX};
+    bool has_more = parts->reply.put_part(parts->registry, &parts->reply.part, &out);
+
+    if (out.has_failed)
+        http_stream_abort(stream);
+    http_stream_send(stream, buffer_bytes(&out));
+    if (!has_more)
+        http_stream_end(stream);
+    buffer_fini(&out);
+}
+
+static void free_parts(void *arg, struct http_stream *stream)
+{
+    (void)stream;
+    free(arg);
+}
+
+static void send_in_parts(const struct web *web, const struct api_reply *reply,
+                          struct http_exchange *exchange)
+{
+    struct parts *parts = malloc(sizeof *parts);
+
+    if (parts == NULL) {
+        reject_request(exchange, "OUT_OF_MEMORY");
+        return;
+    }
+    *parts = (struct parts){web->registry, {.put_part = reply->put_part, .part = reply->part}};
+    http_stream_send(
+        http_exchange_parts(exchange, reply->content_type, send_next_part, free_parts, parts),
+        buffer_bytes(&reply->body));
+}
+
 /* Called by access_serve(). */
 static void answer_request(void *arg, const struct api_caller *caller,
                            const struct http_request *request, struct http_exchange *exchange)
@@ -219,6 +260,8 @@ static void answer_request(void *arg, const struct api_caller *caller,
             reject_request(exchange, "TOO_MANY_REQUESTS");
     } else if (reply.later != NULL) {
         wait_for_nodes(web, reply.later, exchange);
+    } else if (reply.put_part != NULL && reply.status == 200) {
+        send_in_parts(web, &reply, exchange);
     } else if (reply.watch == NULL) {
         send_reply(&reply, exchange);
     } else if (!blocked_add(&web->blocked, caller, facts.caller_zone, request, &reply, exchange)) {

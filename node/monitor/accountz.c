@@ -77,6 +77,11 @@ void account_info_write(struct request *request)
         put_account_detail(request, NULL, account);
 }
 
+static void put_name(struct request *request, struct account *account)
+{
+    doc_str(&request->doc, NULL, account->name);
+}
+
 void accountz_write(struct request *request)
 {
     const struct broker *broker = request->facts.broker;
@@ -88,17 +93,12 @@ void accountz_write(struct request *request)
     if (broker->has_system)
         doc_str(&request->doc, "system_account", broker->system.name);
     if (account == NULL) {
-        struct doc *doc = &request->doc;
-
-        doc_open(doc, "accounts", '[');
-        for (struct account *a = request->facts.broker->accounts.first;
-             a != NULL && !doc->out->has_failed; a = accounts_next(a))
-            doc_str(doc, NULL, a->name);
-        doc_close(doc, ']');
+        doc_open(&request->doc, "accounts", '[');
+        request_list_accounts(request, put_name, request_end_list);
     } else {
         put_account_detail(request, "account_detail", account);
+        request_end(request);
     }
-    request_end(request);
 }
 
 /* --- /accstatz --------------------------------------------------------------------------------- */
@@ -276,7 +276,7 @@ static bool put_accounts(struct request *request)
         struct account *a = accstatz->next;
         uint32_t index = a->local_index;
 
-        if (request_must_pause(request))
+        if (request_offer_part(request) || request_must_pause(request))
             return false;
         if (index < traffic->count &&
             (accstatz->shows_unused ||

@@ -106,7 +106,7 @@ static void write_healthy(struct request *request)
 /* Waits for all shards: if one hangs, so does this request, and the probe fails. */
 static void livez_write(struct request *request)
 {
-    request->is_check = true;
+    request->class = REQUEST_CHECK;
     request_visit(request, ALL_SHARDS, visit_shard, write_healthy);
 }
 
@@ -138,15 +138,28 @@ static void index_write(struct request *request)
     buffer_put_str(out, "</ul>\n");
 }
 
+static void put_module_rows(struct request *request, struct account *account)
+{
+    request->module->endpoint->put_rows(account, &request->doc);
+}
+
 void module_endpoint_write(struct request *request)
 {
-    char account[ACCOUNT_NAME_MAX + 1];
+    char name[ACCOUNT_NAME_MAX + 1];
+    struct account *account;
 
-    if (!request_text(request, "acc", account, sizeof account))
+    if (!request_text(request, "acc", name, sizeof name))
         return;
     request_begin(request);
-    request->module->endpoint->put(request->facts.home, account, &request->doc);
-    request_end(request);
+    doc_open(&request->doc, request->module->endpoint->list, '[');
+    if (name[0] == '\0') {
+        request_list_accounts(request, put_module_rows, request_end_list);
+        return;
+    }
+    account = accounts_find(&request->facts.broker->accounts, bytes_of_str(name));
+    if (account != NULL)
+        put_module_rows(request, account);
+    request_end_list(request);
 }
 
 /* --- requests ---------------------------------------------------------------------------------- */

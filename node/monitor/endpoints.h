@@ -11,7 +11,8 @@
  * machines, unless the port's own address is configured.
  *
  * Threads   main thread
- * Limits    A response has at most MONITOR_ANSWER_MAX bytes. Beyond that it is a 503 that suggests a smaller limit. */
+ * Limits    At most MONITOR_ANSWER_MAX bytes of a response are in memory. Over HTTP, lists that grow with the number of
+ *           accounts or links are sent in parts (request_offer_part()). A larger rest is a 503 that says what to do. */
 #ifndef NATTER_NODE_MONITOR_ENDPOINTS_H
 #define NATTER_NODE_MONITOR_ENDPOINTS_H
 

@@ -19,9 +19,8 @@ struct slow_requests {
 };
 
 struct monitor {
-    struct http_server *http; /* NULL: closed */
-    struct slow_requests slow_requests;
-    struct slow_requests slow_checks; /* health checks do not wait for documents */
+    struct http_server *http;       /* NULL: closed */
+    struct slow_requests queues[3]; /* by enum request_class */
     struct monitor_callbacks callbacks;
     uint64_t requests[MONITOR_REQUESTS_MAX];
 };

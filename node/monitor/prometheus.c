@@ -1,7 +1,8 @@
 /* /metrics: counters in Prometheus's text format.
  *
- * metrics_write() writes the whole document at once, on the main thread. A plain uint64_t of struct monitor_facts needs
- * only a row in <metrics>. Each metric with labels has a function. */
+ * metrics_write() writes the node's metrics at once, on the main thread. Those of modules for each account follow in
+ * steps, since there can be very many. A plain uint64_t of struct monitor_facts needs only a row in <metrics>. Each
+ * metric with labels has a function. */
 #include "lib/base/metrics.h"
 #include "lib/nats/version.h"
 #include "lib/net/address.h"
@@ -257,13 +258,46 @@ static void put_problems(const struct monitor_facts *facts, struct buffer *out)
                       entry->module->problem(facts->home) != NULL);
 }
 
+/* Prometheus wants all samples of a metric together, so each metric has its own pass over the accounts. */
+struct account_metric {
+    const struct module_entry *entry;
+    size_t begun_count; /* of that module's metrics */
+};
+
+static void put_account_samples(struct request *request, struct account *account)
+{
+    const struct account_metric *metric = request->state;
+
+    metric->entry->module->put_account_metric(metric->begun_count - 1, account,
+                                              &request->reply.body);
+}
+
+static void begin_account_metric(struct request *request)
+{
+    struct account_metric *metric = request->state;
+
+    for (; metric->entry->name != NULL; *metric = (struct account_metric){metric->entry + 1, 0}) {
+        const struct module *module = metric->entry->module;
+
+        if (module->put_account_metric != NULL &&
+            module->put_account_metric(metric->begun_count++, NULL, &request->reply.body)) {
+            request_list_accounts(request, put_account_samples, begin_account_metric);
+            return;
+        }
+    }
+}
+
 void metrics_write(struct request *request)
 {
     const struct monitor_facts *facts = &request->facts;
     const struct cluster *cluster = facts->broker->cluster;
     struct shard_stats of_clients = traffic_of_clients(facts->broker, &facts->usage.sum);
     struct buffer *out = &request->reply.body;
+    struct account_metric *first = request_make_state(request, sizeof *first, NULL);
 
+    if (first == NULL)
+        return;
+    request->class = REQUEST_METRICS;
     request->reply.content_type = METRICS_CONTENT_TYPE;
     metrics_put_head(out, "natter_build_info", "gauge",
                      "Version, name, id and cluster of this node.");
@@ -308,4 +342,6 @@ void metrics_write(struct request *request)
     tls_report_write(&facts->certificates, "natter_", out);
     metrics_put_log_events(out, "natter_log_events_total");
     metrics_put_lost_lines(out, "natter_log_lost_lines_total");
+    first->entry = modules;
+    begin_account_metric(request);
 }

@@ -1,6 +1,7 @@
 #include "node/monitor/request.h"
 
 #include "lib/base/clock.h"
+#include "node/broker/shard/broker.h"
 
 #include <assert.h>
 #include <stdarg.h>
@@ -37,7 +38,8 @@ bool request_refuse(struct request *request, const char *format, ...)
 void request_give_up(struct request *request)
 {
     replace_response(request, 503,
-                     "the response is too large, or memory is low: request less with limit=\n");
+                     "the response exceeds 4 MiB, or memory is low: request less with limit= or "
+                     "acc=, or without subs=\n");
 }
 
 /* --- parameters -------------------------------------------------------------------------------- */
@@ -156,6 +158,30 @@ void request_visit(struct request *request, enum request_shards shards, request_
     request->next = next;
     request->shard = 0;
     request->shard_count = shards == HOME_SHARD ? 1 : (unsigned)request->facts.shards;
+}
+
+/* Accounts are never freed, so the next one stays valid between two steps. */
+static bool put_accounts(struct request *request)
+{
+    const struct buffer *body = &request->reply.body;
+
+    for (; request->account != NULL && !body->has_failed;
+         request->account = accounts_next(request->account)) {
+        size_t old_len = body->len;
+
+        if (request_offer_part(request) || request_must_pause(request))
+            return false;
+        request->put_account(request, request->account);
+        request_count(request, 1 + (body->len - old_len) / 64);
+    }
+    return true;
+}
+
+void request_list_accounts(struct request *request, request_account_fn *put, endpoint_fn *next)
+{
+    request->put_account = put;
+    request->account = request->facts.broker->accounts.first;
+    request_visit(request, HOME_SHARD, put_accounts, next);
 }
 
 void request_complete(struct request *request)

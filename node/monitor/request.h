@@ -33,20 +33,30 @@ typedef void endpoint_fn(struct request *request);
  * if there is no more to do there. */
 typedef bool request_step_fn(struct request *request);
 
+/* Appends what the document says about one account. */
+typedef void request_account_fn(struct request *request, struct account *account);
+
+/* Requests in steps wait for each other only if they are of the same class. */
+enum request_class : uint8_t { REQUEST_DOCUMENT, REQUEST_CHECK, REQUEST_METRICS };
+
 struct request {
     const struct monitor_callbacks *callbacks;
     struct monitor_facts facts; /* without <options> once there are steps: a reload frees them */
     const struct http_request *http; /* NULL once there are steps, so read all parameters first */
     const struct module *module;     /* that has the endpoint; or NULL */
     struct monitor_reply reply;
-    struct doc doc;     /* writes to the body of <reply> */
-    bool is_check;      /* a health check */
+    struct doc doc; /* writes to the body of <reply> */
+    enum request_class class;
+    bool takes_parts;   /* its owner can send the body in parts */
+    bool has_part;      /* see request_offer_part() */
     bool is_for_others; /* in the system account: send no answer, since another server does */
 
     void *state; /* for steps: request_make_state() */
     void (*fini_state)(void *state);
     request_step_fn *step; /* NULL: the document is complete */
     endpoint_fn *next;
+    request_account_fn *put_account; /* these two: see request_list_accounts() */
+    struct account *account;
     unsigned shard; /* where the next step runs */
     unsigned shard_count;
     struct shard *visited; /* during a step */
@@ -115,6 +125,9 @@ enum request_shards { HOME_SHARD, ALL_SHARDS };
 void request_visit(struct request *request, enum request_shards shards, request_step_fn *step,
                    endpoint_fn *next);
 
+/* A stage on the home shard, which calls put() for each account, and offers parts in between. */
+void request_list_accounts(struct request *request, request_account_fn *put, endpoint_fn *next);
+
 /* Counts work for the running step, so that the shard knows when to read its clock (step.h). Count 1 for a small
  * item, such as a subscription, and STEP_VISITS_PER_OPERATION for writing a whole connection or account. */
 static inline void request_count(struct request *request, uint64_t visits)
@@ -126,6 +139,16 @@ static inline void request_count(struct request *request, uint64_t visits)
 static inline bool request_must_pause(const struct request *request)
 {
     return step_is_over(request->visited, 0);
+}
+
+/* Call this in a step when the body so far is final, so that no doc_cut() will change it. If it returns true, end the
+ * step: the owner sends the body and empties it. So the document can have any length. */
+static inline bool request_offer_part(struct request *request)
+{
+    constexpr size_t part_bytes = 64 << 10;
+
+    request->has_part = request->takes_parts && request->reply.body.len >= part_bytes;
+    return request->has_part;
 }
 
 /* --- for the owner of a request ----------------------------------------------------------------- */

@@ -299,7 +299,7 @@ static void put_condition(struct doc *doc, const struct monitor_facts *facts)
         doc_str_if(doc, entry->name, &(const char *){entry->module->problem(facts->home)});
     doc_close(doc, '}');
     MODULES_WITH (entry, endpoint)
-        entry->module->endpoint->put(facts->home, NULL, doc);
+        entry->module->endpoint->put_extract(facts->home, doc);
     doc_number(doc, "memory_used", facts->memory_used_bytes);
     doc_number(doc, "memory_limit", facts->memory_limit_bytes);
     doc_flag(doc, "memory_full", facts->is_full);

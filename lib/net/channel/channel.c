@@ -533,12 +533,20 @@ static void report_and_free(struct channel *channel)
 /* Sends output and updates the watchers. If this ends the channel, the list has it once more, and it is freed then. */
 static void update_channel(struct channel *channel)
 {
+    bool had_output = channel->out.len > 0;
+
     if (channel->phase == PHASE_OVER) {
         report_and_free(channel);
         return;
     }
     if (channel->phase <= PHASE_FLUSHING && !channel->is_blocked)
         write_out(channel);
+    if (had_output && channel->out.len == 0 && channel->phase == PHASE_OPEN &&
+        channel->handler->drained != NULL) {
+        channel->group->is_calling = true;
+        channel->handler->drained(channel->arg, channel);
+        channel->group->is_calling = false;
+    }
     if (channel->phase == PHASE_FLUSHING && channel->out.len == 0)
         start_lingering(channel);
     if (accepts_input(channel) &&

@@ -49,6 +49,8 @@ struct channel_handler {
     void (*closed)(void *arg, struct channel *channel, enum channel_end end);
     /* The deadline has passed and is now unset. Write, close, or set another. NULL: the channel closes. */
     void (*expired)(void *arg, struct channel *channel);
+    /* The socket has accepted all pending output. May be NULL. */
+    void (*drained)(void *arg, struct channel *channel);
 };
 
 struct channel_limits {

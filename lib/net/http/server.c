@@ -28,6 +28,7 @@
 struct http_stream {
     struct http_connection *connection;
     void (*gone)(void *arg, struct http_stream *stream);
+    void (*more)(void *arg, struct http_stream *stream); /* only for http_exchange_parts() */
     void *arg;
     bool is_chunked;
 };
@@ -189,12 +190,10 @@ const char *http_exchange_ip(const struct http_exchange *exchange)
     return exchange->connection->client.ip;
 }
 
-struct http_stream *http_exchange_stream(struct http_exchange *exchange, const char *content_type,
-                                         void (*gone)(void *arg, struct http_stream *stream),
-                                         void *arg)
+static struct http_stream *begin_stream(struct http_exchange *exchange, const char *content_type,
+                                        struct http_stream stream)
 {
     struct http_connection *connection = exchange->connection;
-    struct http_server *server = connection->server;
     bool is_chunked = !exchange->manner.is_old;
     struct http_head head = {.status = 200,
                              .content_type = content_type,
@@ -202,19 +201,40 @@ struct http_stream *http_exchange_stream(struct http_exchange *exchange, const c
                              .framing = is_chunked ? HTTP_BY_CHUNKS : HTTP_BY_CLOSING};
 
     assert(!exchange->is_answered);
-    if (server->counts.streams >= server->limits.streams_max)
-        return NULL;
     exchange->is_answered = true;
+    stream.connection = connection;
+    stream.is_chunked = is_chunked;
     connection->is_streaming = true;
-    connection->stream = (struct http_stream){
-        .connection = connection, .gone = gone, .arg = arg, .is_chunked = is_chunked};
-    server->counts.streams++;
-    count_answer(server, head.status);
+    connection->stream = stream;
+    count_answer(connection->server, head.status);
     write_head(connection, &head);
-    channel_set_output_max(connection->channel, server->limits.stream_pending_max);
     if (exchange->manner.is_head)
         channel_close(connection->channel);
     return &connection->stream;
+}
+
+struct http_stream *http_exchange_stream(struct http_exchange *exchange, const char *content_type,
+                                         void (*gone)(void *arg, struct http_stream *stream),
+                                         void *arg)
+{
+    struct http_server *server = exchange->connection->server;
+    struct http_stream *stream;
+
+    if (server->counts.streams >= server->limits.streams_max)
+        return NULL;
+    server->counts.streams++;
+    stream = begin_stream(exchange, content_type, (struct http_stream){.gone = gone, .arg = arg});
+    channel_set_output_max(stream->connection->channel, server->limits.stream_pending_max);
+    return stream;
+}
+
+struct http_stream *http_exchange_parts(struct http_exchange *exchange, const char *content_type,
+                                        void (*more)(void *arg, struct http_stream *stream),
+                                        void (*gone)(void *arg, struct http_stream *stream),
+                                        void *arg)
+{
+    return begin_stream(exchange, content_type,
+                        (struct http_stream){.gone = gone, .more = more, .arg = arg});
 }
 
 void http_stream_send(struct http_stream *stream, struct bytes bytes)
@@ -225,6 +245,10 @@ void http_stream_send(struct http_stream *stream, struct bytes bytes)
 
     if (bytes.len == 0) /* an empty chunk would end the stream */
         return;
+    if (stream->more != NULL && check_length(stream->connection->server, bytes.len) != 0) {
+        channel_abort(channel);
+        return;
+    }
     if (!stream->is_chunked) {
         channel_write(channel, bytes);
         return;
@@ -242,6 +266,11 @@ void http_stream_end(struct http_stream *stream)
     if (stream->is_chunked)
         channel_write(channel, bytes_of_str("0\r\n\r\n"));
     channel_close(channel);
+}
+
+void http_stream_abort(struct http_stream *stream)
+{
+    channel_abort(stream->connection->channel);
 }
 
 size_t http_stream_pending(const struct http_stream *stream)
@@ -439,7 +468,7 @@ static void end_stream(struct http_connection *connection)
     if (!connection->is_streaming)
         return;
     connection->is_streaming = false;
-    connection->server->counts.streams--;
+    connection->server->counts.streams -= connection->stream.more == NULL;
     connection->stream.gone(connection->stream.arg, &connection->stream);
 }
 
@@ -476,8 +505,17 @@ static void on_closed(void *arg, struct channel *channel, enum channel_end end)
     free_connection(connection);
 }
 
+static void on_drained(void *arg, struct channel *channel)
+{
+    struct http_stream *stream = &((struct http_connection *)arg)->stream;
+
+    (void)channel;
+    if (stream->more != NULL)
+        stream->more(stream->arg, stream);
+}
+
 static const struct channel_handler channel_handler = {
-    .input = on_input, .closed = on_closed, .expired = on_expired};
+    .input = on_input, .closed = on_closed, .expired = on_expired, .drained = on_drained};
 
 static struct http_connection *new_connection(struct http_server *server)
 {
@@ -518,7 +556,8 @@ static bool is_idle(const struct http_connection *connection)
 /* Whether the client had enough time to read its response. */
 static bool is_slow_reader(const struct http_connection *connection, uint64_t now_ns)
 {
-    return !connection->is_streaming && channel_pending(connection->channel) > 0 &&
+    return (!connection->is_streaming || connection->stream.more != NULL) &&
+           channel_pending(connection->channel) > 0 &&
            (double)(now_ns - connection->pending_since_ns) >=
                connection->server->limits.answer_seconds * 1e9;
 }

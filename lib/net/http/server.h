@@ -1,7 +1,7 @@
 /* http_server: an HTTP/1.1 server in an event loop.
  *
  * The server reads complete requests and passes each one to the program's serve(), which answers it before it
- * returns: with a complete response, or with the start of a stream (server-sent events).
+ * returns: with a complete response, or with the start of a stream (server-sent events, or a long response).
  *
  * Clients can pipeline requests; responses keep their order. The server answers one request of a connection in
  * each turn of the loop, and stops starting new ones when a turn has spent a millisecond on them. Sizes, times and
@@ -124,6 +124,14 @@ struct http_stream *http_exchange_stream(struct http_exchange *exchange, const c
                                          void (*gone)(void *arg, struct http_stream *stream),
                                          void *arg);
 
+/* Starts a response that is too long to keep in memory. It is a stream for the same functions, but counts towards the
+ * limits of responses, not of streams. Send its first part now. <more> is called by the loop when all parts so far have
+ * been sent. It must, then or later, send another part that is not empty, or end the stream. */
+struct http_stream *http_exchange_parts(struct http_exchange *exchange, const char *content_type,
+                                        void (*more)(void *arg, struct http_stream *stream),
+                                        void (*gone)(void *arg, struct http_stream *stream),
+                                        void *arg);
+
 /* --- to answer a request later */
 
 struct http_wait; /* a request whose answer is postponed */
@@ -154,6 +162,9 @@ void http_stream_send(struct http_stream *stream, struct bytes bytes);
 
 /* Ends the response after what was sent, and closes the connection. */
 void http_stream_end(struct http_stream *stream);
+
+/* Closes the connection without ending the response, so that the client sees an error. */
+void http_stream_abort(struct http_stream *stream);
 
 /* Bytes that wait to be sent. To send a lot, wait until this is small. */
 size_t http_stream_pending(const struct http_stream *stream);

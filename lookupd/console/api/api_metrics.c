@@ -231,20 +231,35 @@ static void put_subjects_metric(struct buffer *out, const struct registry *regis
 
 /* --- GET /metrics ----------------------------------------------------------------------------- */
 
+#define NODE_METRICS (sizeof node_metrics / sizeof node_metrics[0])
+#define PART_BYTES ((size_t)64 << 10) /* no further metric is begun in a part of this size */
+
+/* Appends metrics of the nodes, beginning with number *next. Returns whether any are left. */
+static bool put_part(const struct registry *registry, unsigned *next, struct buffer *out)
+{
+    for (; *next < NODE_METRICS + 2 && out->len < PART_BYTES; ++*next) {
+        if (*next < NODE_METRICS)
+            put_node_metric(out, registry, &node_metrics[*next]);
+        else if (*next == NODE_METRICS)
+            put_cpu_metric(out, registry);
+        else
+            put_subjects_metric(out, registry);
+    }
+    return *next < NODE_METRICS + 2;
+}
+
 void api_metrics(struct api_call *call)
 {
-    struct buffer *out = &call->reply->body;
+    struct api_reply *reply = call->reply;
 
-    call->reply->content_type = METRICS_CONTENT_TYPE;
-    put_daemon_metrics(out, call->registry, call->facts);
-    put_nodes_by_state(out, call->registry);
-    put_lost_nodes(out, call->registry);
-    for (size_t i = 0; i < sizeof node_metrics / sizeof node_metrics[0]; i++)
-        put_node_metric(out, call->registry, &node_metrics[i]);
-    put_cpu_metric(out, call->registry);
-    put_subjects_metric(out, call->registry);
+    reply->content_type = METRICS_CONTENT_TYPE;
+    put_daemon_metrics(&reply->body, call->registry, call->facts);
+    put_nodes_by_state(&reply->body, call->registry);
+    put_lost_nodes(&reply->body, call->registry);
     for (const struct api_module *const *m = call->facts->modules; *m != NULL; m++) {
         if ((*m)->put_metrics != NULL)
             (*m)->put_metrics(call);
     }
+    if (put_part(call->registry, &reply->part, &reply->body))
+        reply->put_part = put_part;
 }

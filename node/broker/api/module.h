@@ -58,9 +58,11 @@ struct module_endpoint {
     const char *path;    /* "/namez" */
     const char *request; /* "NAMEZ", in the system account */
     const char *title;
-    /* Writes the members of the answer (lib/json/doc.h), about one <account>, or about all if that is "". NULL asks
-     * for a short extract, which lookup daemons read in /varz. */
-    void (*put)(const struct shard *home, const char *account, struct doc *doc);
+    const char *list; /* the member of the answer that has the rows of all accounts */
+    /* Writes the elements of that list (lib/json/doc.h) for one account. */
+    void (*put_rows)(struct account *account, struct doc *doc);
+    /* Writes a short list of that name, which lookup daemons read in /varz. */
+    void (*put_extract)(const struct shard *home, struct doc *doc);
 };
 
 struct module {
@@ -158,6 +160,9 @@ struct module {
     const char *(*problem)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
+    /* The same for metrics that have samples for each account. Appends those of the metric <index> for one <account>,
+     * or its head if that is NULL. False if there are only <index> such metrics. */
+    bool (*put_account_metric)(size_t index, struct account *account, struct buffer *out);
     const struct module_endpoint *endpoint;
 };
 

@@ -337,22 +337,30 @@ static void put_figures(const void *state, const struct account *account, struct
     doc_close(doc, '}');
 }
 
+static bool put_account_metric(size_t index, struct account *account, struct buffer *out)
+{
+    struct store *store = store_of(account);
+    const struct metric *metric;
+
+    if (index == FIGURES)
+        return false;
+    metric = &figures[index].metric;
+    if (account == NULL) {
+        metrics_put_head(out, metric->name, metric->type, metric->help);
+    } else if (store != NULL && store->rules_digest != 0) {
+        buffer_put_str(out, metric->name);
+        metrics_put_label(out, "{account=", store->name);
+        buffer_printf(out, "} %llu\n", (unsigned long long)read_figure(store, &figures[index]));
+    }
+    return true;
+}
+
 static void put_metrics(const struct shard *home, struct buffer *out)
 {
     static const char *const causes[GAP_CAUSES] = {"removed", "hole", "unknown_id", "forgotten",
                                                    "id_too_long"};
     const struct values *node = module_state(home, values_slot);
 
-    for (const struct figure *f = figures; f < figures + FIGURES; f++) {
-        metrics_put_head(out, f->metric.name, f->metric.type, f->metric.help);
-        for (struct store *store = node->stores; store != NULL; store = store->next) {
-            if (store->rules_digest == 0)
-                continue;
-            buffer_put_str(out, f->metric.name);
-            metrics_put_label(out, "{account=", store->name);
-            buffer_printf(out, "} %llu\n", (unsigned long long)read_figure(store, f));
-        }
-    }
     metrics_put_head(out, "natter_gaps_total", "counter",
                      "Gaps reported to history subscribers, by cause.");
     for (int i = 0; i < GAP_CAUSES; i++)
@@ -445,4 +453,5 @@ const struct module values_module = {
     .drain = hand_over,
     .problem = find_problem,
     .put_metrics = put_metrics,
+    .put_account_metric = put_account_metric,
 };

@@ -5,7 +5,6 @@
 #include "node/features/work_queues/work_queues.h"
 
 #include <stddef.h>
-#include <string.h>
 
 static uint64_t count_lost(const struct work_queue_stats *stats)
 {
@@ -28,22 +27,8 @@ static const struct doc_field fields[] = {
     FIELD(finished, doc_u64_at), FIELD(timed_out, doc_u64_at), FIELD(perhaps_lost, doc_u64_at),
 };
 
-struct queuez {
-    struct doc *doc;
-    const char *account; /* "": all; NULL: the first ones, for /varz */
-    /* The queues seen so far without [0] and with [1] waiting jobs. /varz lists VARZ_QUEUES_MAX of each kind, so empty
-     * queues cannot crowd out the others. */
-    unsigned counts[2];
-};
-
-static void put_queue(const struct work_queue_stats *stats, void *arg)
+static void put_queue(const struct work_queue_stats *stats, void *doc)
 {
-    struct queuez *z = arg;
-    struct doc *doc = z->doc;
-
-    if (z->account == NULL ? z->counts[stats->depth > 0]++ >= VARZ_QUEUES_MAX
-                           : z->account[0] != '\0' && strcmp(z->account, stats->account) != 0)
-        return;
     doc_open(doc, NULL, '{');
     doc_str(doc, "account", stats->account);
     doc_fields(doc, fields, sizeof fields / sizeof fields[0], stats);
@@ -58,10 +43,30 @@ static void put_queue(const struct work_queue_stats *stats, void *arg)
     doc_close(doc, '}');
 }
 
-void queuez_put(const struct shard *home, const char *account, struct doc *doc)
+void queuez_put_rows(struct account *account, struct doc *doc)
 {
-    doc_open(doc, "queues", '[');
-    work_queues_list(home, put_queue, &(struct queuez){doc, account, {0}});
+    work_queues_list_account(account, put_queue, doc);
+}
+
+struct extract {
+    struct doc *doc;
+    /* The queues seen so far without [0] and with [1] waiting jobs. /varz lists VARZ_QUEUES_MAX of each kind, so empty
+     * queues cannot crowd out the others. */
+    unsigned counts[2];
+};
+
+static void put_first_queues(const struct work_queue_stats *stats, void *arg)
+{
+    struct extract *extract = arg;
+
+    if (extract->counts[stats->depth > 0]++ < VARZ_QUEUES_MAX)
+        put_queue(stats, extract->doc);
+}
+
+void queuez_put_extract(const struct shard *home, struct doc *doc)
+{
+    doc_open(doc, QUEUEZ_LIST, '[');
+    work_queues_list(home, put_first_queues, &(struct extract){.doc = doc});
     doc_close(doc, ']');
 }
 
@@ -110,10 +115,13 @@ static void put_sample(const struct work_queue_stats *stats, void *arg)
         buffer_printf(out, "} %llu\n", (unsigned long long)metrics_read(series->metric, stats));
 }
 
-void queuez_put_metrics(const struct shard *home, struct buffer *out)
+bool queuez_put_metric(size_t index, struct account *account, struct buffer *out)
 {
-    for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
-        metrics_put_head(out, metrics[i].name, metrics[i].type, metrics[i].help);
-        work_queues_list(home, put_sample, &(struct series){&metrics[i], out});
-    }
+    if (index == sizeof metrics / sizeof metrics[0])
+        return false;
+    if (account == NULL)
+        metrics_put_head(out, metrics[index].name, metrics[index].type, metrics[index].help);
+    else
+        work_queues_list_account(account, put_sample, &(struct series){&metrics[index], out});
+    return true;
 }

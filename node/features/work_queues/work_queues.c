@@ -570,23 +570,29 @@ static const char *find_problem(const struct shard *home)
     return count > 0 ? work->problem : NULL;
 }
 
+void work_queues_list_account(struct account *account, work_queue_visit_fn *visit, void *arg)
+{
+    const struct work_account *all = work_account_of(account);
+
+    for (struct work_queue *q = all == NULL ? NULL : all->queues; q != NULL; q = q->next) {
+        const struct job *oldest = q->waiting.oldest;
+        struct work_queue_stats stats = q->stats;
+
+        for (const struct job *job = q->arriving.oldest; job != NULL; job = job->newer)
+            stats.arriving++;
+        stats.depth += stats.arriving;
+        stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
+        if (!q->is_removed)
+            visit(&stats, arg);
+    }
+}
+
 void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg)
 {
     struct work_node *work = module_state(home, work_queues_slot);
 
-    for (struct work_account *all = work->first; all != NULL; all = all->next) {
-        for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
-            const struct job *oldest = q->waiting.oldest;
-            struct work_queue_stats stats = q->stats;
-
-            for (const struct job *job = q->arriving.oldest; job != NULL; job = job->newer)
-                stats.arriving++;
-            stats.depth += stats.arriving;
-            stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
-            if (!q->is_removed)
-                visit(&stats, arg);
-        }
-    }
+    for (struct work_account *all = work->first; all != NULL; all = all->next)
+        work_queues_list_account(all->account, visit, arg);
 }
 
 static const struct option option_rows[] = {
@@ -609,8 +615,12 @@ static const struct intake_callbacks intake_callbacks = {
     .on_pong = workers_on_pong,
 };
 
-static const struct module_endpoint endpoint = {
-    .path = "/queuez", .request = "QUEUEZ", .title = "Work queues", .put = queuez_put};
+static const struct module_endpoint endpoint = {.path = "/queuez",
+                                                .request = "QUEUEZ",
+                                                .title = "Work queues",
+                                                .list = QUEUEZ_LIST,
+                                                .put_rows = queuez_put_rows,
+                                                .put_extract = queuez_put_extract};
 
 const struct module work_queues_module = {
     .section = "Authentication and accounts",
@@ -633,6 +643,6 @@ const struct module work_queues_module = {
     .unready = find_unreadiness,
     .drain = drain_queues,
     .problem = find_problem,
-    .put_metrics = queuez_put_metrics,
+    .put_account_metric = queuez_put_metric,
     .endpoint = &endpoint,
 };

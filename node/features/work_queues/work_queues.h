@@ -39,9 +39,12 @@ struct work_queue_stats {
 /* Calls <visit> for each queue, account by account. The stats are valid during the call. */
 typedef void work_queue_visit_fn(const struct work_queue_stats *stats, void *arg);
 void work_queues_list(const struct shard *home, work_queue_visit_fn *visit, void *arg);
+void work_queues_list_account(struct account *account, work_queue_visit_fn *visit, void *arg);
 
 /* See struct module. */
-void queuez_put(const struct shard *home, const char *account, struct doc *doc);
-void queuez_put_metrics(const struct shard *home, struct buffer *out);
+#define QUEUEZ_LIST "queues"
+void queuez_put_rows(struct account *account, struct doc *doc);
+void queuez_put_extract(const struct shard *home, struct doc *doc);
+bool queuez_put_metric(size_t index, struct account *account, struct buffer *out);
 
 #endif
