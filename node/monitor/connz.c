@@ -45,6 +45,9 @@ struct connz_query {
     struct request *request;
     struct choice_filter filter;
     char subject[SUBJECT_FILTER_SIZE]; /* only clients whose subscriptions overlap it; "" for all */
+    bool narrows_lists;                /* their lists have only these subscriptions */
+    bool lacks_list;                   /* the subscriptions of the only connection do not fit */
+    uint64_t after_cid; /* if not 0, the offset is the number of connections up to this one */
     bool shows_users;
     enum subscription_detail detail;
     struct extent extent;
@@ -97,15 +100,35 @@ static bool read_order(struct request *request, const struct choice_filter *filt
     return true;
 }
 
-/* As in nats-server, ">" means all clients, and other subjects need an account. */
+/* As in nats-server, ">" means all clients, and any other filter_subject needs an account. filter_subs is only in
+ * natter. */
 static bool read_subject(struct connz_query *query)
 {
-    if (!request_text(query->request, "filter_subject", query->subject, sizeof query->subject))
+    if (!request_text(query->request, "filter_subs", query->subject, sizeof query->subject))
+        return false;
+    query->narrows_lists = query->subject[0] != '\0';
+    if (!query->narrows_lists &&
+        !request_text(query->request, "filter_subject", query->subject, sizeof query->subject))
         return false;
     if (strcmp(query->subject, ">") == 0)
         query->subject[0] = '\0';
-    return query->subject[0] == '\0' || query->filter.account[0] != '\0' ||
+    return query->subject[0] == '\0' || query->narrows_lists || query->filter.account[0] != '\0' ||
            request_refuse(query->request, "filter by subject only valid with account filtering");
+}
+
+/* Unlike an offset, it skips no connection if earlier ones have closed since the last page. Only in natter. */
+static bool read_after_cid(struct connz_query *query)
+{
+    int64_t cid;
+
+    if (!request_number(query->request, "after_cid", &cid))
+        return false;
+    if (cid < 1)
+        return true;
+    query->after_cid = (uint64_t)cid;
+    query->extent.offset = 0;
+    return query->choice.order->rank == choice_find_order("cid")->rank ||
+           request_refuse(query->request, "after_cid only valid with sort=cid");
 }
 
 /* "cut_off" is a number of seconds before now. */
@@ -140,7 +163,7 @@ static bool read_parameters(struct connz_query *query)
         !request_text(request, "mqtt_client", filter->mqtt_client, sizeof filter->mqtt_client) ||
         !request_text(request, "type", filter->type, sizeof filter->type) ||
         !request_text(request, "acc", filter->account, sizeof filter->account) ||
-        !read_cut_off(request, filter) || !read_subject(query))
+        !read_cut_off(request, filter) || !read_subject(query) || !read_after_cid(query))
         return false;
     filter->cid = (uint64_t)cid;
     return true;
@@ -222,11 +245,19 @@ static void begin_connection(const struct connz_query *query, struct doc *doc,
         doc_str(doc, "tls_version", tls.version);
         doc_str(doc, "tls_cipher_suite", tls.suite);
     }
+    if (query->lacks_list)
+        doc_flag(doc, "subscriptions_omitted", true);
     if (query->shows_users)
         put_user(query, doc, facts);
 }
 
 /* --- the first visit: which connections match -------------------------------------------------- */
+
+static void add_match(struct connz_query *query, const struct client_facts *facts)
+{
+    choice_add(&query->choice, facts);
+    query->extent.offset += facts->cid <= query->after_cid;
+}
 
 /* Returns false if the step has to end. */
 static bool find_overlap(struct connz_query *query, const struct client *client, bool *overlaps)
@@ -262,7 +293,7 @@ static bool add_open(struct connz_query *query, const struct shard *shard)
         if (choice_matches(&query->filter, &facts) && !find_overlap(query, client, &overlaps))
             return false;
         if (overlaps)
-            choice_add(&query->choice, &facts);
+            add_match(query, &facts);
         request_count(query->request, 1);
         walk_pass(&query->clients, client);
     }
@@ -284,7 +315,7 @@ static bool add_closed(struct connz_query *query, const struct shard *shard)
             return false;
         facts = closed_clients_at(closed, (uint32_t)(closed->total - query->closed));
         if (choice_matches(&query->filter, facts))
-            choice_add(&query->choice, facts);
+            add_match(query, facts);
         request_count(query->request, 1);
     }
     return true;
@@ -323,7 +354,8 @@ static bool begin_row(struct connz_query *query, const struct shard *shard,
     query->row.out = &query->texts;
     query->row.depth = 2; /* inside the list inside the document */
     query->row.is_apart = true;
-    query->list = (struct subscription_list){0};
+    query->list = (struct subscription_list){
+        .only = bytes_of_str(query->narrows_lists ? query->subject : "")};
     begin_connection(query, &query->row, facts);
     request_count(query->request, STEP_VISITS_PER_OPERATION);
     return true;
@@ -421,7 +453,7 @@ static void begin_doc(struct request *request);
 
 /* The connections do not fit into a response. Repeats the second visit with fewer, so that tools still get some, and
  * the total. The document then reports the lower "limit", because tools calculate from it where the next page begins.
- * If not even one connection fits, the document leaves out the lists of subscriptions instead. */
+ * If the first connection alone does not fit, the document has it without its subscriptions, and says so. */
 static void write_fewer(struct request *request)
 {
     struct connz_query *query = request->state;
@@ -431,10 +463,13 @@ static void write_fewer(struct request *request)
         request_give_up(request);
         return;
     }
-    if (written == 0)
+    if (query->shown_count == 1) {
         query->detail = SUBSCRIPTIONS_COUNTED;
-    else /* those on other shards need room, too */
-        query->extent.limit = query->shown_count = written - written / 4;
+        query->lacks_list = true;
+    } else { /* those on other shards need room, too */
+        query->shown_count = written > 0 ? written - written / 4 : query->shown_count / 4 + 1;
+        query->extent.limit = query->shown_count;
+    }
     buffer_fini(&query->texts);
     memset(query->entries, 0, query->shown_count * sizeof *query->entries);
     request_visit(request, ALL_SHARDS, write_shown, begin_doc);

@@ -1,6 +1,7 @@
 #include "node/monitor/put_subscriptions.h"
 
 #include "lib/base/table.h"
+#include "lib/nats/subject.h"
 #include "node/broker/account/account.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/link/link.h"
@@ -65,11 +66,13 @@ static bool put_table(struct request *request, struct doc *doc, struct subscript
         sub = table_next(table, &list->walk.at);
         if (sub == NULL)
             return true;
+        request_count(request, 1);
+        if (list->only.len > 0 && !subject_overlap(subscription_pattern(sub), list->only))
+            continue;
         if (detail == SUBSCRIPTIONS_NAMED)
             doc_text(doc, NULL, subscription_pattern(sub));
         else
             put_subscription(doc, sub, NULL);
-        request_count(request, 1);
     }
     return doc->out->has_failed;
 }
@@ -101,7 +104,7 @@ bool put_links(struct request *request)
     struct link_list *list = request->state;
     struct doc *doc = &request->doc;
 
-    while (!request_must_pause(request)) {
+    while ((list->open != 0 || !request_offer_part(request)) && !request_must_pause(request)) {
         struct peer *p = list->find(list, request->facts.broker);
 
         if (list->open != 0 && (p == NULL || p->number != list->open)) {

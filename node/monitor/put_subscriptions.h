@@ -26,6 +26,7 @@ void put_subscription(struct doc *doc, const struct subscription *sub, const cha
 
 /* A list of subscriptions that is written in steps. Zeros are the beginning. */
 struct subscription_list {
+    struct bytes only; /* if not empty, the list has only the subscriptions that overlap it */
     bool is_open;
     size_t table; /* the current one */
     struct subscription_walk walk;

@@ -55,6 +55,7 @@ struct report {
     json_t *accounts; /* `report accounts`: rows by name */
     size_t uncounted; /* for `report lost`: servers that do not count */
     size_t dropped;   /* rows beyond --top */
+    size_t unlisted;  /* connections whose subscriptions do not fit into an answer */
 };
 
 #define PERHAPS_LOST "perhaps_lost"
@@ -90,7 +91,7 @@ static void print_rows(struct report *r)
     if (output_if_json(r->rows))
         return;
     table_print(r->table, r->rows);
-    if (count == 0)
+    if (count == 0 && r->unlisted == 0)
         report_notice("%s", r->none);
     if (r->dropped > 0)
         report_notice("%zu of %zu shown; --top shows more", count, count + r->dropped);
@@ -118,21 +119,29 @@ static enum command_status run_report(struct report *r, const struct report_opti
     sort_rows(r);
     if (status == COMMAND_DONE)
         (r->print != NULL ? r->print : print_rows)(r);
+    if (status == COMMAND_DONE && r->unlisted > 0) {
+        status = report_failure(COMMAND_FAILED,
+                                "the list lacks %zu connection%s with too many matching "
+                                "subscriptions; use a narrower --subject",
+                                r->unlisted, REPORT_PLURAL(r->unlisted));
+    }
     json_decref(r->answers);
     json_decref(r->accounts);
     json_decref(r->rows);
     return status;
 }
 
-/* Repeats the question to the server of <answer>, for its items from <offset>. The caller frees *more. */
+/* Repeats the question to the server of <answer>, for its items from <offset>. A natter node prefers <after_cid>, which
+ * may be NULL. The caller frees *more. */
 static enum command_status ask_for_more(struct report *r, const json_t *answer, size_t offset,
-                                        json_t **more)
+                                        json_t *after_cid, json_t **more)
 {
     json_auto_t *options = json_copy((json_t *)r->question.options);
     struct server_question q = {r->question.endpoint, options,
                                 .id = rows_text(answer, "server.id")};
 
     json_object_set_new(options, "offset", json_integer((json_int_t)offset));
+    json_object_set(options, "after_cid", after_cid);
     json_object_set(options, "server_name", rows_find(answer, "server.name"));
     return server_source_ask(&r->source, &q, more);
 }
@@ -243,10 +252,15 @@ static void add_page(struct report *r, const json_t *answer)
         json_t *c = json_array_get(list, i);
         const char *lang = json_read_text_or_null(c, "lang");
         const char *version = json_read_text_or_null(c, "version");
+        bool is_global =
+            json_object_get(c, "account") == NULL; /* servers do not name that account */
 
-        if (!rows_is_of_account(c, "account", "name_tag", o->account) ||
-            !is_text(json_object_get(c, "authorized_user"), o->user))
+        if (!(is_global && text_equal(o->account, "$G")) &&
+            !rows_is_of_account(c, "account", "name_tag", o->account))
             continue;
+        if (!is_text(json_object_get(c, "authorized_user"), o->user))
+            continue;
+        r->unlisted += json_is_true(json_object_get(c, "subscriptions_omitted"));
         json_object_set_new(c, "account_name",
                             json_string(rows_name_tag(c, "account", "name_tag")));
         add_place(c, answer);
@@ -264,19 +278,29 @@ static void add_page(struct report *r, const json_t *answer)
     sort_rows(r); /* so that the memory does not grow with the number of connections */
 }
 
+/* A server lowers the "limit" of a page that would be too large, so each page tells where the next one begins. */
 static enum command_status add_connections(struct report *r, const json_t *answer)
 {
-    size_t total = json_read_number(rows_find(answer, "data"), "total");
-    enum command_status status = COMMAND_DONE;
+    json_auto_t *page = json_incref((json_t *)answer);
 
-    add_page(r, answer);
-    for (size_t offset = PAGE_SIZE; status == COMMAND_DONE && offset < total; offset += PAGE_SIZE) {
+    for (;;) {
+        const json_t *data = json_object_get(page, "data");
+        const json_t *list = json_object_get(data, "connections");
+        json_t *last_cid = json_object_get(json_array_get(list, json_array_size(list) - 1), "cid");
+        size_t limit = json_read_number(data, "limit");
+        size_t offset = json_read_number(data, "offset") + limit;
         json_auto_t *more = NULL;
+        enum command_status status;
 
-        status = ask_for_more(r, answer, offset, &more);
-        add_page(r, json_array_get(more, 0));
+        add_page(r, page);
+        if (limit == 0 || offset >= json_read_number(data, "total"))
+            return COMMAND_DONE;
+        status = ask_for_more(r, answer, offset, last_cid, &more);
+        if (status != COMMAND_DONE)
+            return status;
+        json_decref(page);
+        page = json_incref(json_array_get(more, 0));
     }
-    return status;
 }
 
 /* "open", "closed" or "all" as a number of the system account; -1 if it is none of these. */
@@ -306,6 +330,7 @@ static enum command_status run_connections(const void *options)
                             .table = state == 1 ? &closed_columns : if_open,
                             .none = "no such connections"};
 
+    json_object_set_new(asked, "filter_subs", json_string(o->subject)); /* nats-servers ignore it */
     return state >= 0 ? run_report(&report, o) : COMMAND_USAGE;
 }
 
@@ -399,7 +424,7 @@ static enum command_status add_more_accounts(struct report *r, const json_t *ans
         json_auto_t *more = NULL;
 
         had = json_array_size(list);
-        status = ask_for_more(r, answer, had, &more);
+        status = ask_for_more(r, answer, had, NULL, &more);
         json_array_extend(list, rows_find(json_array_get(more, 0), "data.account_statz"));
     }
     return status;

@@ -77,6 +77,7 @@ static void ask_node(struct api_later *later, uint32_t index, struct member *mem
     json_put_number_if(out, "state", state);
     json_put_number_if(out, "cid", rows->cid);
     json_put_str_if(out, "filter_subject", rows->subject);
+    json_put_str_if(out, "filter_subs", rows->subject); /* nats-servers ignore it */
     if (rows->cid != 0 || rows->subject[0] != '\0')
         json_put_flag(out, "subscriptions_detail", true);
     node->pages++;

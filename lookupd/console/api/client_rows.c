@@ -88,15 +88,20 @@ static void put_subscriptions(struct buffer *out, const struct client_rows *rows
     const json_t *list = json_object_get(c, "subscriptions_list_detail");
     struct bytes subject = bytes_of_str(rows->subject);
     size_t end = out->len + (rows->cid != 0 ? LIST_BYTES_OF_ONE : LIST_BYTES);
+    bool is_cut = json_is_true(json_object_get(c, "subscriptions_omitted"));
 
     json_put_open(out, "subscriptions_list", '[');
-    for (size_t i = 0; i < json_array_size(list) && out->len < end; i++) {
+    for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *sub = json_array_get(list, i);
         const char *pattern = json_read_text(sub, "subject");
 
         if (subject.len > 0 && (subject_check_subscription(bytes_of_str(pattern)) != STATUS_OK ||
                                 !subject_overlap(bytes_of_str(pattern), subject)))
             continue;
+        if (out->len >= end) {
+            is_cut = true;
+            break;
+        }
         json_put_open(out, NULL, '{');
         put_text(out, "subject", pattern);
         put_text(out, "queue", json_read_text(sub, "qgroup"));
@@ -104,6 +109,8 @@ static void put_subscriptions(struct buffer *out, const struct client_rows *rows
         json_put_close(out, '}');
     }
     json_put_close(out, ']');
+    if (is_cut)
+        json_put_flag(out, "subscriptions_omitted", true);
 }
 
 /* Leaves the object open. */

@@ -77,9 +77,9 @@ class PretendedNode {
 
 // The nodes are called <prefix>-1, <prefix>-2 and so on. Each subject is like "plant-3.line-14.machine-7", and belongs
 // to one node. routeOf(a, b) gets the numbers of two nodes, and returns null, or { rate } and any fields of /routez.
-function startFakeNodes(daemon, { count, subjects = 0, zones = 6, prefix = "node", routeOf = () => ({}) }) {
+function startFakeNodes(daemon, { count, first = 1, subjects = 0, zones = 6, prefix = "node", routeOf = () => ({}) }) {
     const routesOf = (from) =>
-        Array.from({ length: count }, (_, i) => i + 1)
+        Array.from({ length: count }, (_, i) => first + i)
             .filter((to) => to !== from && routeOf(from, to) !== null)
             .map((to) => ({ to, ...routeOf(from, to) }));
     const names = Array.from(
@@ -90,10 +90,10 @@ function startFakeNodes(daemon, { count, subjects = 0, zones = 6, prefix = "node
         { length: count },
         (_, i) =>
             new PretendedNode(daemon, {
-                number: i + 1,
+                number: first + i,
                 prefix,
                 zones,
-                routes: () => routesOf(i + 1),
+                routes: () => routesOf(first + i),
                 subjects: names.filter((_, k) => k % count === i),
             }),
     );

@@ -190,6 +190,7 @@ Test(steps, subscriptions_that_do_not_fit_are_only_counted)
     connection = item(get_json("/connz?subs=1"), "connections", 0, 1);
     expect_missing(connection, "subscriptions_list");
     expect_number(connection, "subscriptions", 5000);
+    cr_expect(json_is_true(json_object_get(connection, "subscriptions_omitted")));
 }
 
 /* --- what happens between two steps ------------------------------------------------------------ */
