@@ -6,9 +6,9 @@
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
 #include "lib/base/service_notify.h"
-#include "lib/process/file_watch.h"
 #include "lib/process/files.h"
 #include "lib/process/signal_watch.h"
+#include "lib/settings/reloader.h"
 #include "lib/settings/settings_main.h"
 #include "lookupd/server/server.h"
 #include "lookupd/server/settings_table.h"
@@ -23,7 +23,7 @@ struct control {
     struct server server;
     struct settings *settings; /* the current ones */
     struct signal_watch signals;
-    struct file_watch config_watch;
+    struct reloader reloader;
     ev_timer drain; /* stops the loop */
 };
 
@@ -45,49 +45,30 @@ static bool write_files(const struct server *server)
 /* --- reload ----------------------------------------------------------------------------------- */
 
 /* The options name the pid and ports files, so remove the old files and write new ones. */
-static bool apply_options(struct control *control, const struct options *options)
+static bool apply_settings(void *arg, struct settings *fresh, bool)
 {
+    struct control *control = arg;
     bool is_taken;
 
     process_files_remove(&control->server.options->process.files);
-    is_taken = server_set_options(&control->server, options);
+    is_taken = server_set_options(&control->server, fresh->options);
     write_files(&control->server);
+    if (is_taken) {
+        control->settings = fresh;
+        log_event(LOG_INFO, "reload.done", "nodes=%u", control->server.registry.member_count);
+    }
     return is_taken;
 }
 
-static void reload(struct control *control)
+static void on_reload_ended(void *arg, uint64_t, bool is_refused)
 {
-    struct server *server = &control->server;
-    struct settings *fresh;
+    struct server *server = &((struct control *)arg)->server;
 
-    service_notify_reloading();
-    settings_watch(control->settings, &control->config_watch);
-    fresh = settings_reload(control->settings, &settings_logged);
-    if (fresh != NULL)
-        settings_watch_new(control->settings, fresh, &control->config_watch);
-    server->process.is_reload_refused = fresh == NULL || !open_log(&fresh->options->process) ||
-                                        !apply_options(control, fresh->options);
-    if (!server->options->process.reload_on_change)
-        file_watch_clear(&control->config_watch);
-    if (server->process.is_reload_refused) {
+    server->process.is_reload_refused = is_refused;
+    if (is_refused) {
         server->process.reloads_refused++;
         server->process.reload_refused_wall_ns = clock_wall_ns();
-        settings_free(fresh);
-        log_event(LOG_ERROR, "reload.failed", "reason=\"nothing was changed\"");
-        service_notify_ready("The last reload was refused: see the log");
-        return;
     }
-    settings_free(control->settings);
-    control->settings = fresh;
-    log_event(LOG_INFO, "reload.done", "nodes=%u", control->server.registry.member_count);
-    service_notify_ready("");
-}
-
-static void on_config_changed(void *arg)
-{
-    log_event(LOG_INFO, "reload.file_changed", "path=\"%s\"",
-              ((struct control *)arg)->settings->command_line.config_path);
-    reload(arg);
 }
 
 /* --- signals ---------------------------------------------------------------------------------- */
@@ -122,7 +103,7 @@ static void on_signal(void *arg, int number)
     struct control *control = arg;
 
     if (number == SIGHUP) {
-        reload(control);
+        reloader_request(&control->reloader);
     } else if (number == SIGUSR1) {
         reopen_log(&control->settings->options->process);
     } else if (number == SIGUSR2) { /* lame duck mode of a node: there are no clients to move */
@@ -140,10 +121,13 @@ static int run_server(struct control *control)
 
     signal_watch_begin(&control->signals, control->loop, on_signal, control);
     ev_init(&control->drain, on_drained);
-    file_watch_begin(&control->config_watch, control->loop, FILE_WATCH_SECONDS, on_config_changed,
-                     control);
-    if (control->settings->options->process.reload_on_change)
-        settings_watch(control->settings, &control->config_watch);
+    reloader_begin(&control->reloader,
+                   &(struct reloader_setup){.loop = control->loop,
+                                            .running = &control->settings,
+                                            .process_offset = offsetof(struct options, process),
+                                            .apply = apply_settings,
+                                            .ended = on_reload_ended,
+                                            .arg = control});
     if (server_open(&control->server, control->loop, control->settings->options)) {
         signal_watch_add_stop(&control->signals);
         has_run = write_files(&control->server);
@@ -155,9 +139,9 @@ static int run_server(struct control *control)
         process_files_remove(&control->server.options->process.files);
     }
     ev_timer_stop(control->loop, &control->drain);
-    file_watch_end(&control->config_watch);
     signal_watch_end(&control->signals);
     server_close(&control->server);
+    reloader_end(&control->reloader);
     return has_run ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 

@@ -67,22 +67,13 @@ static void on_signal(void *arg, int number)
     struct node_process *process = arg;
 
     if (number == SIGHUP)
-        reload_node(&process->node);
+        reloader_request(&process->node.reloader);
     else if (number == SIGUSR1)
         reopen_log(&process->node.options->process);
     else if (number == SIGUSR2)
         begin_lame_duck(process);
     else
         end_on_signal(process, number);
-}
-
-static void on_config_changed(void *arg)
-{
-    struct node *node = arg;
-
-    log_event(LOG_INFO, "reload.file_changed", "path=\"%s\"",
-              node->settings->command_line.config_path);
-    reload_node(node);
 }
 
 /* --- running a node -------------------------------------------------------------------------- */
@@ -99,10 +90,7 @@ static int run_node(struct node_process *process, struct settings *settings)
         return EXIT_FAILURE;
     }
     signal_watch_begin(&process->signals, node->workers[0].loop, on_signal, process);
-    file_watch_begin(&node->config_watch, node->workers[0].loop, FILE_WATCH_SECONDS,
-                     on_config_changed, node);
-    if (node->options->process.reload_on_change)
-        settings_watch(settings, &node->config_watch);
+    reload_begin(node);
     if (node_start(node)) {
         signal_watch_add_stop(&process->signals);
         has_run = ports_file_write(node);
@@ -114,7 +102,6 @@ static int run_node(struct node_process *process, struct settings *settings)
         process_files_remove(&node->options->process.files);
     }
     lame_duck_stop(&process->lame_duck);
-    file_watch_end(&node->config_watch);
     signal_watch_end(&process->signals);
     node_stop(node);
     return has_run ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -89,12 +89,22 @@ void file_watch_add_tls(struct file_watch *watch, const struct tls_settings *set
     file_watch_add(watch, settings->ca_file);
 }
 
-void file_watch_start(struct file_watch *watch)
+void file_watch_note(struct file_watch *watch)
 {
     (void)check_files(watch);
     watch->is_settling = false;
+}
+
+void file_watch_resume(struct file_watch *watch)
+{
     if (watch->count > 0)
         ev_timer_again(watch->loop, &watch->timer);
+}
+
+void file_watch_start(struct file_watch *watch)
+{
+    file_watch_note(watch);
+    file_watch_resume(watch);
 }
 
 void file_watch_end(struct file_watch *watch)

@@ -11,7 +11,7 @@
  *     ... read the files ...
  *
  * Ownership  Copies the paths.
- * Threads    The loop's thread.
+ * Threads    The loop's thread. After file_watch_clear(), another one may add files and note their state.
  * Cost       One stat() for each file and check. Without files there is no timer. */
 #ifndef NATTER_LIB_PROCESS_FILE_WATCH_H
 #define NATTER_LIB_PROCESS_FILE_WATCH_H
@@ -52,6 +52,10 @@ void file_watch_add_tls(struct file_watch *watch, const struct tls_settings *set
 
 /* Reports changes from now on. Call this before reading the files, so that no change is missed. */
 void file_watch_start(struct file_watch *watch);
+
+/* The same in two steps: the second reports the changes since the first. */
+void file_watch_note(struct file_watch *watch);
+void file_watch_resume(struct file_watch *watch);
 
 void file_watch_end(struct file_watch *watch); /* ignores a zeroed watch */
 

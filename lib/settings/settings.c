@@ -672,9 +672,8 @@ void settings_watch(const struct settings *settings, struct file_watch *watch)
 {
     const char *path = settings->command_line.config_path;
 
-    file_watch_clear(watch);
     if (path != NULL)
         conf_list_files(path, watch_file, watch);
     settings_watch_new(NULL, settings, watch);
-    file_watch_start(watch);
+    file_watch_note(watch);
 }

@@ -73,9 +73,9 @@ struct settings *settings_reload(const struct settings *running,
  * password files. */
 bool settings_are_equal(const struct settings *a, const struct settings *b);
 
-/* Makes <watch> report changes of the configuration file, of the files that it includes, and of password files, but of
- * no others. Reads the files to find the includes, so this also works while the configuration has errors. Call it
- * before settings_reload(), so that no change is missed. */
+/* Adds the configuration file, the files that it includes, and password files to an empty <watch>, and notes their
+ * state for file_watch_resume(). Reads the files to find the includes, so this also works while the configuration has
+ * errors. Call it before settings_reload(), so that no change is missed. */
 void settings_watch(const struct settings *settings, struct file_watch *watch);
 
 /* Call it after settings_reload(), if that has succeeded: also watches the password files that only <fresh> names.

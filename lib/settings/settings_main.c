@@ -117,21 +117,3 @@ bool start_log(const struct process_settings *settings)
     log_start_writer();
     return true;
 }
-
-/* --- logging a reload --- */
-
-static void log_problem(void *arg, bool is_error, const char *line)
-{
-    (void)arg;
-    log_event(is_error ? LOG_ERROR : LOG_WARN, "reload.warning", "reason=\"%s\"", line);
-}
-
-static void log_change(void *arg, const struct settings_change *change)
-{
-    (void)arg;
-    log_event(change->needs_restart ? LOG_WARN : LOG_INFO,
-              change->needs_restart ? "reload.needs_restart" : "reload.changed",
-              "option=%s from=\"%s\" to=\"%s\"", change->name, change->from, change->to);
-}
-
-const struct settings_listener settings_logged = {.problem = log_problem, .change = log_change};

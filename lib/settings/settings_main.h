@@ -1,4 +1,4 @@
-/* settings_main: starts a program from its arguments, opens its log, and logs what a reload changes.
+/* settings_main: starts a program from its arguments, and opens its log.
  *
  *     int main(int argc, char **argv)
  *     {
@@ -30,8 +30,5 @@ bool open_log(const struct process_settings *settings);
 
 /* Opens the log file again, after logrotate has renamed it. Logs the result. */
 void reopen_log(const struct process_settings *settings);
-
-/* For settings_reload(): logs each problem and each change. */
-extern const struct settings_listener settings_logged;
 
 #endif

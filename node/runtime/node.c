@@ -182,6 +182,7 @@ bool node_init(struct node *node, const struct options *options)
 
 void node_fini(struct node *node)
 {
+    reloader_end(&node->reloader);
     for (unsigned i = 0; node->workers != NULL && i < node->worker_count; i++)
         worker_fini(&node->workers[i]);
     for (unsigned i = 0; node->workers != NULL && i < node->worker_count; i++)

@@ -14,6 +14,7 @@
 
 #include "lib/net/interfaces.h"
 #include "lib/process/file_watch.h"
+#include "lib/settings/reloader.h"
 #include "node/broker/shard/broker.h"
 #include "node/config/options.h"
 #include "node/monitor/monitor.h"
@@ -34,13 +35,11 @@
 
 #include <ev.h>
 
-struct settings;
-
 struct node {
     struct broker broker;
     const struct options *options; /* a reload replaces and frees them */
     struct settings *settings;     /* owns <options>; NULL: this node cannot reload */
-    struct file_watch config_watch;
+    struct reloader reloader;
     struct shared_locks locks;
     struct shard_rings shard_rings;
     struct stop_the_world stop_the_world;

@@ -2,10 +2,8 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/log.h"
-#include "lib/base/service_notify.h"
 #include "lib/net/tls/stream.h"
 #include "lib/process/files.h"
-#include "lib/settings/settings_main.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -129,43 +127,13 @@ static void apply_options(struct node *node)
     }
 }
 
-/* Reads the configuration file. Returns NULL if it cannot be used, which is logged and counted. */
-static struct settings *read_settings(struct node *node)
+static bool apply_settings(void *arg, struct settings *fresh, bool has_changed)
 {
-    const struct settings *current;
-    struct settings *fresh;
-
-    service_notify_reloading();
-    settings_watch(node->settings, &node->config_watch);
-    fresh = settings_reload(node->settings, &settings_logged);
-    if (fresh != NULL)
-        settings_watch_new(node->settings, fresh, &node->config_watch);
-    node->is_reload_refused = fresh == NULL || !open_log(&fresh->options->process);
-    current = node->is_reload_refused ? node->settings : fresh;
-    if (!current->options->process.reload_on_change)
-        file_watch_clear(&node->config_watch);
-    if (!node->is_reload_refused)
-        return fresh;
-    node->reloads_refused++;
-    settings_free(fresh);
-    log_event(LOG_ERROR, "reload.failed", "reason=\"nothing was changed\"");
-    service_notify_ready("The last reload was refused: see the log");
-    return NULL;
-}
-
-bool reload_node(struct node *node)
-{
-    struct settings *fresh = read_settings(node);
+    struct node *node = arg;
     const struct options *options;
-    struct settings *before = NULL;
 
-    if (fresh == NULL)
-        return false;
     process_files_remove(&node->options->process.files);
-    if (settings_are_equal(node->settings, fresh)) {
-        settings_free(fresh); /* only files such as certificates are read again */
-    } else {
-        before = node->settings;
+    if (has_changed) { /* otherwise only files such as certificates are read again */
         node->settings = fresh;
         node->options = fresh->options;
     }
@@ -175,7 +143,7 @@ bool reload_node(struct node *node)
     client_ports_name_urls(node);
     node_load_tls(node);
     key_sources_load(&node->key_sources, &node->workers[0], options->auth);
-    node->cluster_io.cluster.is_reloading = before != NULL;
+    node->cluster_io.cluster.is_reloading = has_changed;
     stop_the_world(node, NULL, NULL); /* closes the lanes, if is_reloading is set */
     node_make_accounts(node);
     pressure_choose(&node->pressure, options->max_memory_bytes, node->workers[0].loop);
@@ -186,22 +154,41 @@ bool reload_node(struct node *node)
         options->auth->authority->reloaded(&node->workers[SHARD_HOME].shard);
     node->cluster_io.cluster.is_reloading = false;
     leaf_io_reload(&node->leaf_io);
-    if (before != NULL)
+    if (has_changed)
         password_thread_forget(&node->password_verifier.thread);
     if (options_have_cluster(options) != cluster_io_is_on(&node->cluster_io))
         log_event(LOG_WARN, "reload.needs_restart", "option=cluster");
     log_event(LOG_INFO, "reload.done", "shards=%u changed=%s", node->worker_count,
-              before != NULL ? "yes" : "no");
-    service_notify_ready("");
-    settings_free(before);
+              has_changed ? "yes" : "no");
     worker_trim_soon(&node->workers[0]);
     return true;
 }
 
-const char *reload_on_request(struct node *node)
+static void on_reload_ended(void *arg, uint64_t number, bool is_refused)
+{
+    struct node *node = arg;
+
+    node->is_reload_refused = is_refused;
+    node->reloads_refused += is_refused;
+    system_requests_reloaded(system_account_of(&node->workers[SHARD_HOME].shard), number,
+                             is_refused);
+}
+
+void reload_begin(struct node *node)
+{
+    reloader_begin(&node->reloader,
+                   &(struct reloader_setup){.loop = node->workers[SHARD_HOME].loop,
+                                            .running = &node->settings,
+                                            .process_offset = offsetof(struct options, process),
+                                            .apply = apply_settings,
+                                            .ended = on_reload_ended,
+                                            .arg = node});
+}
+
+uint64_t reload_on_request(struct node *node)
 {
     log_event(LOG_INFO, "reload.requested", "by=\"system account\"");
     if (node->settings == NULL || node->settings->command_line.config_path == NULL)
-        return "can only reload config when a file is provided using -c or --config";
-    return reload_node(node) ? NULL : "the configuration is invalid: the node's log says why";
+        return 0;
+    return reloader_request(&node->reloader);
 }

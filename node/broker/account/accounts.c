@@ -276,7 +276,7 @@ bool account_configure(struct account *account, const struct auth_account *confi
 }
 
 /* If the stream imports of an account have changed, the chains of imports through it have changed, too. So this sets
- * <has_new_streams> in its importers. Returns whether it has set any; the caller repeats it until it has not. */
+ * <has_new_streams> in its importers. Returns whether it has set any. */
 static bool pass_on_new_streams(struct accounts *accounts)
 {
     bool is_passed = false;
@@ -318,7 +318,8 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
             is_complete &= account_configure(a, NULL);
     }
     accounts->has_new_options = true;
-    while (pass_on_new_streams(accounts))
+    /* Each pass reaches at least one account further, and no chain is longer than that. */
+    for (int hops = 0; hops < IMPORT_HOPS_MAX && pass_on_new_streams(accounts); hops++)
         continue;
     return is_complete;
 }

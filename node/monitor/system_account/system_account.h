@@ -40,8 +40,8 @@ struct system_callbacks {
     const struct monitor_callbacks *monitor;
     /* Fills in the node's resource usage and traffic. */
     void (*measure)(struct node *node, struct usage *out);
-    /* Reloads the configuration. Returns why that has failed, or NULL. */
-    const char *(*reload)(struct node *node);
+    /* Begins a reload, and returns its number for system_requests_reloaded(). 0: there is no configuration file. */
+    uint64_t (*reload)(struct node *node);
     /* The first makes some clients of a drained node use other nodes, and the second ends that. */
     void (*move_clients)(struct node *node);
     void (*keep_clients)(struct node *node);

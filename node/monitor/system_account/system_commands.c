@@ -127,13 +127,8 @@ void system_commands_run(struct system_account *system, const struct system_ques
                          struct system_answer *answer)
 {
     uint64_t begin_ns = clock_now_ns();
-    const char *error;
 
-    if (strcmp(question->name, "RELOAD") != 0)
-        kick_or_move(system->home, question, answer);
-    else if (system->callbacks.reload != NULL &&
-             (error = system->callbacks.reload(system->callbacks.node)) != NULL)
-        refuse(answer, 500, error);
+    kick_or_move(system->home, question, answer);
     answer->took_ns = clock_now_ns() - begin_ns;
 }
 

@@ -7,7 +7,7 @@
 
 #include "node/monitor/system_account/system_account.h"
 
-/* Runs RELOAD, KICK or LDM, and fills in <answer>. */
+/* Runs KICK or LDM, and fills in <answer>. */
 void system_commands_run(struct system_account *system, const struct system_question *question,
                          struct system_answer *answer);
 

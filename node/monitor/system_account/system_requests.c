@@ -54,6 +54,7 @@ struct waiting_request {
     struct request_kind kind;
     uint64_t since_ns;
     uint64_t took_ns; /* to begin its answer, besides ANSWER_NS */
+    uint64_t reload;  /* the number of the reload that it waits for; or 0 */
     unsigned way;
     struct bytes account; /* TO_ACCOUNT */
     struct bytes reply;
@@ -178,13 +179,26 @@ static char *answer_question(struct system_account *system, struct waiting_reque
     return answer->unfinished == NULL ? end_answer(request) : NULL;
 }
 
+/* The answer follows in system_requests_reloaded(). Other requests are answered meanwhile. */
+static char *answer_reload(struct system_account *system, struct waiting_request *request)
+{
+    if (system->callbacks.reload != NULL)
+        request->reload = system->callbacks.reload(system->callbacks.node);
+    if (request->reload != 0)
+        return NULL;
+    return write_answer(
+        system, &(struct system_answer){
+                    .error = 500,
+                    .text = "can only reload config when a file is provided using -c or --config"});
+}
+
 /* The requests besides endpoints. They are those of nats-server, except DRAIN, UNDRAIN and MOVE. */
 static const struct request_kind kinds[] = {
     {"", TO_ALL, answer_statsz, true, false},
     {"STATSZ", TO_ALL | TO_THIS, answer_statsz, true, false},
     {"IDZ", TO_ALL | TO_THIS, answer_idz, false, false},
     {"CONNS", TO_ACCOUNT, answer_conns, false, false},
-    {"RELOAD", TO_THIS, answer_question, true, true},
+    {"RELOAD", TO_THIS, answer_reload, true, true},
     {"KICK", TO_THIS | TO_ACCOUNT, answer_question, true, true},
     {"LDM", TO_THIS, answer_question, true, true},
     {"DRAIN", TO_THIS, answer_drain, true, true},
@@ -246,7 +260,7 @@ static uint64_t begin_answer(struct system_account *system, struct waiting_reque
                                         .error = 400, .text = "the request is not a JSON object"});
     if (request->answer != NULL)
         request->queue->unfinished++;
-    else
+    else if (request->reload == 0)
         send_answer(request, text);
     return took_ns + ANSWER_NS;
 }
@@ -259,7 +273,7 @@ static struct waiting_request *choose_from(const struct request_queue *queue)
 
     for (struct waiting_request *r = queue->oldest; r != NULL; r = r->newer) {
         /* Freed requests have left the queue: NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-        if ((r->answer != NULL || !is_full) &&
+        if (r->reload == 0 && (r->answer != NULL || !is_full) &&
             (best == NULL || r->share->last_step < best->share->last_step))
             best = r;
     }
@@ -355,6 +369,22 @@ static void on_due(struct deadline *deadline, uint64_t now_ns)
         pay(requests, answer_ns);
     }
     schedule(system, now_ns + 1); /* in the next turn */
+}
+
+void system_requests_reloaded(struct system_account *system, uint64_t number, bool is_refused)
+{
+    const struct system_answer answer = {
+        .error = is_refused ? 500 : 0,
+        .text = "the configuration is invalid: the node's log says why"};
+
+    for (size_t i = 0; i < REQUEST_QUEUES; i++) {
+        for (struct waiting_request *request = system->requests.queues[i].oldest, *next;
+             request != NULL; request = next) {
+            next = request->newer;
+            if (request->reload == number)
+                send_answer(request, write_answer(system, &answer));
+        }
+    }
 }
 
 /* --- receiving --------------------------------------------------------------------------------- */

@@ -93,4 +93,7 @@ struct system_requests {
 void system_requests_open(struct system_account *system);
 void system_requests_close(struct system_account *system);
 
+/* Answers the RELOAD requests that have waited for the reload <number>. */
+void system_requests_reloaded(struct system_account *system, uint64_t number, bool is_refused);
+
 #endif

@@ -154,6 +154,7 @@ static void start_node(unsigned index)
     unlink(own->path);
     require(settings != NULL && node_init(&own->node, settings->options), "a node does not start");
     own->node.settings = settings;
+    reload_begin(&own->node);
     require(pthread_create(&own->thread, NULL, run_node, &own->node) == 0, "a node has no thread");
     call_node(index, (struct call){.act = open_entrances, .arg = &index});
 }
@@ -230,10 +231,15 @@ void nodes_move_connections(unsigned index, struct random *random, struct move_c
     call_node(index, (struct call){.act = move_connections, .arg = &moving, .stops_workers = true});
 }
 
-static void reload(struct node *node, void *arg)
+static void reload(struct node *node, void *)
 {
-    (void)arg;
-    require(reload_node(node), "a node refuses its configuration");
+    reloader_request(&node->reloader);
+}
+
+static void ask_if_reloaded(struct node *node, void *is_reloaded)
+{
+    require(!node->is_reload_refused, "a node refuses its configuration");
+    *(bool *)is_reloaded = !node->reloader.is_requested && !node->reloader.reads;
 }
 
 void nodes_set_lanes(unsigned index, const char *lanes)
@@ -242,6 +248,8 @@ void nodes_set_lanes(unsigned index, const char *lanes)
         return;
     write_config(index, lanes);
     call_node(index, (struct call){.act = reload});
+    for (bool is_reloaded = false; !is_reloaded;)
+        call_node(index, (struct call){.act = ask_if_reloaded, .arg = &is_reloaded});
     unlink(nodes[index].path);
 }
 

@@ -510,6 +510,13 @@ static void await_change(struct ev_loop *loop, const int *changes, int expected)
         ev_run(loop, EVRUN_ONCE);
 }
 
+static void watch_files(struct file_watch *watch)
+{
+    file_watch_clear(watch);
+    settings_watch(settings, watch);
+    file_watch_resume(watch);
+}
+
 /* Kubernetes replaces a Secret by pointing a symbolic link to another directory. */
 Test(settings_program, watch_notices_replaced_and_new_password_files, .timeout = 300)
 {
@@ -523,11 +530,11 @@ Test(settings_program, watch_notices_replaced_and_new_password_files, .timeout =
     write_file("n.conf", GUILD);
     cr_assert_str_eq(flags("-c", "n.conf", NULL)->password, "old");
     file_watch_begin(&watch, loop, 0.001, count_change, &changes);
-    settings_watch(settings, &watch);
+    watch_files(&watch);
     cr_assert_eq(system("echo new >v2/keys && ln -s v2 next && mv -T next data"), 0);
     await_change(loop, &changes, 1);
     before = settings;
-    settings_watch(settings, &watch);
+    watch_files(&watch);
     write_file("n.conf", "guild { authorization { user: ann, password_file: more } }");
     write_file("more", "newer");
     settings = settings_reload(
@@ -537,7 +544,7 @@ Test(settings_program, watch_notices_replaced_and_new_password_files, .timeout =
     settings_watch_new(before, settings, &watch);
     await_change(loop, &changes, 2);
     settings_free(before);
-    settings_watch(settings, &watch);
+    watch_files(&watch);
     write_file("more", "newest");
     await_change(loop, &changes, 3);
     file_watch_end(&watch);

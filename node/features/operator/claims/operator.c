@@ -132,8 +132,7 @@ static void read_resolver(struct auth_reading *r, const struct conf_value *value
     }
 }
 
-/* A reload blocks a shard, and signatures are slow. So tokens that the <running> configuration already has are not
- * verified again. */
+/* Signatures are slow, so tokens that the <running> configuration already has are not verified again. */
 static void read_preload(struct auth_reading *r, const struct conf_value *block,
                          const struct auth *running)
 {
