@@ -35,6 +35,7 @@ void account_fini(struct account *account)
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     table_fini(&account->unannounced);
+    free(account->member_log);
     free(atomic_load(&account->warnings));
     free(account->name);
 }
@@ -486,20 +487,6 @@ struct node_subscription *account_find_node_subscription(const struct account *a
     while (sub != NULL && !subject_matches(bytes_of_str(sub->pattern), subject))
         sub = sub->next;
     return sub;
-}
-
-void account_unsubscribe_all(struct account *account, struct table *subs)
-{
-    struct subscription *sub;
-
-    account_write(account);
-    for (uint32_t at = 0; (sub = table_next(subs, &at)) != NULL;) {
-        remove_interest(account, sub, &own_client);
-        subscription_free(sub);
-    }
-    list_if_changed(account);
-    account_write_end(account);
-    table_fini(subs);
 }
 
 const char *account_name_tag(const struct account *account)

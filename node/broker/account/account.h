@@ -174,6 +174,7 @@ struct account {
     bool has_new_streams;
 
     struct node_subscription *node_subscriptions; /* under <lock> */
+    struct member_log *member_log;                /* under <lock>; NULL: not needed yet */
 
     struct subscription **stored; /* see account_set_stored(); they end with NULL. NULL: none */
     _Atomic bool has_last_values; /* one of them is not for retained messages */
@@ -232,7 +233,7 @@ bool account_has_too_many_leafs(const struct account *account);
 enum status account_subscribe(struct account *account, struct subscription *sub);
 void account_unsubscribe(struct account *account, struct subscription *sub);
 
-/* Add and remove the interest of a link, and tell those that learn of it. The caller holds the lock for writing. */
+/* Add and remove interest from <source>, and tell those that learn of it. The caller holds the lock for writing. */
 enum status account_add_from(struct account *account, struct subscription *sub,
                              const struct interest_source *source);
 void account_remove_from(struct account *account, struct subscription *sub,
@@ -293,9 +294,6 @@ void account_remove_node_subscription(struct node_subscription *sub);
 /* Returns the one that matches <subject>, or NULL. The caller holds the lock. */
 struct node_subscription *account_find_node_subscription(const struct account *account,
                                                          struct bytes subject);
-
-/* Removes and frees all subscriptions in <subs>, which is empty afterwards. */
-void account_unsubscribe_all(struct account *account, struct table *subs);
 
 static inline void account_read(struct account *account)
 {

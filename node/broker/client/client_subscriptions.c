@@ -2,6 +2,7 @@
  * client's account, and mirrored in the accounts from which that account imports streams (stream_import.h). */
 #include "lib/nats/subject.h"
 #include "node/auth/tokens.h"
+#include "node/broker/account/member_log.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"
@@ -11,6 +12,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/config/permissions.h"
 
 /* With more subscriptions than this, invalidating all plans of the account is cheaper than
  * invalidating single ones. */
@@ -76,6 +78,28 @@ bool client_refuses_import(const struct stream_import *imported, struct bytes su
                                      name);
 }
 
+/* Logs that a queue member has joined or left, unless plans must look at the member itself. The account is locked. */
+static void log_member(struct client *c, struct subscription *sub, int32_t members)
+{
+    const struct message_format *format = c->peer.kind->format;
+
+    if (subscription_is_plain(sub) || c->is_silent ||
+        (format != nullptr && format->filter != nullptr) ||
+        !permissions_deliver_all(c->login.permissions, subscription_pattern(sub),
+                                 subscription_queue(sub)))
+        return;
+    member_log_add(c->account, (struct member_change){.sub = sub,
+                                                      .members = members,
+                                                      .shard = (uint8_t)c->peer.shard->index});
+}
+
+/* The account is locked. */
+static void remove_from_account(struct client *c, struct subscription *sub)
+{
+    account_remove_from(c->account, sub, &(struct interest_source){.members = 1});
+    log_member(c, sub, -1);
+}
+
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     struct importer importer = importer_of(c);
@@ -89,7 +113,9 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     stream_import_remove(&importer, sub);
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
-    account_unsubscribe(c->account, sub);
+    account_write(c->account);
+    remove_from_account(c, sub);
+    account_write_end(c->account);
     note_new_interest(c);
     subscription_free(sub);
 }
@@ -97,9 +123,16 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
 void client_drop_all_subscriptions(struct client *c)
 {
     struct importer importer = importer_of(c);
+    struct subscription *sub;
 
     stream_import_remove_all(&importer);
-    account_unsubscribe_all(c->account, &c->subs);
+    account_write(c->account);
+    for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != nullptr;) {
+        remove_from_account(c, sub);
+        subscription_free(sub);
+    }
+    account_write_end(c->account);
+    table_fini(&c->subs);
 }
 
 #define DUPLICATES_SEARCH_MAX 2000 /* subscriptions; it bounds the time if the limit is raised */
@@ -158,6 +191,8 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     }
     account_write(c->account);
     st = account_add_from(c->account, sub, &source);
+    if (st == STATUS_OK)
+        log_member(c, sub, 1);
     account_write_end(c->account);
     note_new_interest(c);
     if (st != STATUS_OK) {

@@ -22,9 +22,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* Maximum of members counted on all other nodes together, so that sums cannot overflow. */
-#define WEIGHT_MAX (UINT32_C(1) << 30)
-
 /* Makes room for <count> items. False when out of memory, or for more than PLAN_ITEMS_MAX. */
 #define GROW(items, cap, count)                                                                    \
     ((count) <= PLAN_ITEMS_MAX && array_grow(&(items), &(cap), (count), sizeof *(items)))
@@ -617,7 +614,7 @@ static bool add_queue_link(struct plan *p, struct plan_queue *q, const struct pl
 
     if (sum == NULL)
         return true;
-    weight = weight < WEIGHT_MAX - *sum ? weight : WEIGHT_MAX - *sum;
+    weight = weight < PLAN_WEIGHT_MAX - *sum ? weight : PLAN_WEIGHT_MAX - *sum;
     if (weight == 0)
         return true;
     at = take_link(p, match, 0);
@@ -793,8 +790,7 @@ static void leave_out_members(struct plan_cache *cache)
     cache->match_count = kept;
 }
 
-/* Fills in the plan. The account must be locked for reading. */
-static bool plan_build(struct plan *p, struct shard *shard, struct account *account)
+bool plan_build(struct plan *p, struct shard *shard, struct account *account)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     bool has_gateway = subject_has_gateway(plan_subject(p));
@@ -842,18 +838,7 @@ static bool plan_build(struct plan *p, struct shard *shard, struct account *acco
         return false;
     plan_set_audiences(p);
     plan_limit_batches(p, cache);
+    plan_allow_patches(p, cache);
     p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
-}
-
-bool plan_lock_and_build(struct plan *p, struct shard *shard, struct account *account)
-{
-    bool is_built;
-
-    account_make_local(account);
-    account_read(account);
-    is_built = plan_build(p, shard, account);
-    account_read_end(account);
-    plan_count_build(p, shard);
-    return is_built;
 }

@@ -25,6 +25,8 @@
  * The *stamp* tells whether a plan is current. The interest table counts its changes, and the stamp is the state of
  * those counters that concern the subject (lib/nats/interest.h).
  *
+ * If only members of a large queue group have joined or left, plan_patch.c applies these changes in place of a build.
+ *
  * A plan is *general* if it is also right for other subjects that match the same patterns. If the only subscription
  * is "orders.*", then "orders.1" and "orders.2" can share one batch: see plan_fits(). Any rule that looks at the
  * subject itself, such as a permission, must prevent that by setting <depends_on_subject> in the builder.
@@ -66,6 +68,9 @@ struct subscription;
 #define PLAN_CACHE_MEMORY_PART 16
 /* Maximum length of each array in a plan, in items. A message that needs more is lost, as if memory had run out. */
 #define PLAN_ITEMS_MAX (UINT32_C(1) << 26)
+
+/* Maximum of members counted on all other nodes together, so that sums cannot overflow. */
+#define PLAN_WEIGHT_MAX (UINT32_C(1) << 30)
 
 /* Delivering a batch cannot stop at the step's deadline. So a plan limits the length of its batches: it handles about
  * this many messages one by one, which takes two milliseconds. Shorter batches than the minimum would save no time. */
@@ -125,7 +130,8 @@ struct plan_queue {
     /* Takes what no member in the plan can receive; only the home shard may read it. */
     struct intake *intake;
     unsigned intake_slot;
-    uint64_t named_in; /* the last batch that named it: see struct delivery_scratch */
+    uint64_t logged_as; /* member_log_group() of its first member; 0: it cannot be patched */
+    uint64_t named_in;  /* the last batch that named it: see struct delivery_scratch */
 
     const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */
     uint32_t candidate_at;           /* into <candidates> */
@@ -204,6 +210,9 @@ struct plan {
     bool has_stream_imports; /* so it depends on the left accounts */
     uint8_t marks;           /* the MESSAGE_MARKS of its messages */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
+    bool is_patched; /* since it was built */
+    uint32_t patches_left; /* calls of plan_patch() until it must be built again */
+    uint64_t logged_count; /* the changes in the account's member_log that it includes */
 
     struct plan_group *groups;
     struct plan_queue *queues; /* see plan_find_queue() */
@@ -275,9 +284,9 @@ struct plan *plan_for_links(struct shard *shard, struct account *account, struct
 /* Returns the queue group <name>, or NULL. Takes logarithmic time: another node may name thousands. */
 struct plan_queue *plan_find_queue(const struct plan *plan, struct bytes name);
 
-/* For plan_cache.c, in plan.c: builds the plan in the slot <p>, whose subject is set, or only appends the prefix of its
- * messages to other nodes. Both return false when out of memory. */
-bool plan_lock_and_build(struct plan *p, struct shard *shard, struct account *account);
+/* For plan_cache.c, in plan.c: builds the plan in the slot <p>, whose subject is set, while the account is locked; or
+ * only appends the prefix of its messages to other nodes. Both return false when out of memory. */
+bool plan_build(struct plan *p, struct shard *shard, struct account *account);
 bool plan_append_route_prefix(struct plan *p);
 
 /* In plan_cache.c: the memory in a plan's arrays, and freeing it. <kept> may be NULL. */
@@ -298,7 +307,7 @@ void plan_note_copies(struct plan *p, const struct plan_cache *cache, uint32_t p
 void plan_set_audiences(struct plan *p);
 void plan_limit_batches(struct plan *p, const struct plan_cache *cache);
 
-/* For plan.c, after each attempt to build <p>: counts that work for the step. */
+/* For plan_cache.c, after each attempt to build <p>: counts that work for the step. */
 void plan_count_build(const struct plan *p, struct shard *shard);
 
 /* For plan.c: whether the filter of a client's format accepts <subject>. Notes in <p> if it cannot decide. */
@@ -340,6 +349,15 @@ static inline struct bytes plan_subject_for(const struct plan *plan, struct plan
 {
     return name.len == 0 ? plan_subject(plan) : plan_text(plan, name.end - name.len, name.len);
 }
+
+/* --- plan_patch.c. The account must be locked ------------------------------------------------- */
+
+/* For plan.c, at the end of a build: prepares the plan for plan_patch(). */
+void plan_allow_patches(struct plan *p, const struct plan_cache *cache);
+
+/* Brings the plan up to date for one more message, and adds its work to cache->visits. False if the plan must be built
+ * again. */
+bool plan_patch(struct plan *p, struct plan_cache *cache);
 
 /* --- plan_overlaps.c, for plan.c -------------------------------------------------------------- */
 

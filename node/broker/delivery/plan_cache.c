@@ -138,14 +138,44 @@ static size_t cache_bytes_max(const struct shard *shard)
                   PLAN_CACHE_BYTES_MAX);
 }
 
+/* The rest of plan_find() if the slot <p> has no plan that can be used as it is. */
+__attribute__((noinline)) static struct plan *update_plan(struct shard *shard, struct plan *p,
+                                                          bool is_found, const struct source *from,
+                                                          struct bytes subject, uint32_t hash)
+{
+    struct plan_cache *cache = &shard->delivery->plans;
+    size_t bytes_before = plan_bytes(p);
+    bool is_ready;
+
+    account_make_local(from->account);
+    account_read(from->account);
+    cache->visits = 1;
+    is_ready = is_found && plan_patch(p, cache);
+    if (!is_ready) {
+        p->marks = from->flags & MESSAGE_MARKS;
+        is_ready = ((is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
+                    plan_set_subject(p, from->account, subject, from->left_accounts, hash)) &&
+                   plan_build(p, shard, from->account);
+    }
+    account_read_end(from->account);
+    plan_count_build(p, shard);
+    cache->bytes += plan_bytes(p) - bytes_before;
+    if (cache->bytes > cache_bytes_max(shard))
+        plan_free_all_except(cache, p);
+    if (!is_ready) {
+        cache->bytes -= plan_bytes(p);
+        plan_free(p); /* it may be incomplete */
+        return NULL;
+    }
+    return p;
+}
+
 struct plan *plan_find(struct shard *shard, const struct source *from, struct bytes subject)
 {
     struct plan_cache *cache = &shard->delivery->plans;
     uint32_t hash = bytes_hash(subject);
     struct plan *p;
-    size_t bytes_before;
     bool is_found;
-    bool is_built;
 
     if (cache->plans == NULL) {
         cache->plans = calloc(PLAN_CACHE_SLOTS, sizeof *cache->plans);
@@ -154,22 +184,9 @@ struct plan *plan_find(struct shard *shard, const struct source *from, struct by
     }
     cache->has_patterns = false;
     p = find_slot(cache, from, subject, hash, &is_found);
-    if (is_found && plan_is_current(p))
+    if (is_found && plan_is_current(p) && !p->is_patched)
         return p;
-    bytes_before = plan_bytes(p);
-    p->marks = from->flags & MESSAGE_MARKS;
-    is_built = (is_found && bytes_equal(plan_left_accounts(p), from->left_accounts)) ||
-               plan_set_subject(p, from->account, subject, from->left_accounts, hash);
-    is_built = is_built && plan_lock_and_build(p, shard, from->account);
-    cache->bytes += plan_bytes(p) - bytes_before;
-    if (cache->bytes > cache_bytes_max(shard))
-        plan_free_all_except(cache, p);
-    if (!is_built) {
-        cache->bytes -= plan_bytes(p);
-        plan_free(p); /* it may be incomplete */
-        return NULL;
-    }
-    return p;
+    return update_plan(shard, p, is_found, from, subject, hash);
 }
 
 /* --- memory ----------------------------------------------------------------------------------- */

@@ -1,6 +1,7 @@
 #include "node/broker/link/link_interest.h"
 
 #include "lib/base/array.h"
+#include "node/broker/account/member_log.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/account/subscription.h"
 #include "node/broker/shard/broker.h"
@@ -171,9 +172,18 @@ static void change_weight(struct link *link, struct account *account, struct sub
 {
     struct interest_source source = link_interest_source(sub);
     struct importer importer = importer_of(link);
+    uint32_t before = sub->weight;
 
     account_write(account);
     account_change_weight(account, sub, &source, weight);
+    /* Plans treat silent members, and those behind leaf connections, in another way. */
+    if (link->peer.type == PEER_ROUTE && sub->origin == 0 && !subscription_is_plain(sub) &&
+        (before | weight) < INTEREST_WEIGHT_SILENT) {
+        member_log_add(account,
+                       (struct member_change){.sub = sub,
+                                              .route_cid = link->peer.cid,
+                                              .members = (int32_t)weight - (int32_t)before});
+    }
     account_write_end(account);
     stream_import_follow_weight(&importer, sub);
 }
