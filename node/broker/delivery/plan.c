@@ -714,7 +714,7 @@ static void plan_clear(struct plan *p)
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
-    p->has_stream_imports = false;
+    p->has_stream_imports = p->has_key_rules = false;
     p->has_too_many_wildcards = false;
 }
 

@@ -136,6 +136,7 @@ struct plan_queue {
     const struct key_rule *key_rule; /* see queue_key.h; NULL: the choice is random */
     uint32_t candidate_at;           /* into <candidates> */
     uint32_t candidate_count;
+    uint32_t client_count; /* the candidates on all shards of this node */
 };
 
 /* A queue group member on this shard. */
@@ -210,7 +211,8 @@ struct plan {
     bool has_stream_imports; /* so it depends on the left accounts */
     uint8_t marks;           /* the MESSAGE_MARKS of its messages */
     bool is_general; /* the receivers are the same for all subjects that match the same patterns */
-    bool is_patched; /* since it was built */
+    bool has_key_rules;    /* the account has some for one of its queue groups */
+    bool is_patched;       /* since it was built */
     uint32_t patches_left; /* calls of plan_patch() until it must be built again */
     uint64_t logged_count; /* the changes in the account's member_log that it includes */
 

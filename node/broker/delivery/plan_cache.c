@@ -87,6 +87,7 @@ bool plan_fits(const struct plan *p, struct shard *shard, struct account *accoun
     fits = plan_is_current(p) && cache->has_patterns &&
            interest_find_patterns(&account->interest, subject, &patterns, &visited) &&
            same_patterns(&patterns, &cache->patterns) &&
+           (!p->has_key_rules || queue_key_rules_fit(p, subject)) &&
            (account->node_subscriptions == NULL ||
             account_find_node_subscription(account, subject) == NULL);
     account_read_end(account);

@@ -46,7 +46,7 @@ static struct key_candidate candidate_of(const struct plan_match *match, unsigne
         .cid = sub->peer->cid, .place = match->place, .weight = 1, .is_silent = match->is_silent};
 
     if (match->place == 0) {
-        c.id = bytes_digest(subscription_sid(sub), rendezvous_mix(c.cid));
+        c.id = bytes_digest(subscription_sid(sub), rendezvous_mix(c.cid)) | 1;
         c.place = match->shard == own_shard ? TO_HERE : TO_SHARDS;
         return c;
     }
@@ -102,6 +102,7 @@ static bool add_group(struct plan *p, const struct shard *shard, struct plan_que
         }
         c.member = c.place == TO_HERE ? local++ : q->local_count + remote;
         all[q->candidate_count++] = c;
+        q->client_count += matches[i].place == 0;
     }
     add_up_weights(all, q->candidate_count);
     p->candidate_count += q->candidate_count;
@@ -140,7 +141,7 @@ bool queue_key_add_candidates(struct plan *p, struct shard *shard, struct accoun
             to++;
         if (q == NULL || key_rules_find(rules, bytes_of_str(">"), name) == NULL)
             continue;
-        p->is_general = false; /* another subject may have another key or rule */
+        p->has_key_rules = true; /* even if only other subjects have a rule */
         q->key_rule = key_rules_find(rules, plan_subject(p), name);
         if (q->key_rule != NULL && !add_group(p, shard, q, cache->matches + from, to - from))
             return false;
@@ -155,6 +156,17 @@ bool queue_key_add_candidates(struct plan *p, struct shard *shard, struct accoun
     return true;
 }
 
+bool queue_key_rules_fit(const struct plan *p, struct bytes subject)
+{
+    const struct key_rules *rules = atomic_load(&p->account->key_rules);
+
+    for (const struct plan_queue *q = p->queues; q < p->queues + p->queue_count; q++) {
+        if (key_rules_find(rules, subject, plan_text(p, q->name_at, q->name_len)) != q->key_rule)
+            return false;
+    }
+    return true;
+}
+
 /* --- choosing --------------------------------------------------------------------------------- */
 
 bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct message *m,
@@ -163,7 +175,7 @@ bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct
     const struct key_rule *rule = q->key_rule;
     struct bytes text =
         rule->header.len > 0 ? headers_value(message_headers(m), rule->header) : rule->group;
-    struct bytes rest = plan_subject(p);
+    struct bytes rest = message_subject(m, plan_subject(p));
 
     for (uint32_t i = 0; i < rule->token; i++) {
         if (!subject_next_token(&rest, &text))
@@ -173,7 +185,8 @@ bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct
     return text.len > 0;
 }
 
-/* Scores are positive, and comparable among the nodes of one rank, and among the other candidates of one rank. */
+/* Scores are positive, and comparable among the nodes of one rank, and among the other candidates of one rank.
+ * Clients need one only with single_active. */
 static double score_of(const struct plan_queue *q, const struct key_candidate *c, uint64_t key)
 {
     bool is_client = (c->place & (TO_HERE | TO_SHARDS)) != 0;
@@ -181,8 +194,6 @@ static double score_of(const struct plan_queue *q, const struct key_candidate *c
     if (q->key_rule->is_single_active)
         return (c->is_silent ? SILENT_FACTOR : 1) *
                (is_client ? 1 / (double)c->cid : rendezvous_weighted_score(key, c->id, 1));
-    if (is_client) /* the same order as with equal weights, but faster */
-        return 1 + (double)(rendezvous_score(key, c->id) >> 12);
     return rendezvous_weighted_score(key, c->id, c->weight);
 }
 
@@ -200,6 +211,35 @@ static bool may_receive(const struct delivery *d, const struct plan_queue *q,
                                                       p->links[remote->at].name.len > 0));
 }
 
+/* A candidate with the highest score so far. */
+struct best {
+    const struct key_candidate *candidate;
+    double score;
+};
+
+/* Finds the best of the clients at this node, which are the first candidates from <c> on. Returns the one after them.
+ *
+ * The loop runs for each member and each message. Clients have equal weights, and no other node needs their scores. The
+ * key and the odd id are hashes already, so their product is score enough. */
+static const struct key_candidate *find_best_client(const struct delivery *d,
+                                                    const struct plan_queue *q,
+                                                    const struct key_candidate *c, uint64_t key,
+                                                    struct best *best)
+{
+    const struct key_candidate *end = c + q->client_count;
+    uint64_t highest = 0;
+
+    for (; c < end; c++) {
+        uint64_t score = key * c->id;
+
+        if (score >= highest && (c->place & d->current.rule.members) != 0 && may_receive(d, q, c)) {
+            highest = score;
+            *best = (struct best){.candidate = c, .score = HUGE_VAL};
+        }
+    }
+    return end;
+}
+
 /* Returns the candidate for <key> among those that can receive the batch, or NULL. For each rank it finds the best
  * other node, and the best receiver at this node. The other node wins if it beats the score of this node as a whole. */
 static const struct key_candidate *find_best(struct shard *shard, const struct plan_queue *q,
@@ -207,13 +247,13 @@ static const struct key_candidate *find_best(struct shard *shard, const struct p
 {
     const struct delivery *d = shard->delivery;
     const struct key_candidate *all = d->current.plan->candidates + q->candidate_at;
-    struct best {
-        const struct key_candidate *candidate;
-        double score;
-    } here[RANKS] = {0}, node[RANKS] = {0};
+    const struct key_candidate *c = all + RANKS;
+    struct best here[RANKS] = {0}, node[RANKS] = {0};
 
     step_count(shard, q->candidate_count / HASHES_PER_VISIT);
-    for (const struct key_candidate *c = all + RANKS; c < all + q->candidate_count; c++) {
+    if (!q->key_rule->is_single_active)
+        c = find_best_client(d, q, c, key, &here[RANK_CLIENTS]);
+    for (; c < all + q->candidate_count; c++) {
         struct best *best = c->place == TO_NODES ? &node[c->rank] : &here[c->rank];
         double score = (c->place & d->current.rule.members) == 0 ? 0 : score_of(q, c, key);
 
@@ -242,7 +282,7 @@ void queue_key_choose(struct shard *shard, const struct plan_queue *q, uint32_t 
     for (uint32_t i = 0; i < d->batch.count; i++) {
         uint64_t key = last_key;
 
-        if ((best == NULL || q->key_rule->header.len > 0) &&
+        if ((best == NULL || q->key_rule->header.len > 0 || d->batch.subject_max > 0) &&
             !queue_key_of(d->current.plan, q, &d->batch.messages[i], &key))
             continue;
         if (best == NULL || key != last_key)

@@ -14,9 +14,11 @@
  * Silent members (client/silent_member.h), and nodes that have no others, then come last within their rank.
  *
  * Threads   the shard's.
- * Cost      A hash for each member and node: once for a batch, or for each message if the key is a header. */
+ * Cost      A hash for each member and node: once for each run of messages with the same key. */
 #ifndef NATTER_NODE_BROKER_DELIVERY_QUEUE_KEY_H
 #define NATTER_NODE_BROKER_DELIVERY_QUEUE_KEY_H
+
+#include "lib/base/bytes.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -49,10 +51,13 @@ void queue_key_ignore_affinity(const struct plan *p, struct plan_cache *cache,
 bool queue_key_add_candidates(struct plan *p, struct shard *shard, struct account *account,
                               const struct key_rules *rules);
 
+/* Whether <subject> has the same rules as the subject of the plan, which must be current. */
+bool queue_key_rules_fit(const struct plan *p, struct bytes subject);
+
 /* Changes the result of queue_member_choose() for the messages of the shard's batch that have a key. <q> has a rule. */
 void queue_key_choose(struct shard *shard, const struct plan_queue *q, uint32_t *chosen);
 
-/* Finds the key of a message to the plan's subject. False if it has none. <q> has a rule. */
+/* Finds the key of a message in a batch with this plan. False if it has none. <q> has a rule. */
 bool queue_key_of(const struct plan *p, const struct plan_queue *q, const struct message *m,
                   uint64_t *key);
 

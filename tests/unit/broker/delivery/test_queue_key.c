@@ -365,3 +365,32 @@ Test(queue_key, hub_keeps_a_key_at_one_leaf_node_until_it_has_members_itself)
     add_member(join(1));
     cr_expect_eq(share(publish(join(0)), 3), KEYS);
 }
+
+/* --- many subjects in one batch --- */
+
+Test(queue_key, new_keys_share_a_plan_and_keep_their_members)
+{
+    struct client *feed = join(0);
+    struct plan_cache *cache = &fixture.shards[0]->delivery->plans;
+    const char *alone[6];
+    const char *all = "";
+
+    /* The first rule covers only some subjects of the pattern. */
+    configure("queue_groups: [ { subject: \"jobs.*.b\", group: w, key_token: 3 }, "
+              "{ subject: \"jobs.>\", group: w, key_token: 2 } ]\n");
+    add_members(6);
+    for (unsigned key = 0; key < 100; key++) {
+        const char *message = text_of("PUB jobs.%u.%c 0\r\n\r\n", key, key < 90 ? 'a' : 'b');
+
+        say(feed, message);
+        all = text_of("%s%s", all, message);
+    }
+    for (int i = 0; i < 6; i++)
+        alone[i] = heard(client_of(receivers[i]));
+    plan_cache_clear(cache);
+    cache->built = 0;
+    say(feed, all);
+    for (int i = 0; i < 6; i++)
+        cr_expect_str_eq(heard(client_of(receivers[i])), alone[i]);
+    cr_expect_eq(cache->built, 2);
+}
