@@ -43,6 +43,7 @@ struct builder {
     bool is_revocation;          /* it goes only to the store and to natter nodes */
     bool goes_to_routes;         /* messages may go to other nodes */
     bool depends_on_subject;     /* other subjects may need another plan */
+    bool has_one_subject;        /* a batch must not mix subjects */
     const struct import *import; /* that was applied last; NULL: none, or a chain of imports */
     struct plan_name imported;   /* the subject's name by that import */
     struct plan_name names[RECENT_NAMES]; /* names in other accounts that were found last; a ring */
@@ -183,13 +184,20 @@ static inline bool is_for_client(struct builder *builder, const struct subscript
                                  struct bytes name, uint64_t *steps)
 {
     const struct message_format *format = sub->peer->kind->format;
+    bool is_accepted;
 
     if (!client_may_receive(sub, name))
         return false;
     if (format == NULL)
         return true;
-    builder->depends_on_subject |= format->write == NULL || format->filter != NULL;
-    return format->filter == NULL || plan_filter(builder->plan, builder->shard, sub, name, steps);
+    builder->has_one_subject |= format->write == NULL || format->filter != NULL;
+    if (format->filter == NULL)
+        return true;
+    is_accepted = plan_filter(builder->plan, builder->shard, sub, name, steps);
+    /* For another subject, only the filters of the plan's own members can run again. */
+    builder->depends_on_subject |= !is_accepted || sub->peer->shard != builder->shard;
+    builder->plan->has_filters = true;
+    return is_accepted;
 }
 
 /* Adds a client in another account that imports the subject as a stream. */
@@ -235,7 +243,9 @@ static bool is_for_one_subject(const struct builder *builder, const struct subsc
 /* Adds a subscription without a sid: an imported one, one for last values, a work queue, or service replies. */
 static bool collect_without_sid(struct builder *builder, struct subscription *sub)
 {
-    builder->depends_on_subject = true;
+    /* The intake of a work queue takes all subjects of its pattern, but a batch at a time. */
+    builder->depends_on_subject |= sub->peer->type != PEER_INTERNAL || subscription_is_plain(sub);
+    builder->has_one_subject = true;
     if (sub->peer == &broker_store_peer) {
         builder->plan->is_stored = true;
         return true;
@@ -714,7 +724,8 @@ static void plan_clear(struct plan *p)
     p->delivers_singly = p->has_ending = false;
     p->crosses_accounts = false;
     p->is_stored = p->is_only_retained = p->may_wait = p->is_js_blocked = false;
-    p->has_stream_imports = p->has_key_rules = false;
+    p->has_stream_imports = p->has_key_rules = p->has_filters = false;
+    p->donor = nullptr;
     p->has_too_many_wildcards = false;
 }
 
@@ -826,8 +837,6 @@ bool plan_build(struct plan *p, struct shard *shard, struct account *account)
         p->crosses_accounts || (!is_revocation && service_import_matches(account, plan_subject(p)));
     add_system_service(&builder, account);
     p->bypasses_batch = p->is_empty || p->crosses_accounts;
-    if (account->has_cluster && !plan_append_route_prefix(p))
-        return false;
     if (key_rules != NULL)
         queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);
@@ -836,9 +845,12 @@ bool plan_build(struct plan *p, struct shard *shard, struct account *account)
         plan_note_copies(p, cache, (uint32_t)plain_count);
     if (plain_count < 0 || !add_queues(p, cache, (uint32_t)plain_count))
         return false;
+    if (account->has_cluster && !plan_append_route_prefix(p)) /* last, so that it can be replaced */
+        return false;
     plan_set_audiences(p);
     plan_limit_batches(p, cache);
     plan_allow_patches(p, cache);
-    p->is_general = !builder.depends_on_subject && !p->crosses_accounts && !p->delivers_singly;
+    p->is_reusable = !builder.depends_on_subject && !p->crosses_accounts;
+    p->is_general = p->is_reusable && !builder.has_one_subject && !p->delivers_singly;
     return key_rules == NULL || queue_key_add_candidates(p, shard, account, key_rules);
 }

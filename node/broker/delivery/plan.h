@@ -27,9 +27,11 @@
  *
  * If only members of a large queue group have joined or left, plan_patch.c applies these changes in place of a build.
  *
- * A plan is *general* if it is also right for other subjects that match the same patterns. If the only subscription
- * is "orders.*", then "orders.1" and "orders.2" can share one batch: see plan_fits(). Any rule that looks at the
- * subject itself, such as a permission, must prevent that by setting <depends_on_subject> in the builder.
+ * A plan is *reusable* if it is also right for other subjects that match the same patterns. If the only subscription is
+ * "orders.*", then a subject that is new to the cache takes over the plan of an earlier order. Most such plans are also
+ * *general*: "orders.1" and "orders.2" can share one batch (plan_fits()). Any rule that looks at the subject itself,
+ * such as a permission, must prevent both by setting <depends_on_subject> in the builder. Only key rules and filters
+ * are checked again for each subject.
  *
  * The *tier* of a queue member is its distance: 0 for this node's clients, 0 to 2 for other nodes according to the
  * option queue_affinity, and PLAN_LEAF_TIER behind leaf connections. A plan keeps the nearest tier, and the next as
@@ -64,6 +66,7 @@ struct subscription;
 
 #define PLAN_CACHE_SLOTS 4096 /* a power of two */
 #define PLAN_CACHE_WAYS 2     /* slots where a subject can be */
+#define PLAN_CACHE_DONORS 64  /* sets of patterns whose new subjects can reuse a plan */
 #define PLAN_CACHE_BYTES_MAX ((size_t)32 << 20)
 #define PLAN_CACHE_MEMORY_PART 16
 /* Maximum length of each array in a plan, in items. A message that needs more is lost, as if memory had run out. */
@@ -210,11 +213,14 @@ struct plan {
     bool is_special;       /* <is_stored> or <may_wait> */
     bool has_stream_imports; /* so it depends on the left accounts */
     uint8_t marks;           /* the MESSAGE_MARKS of its messages */
-    bool is_general; /* the receivers are the same for all subjects that match the same patterns */
-    bool has_key_rules;    /* the account has some for one of its queue groups */
-    bool is_patched;       /* since it was built */
-    uint32_t patches_left; /* calls of plan_patch() until it must be built again */
-    uint64_t logged_count; /* the changes in the account's member_log that it includes */
+    bool is_reusable; /* the receivers are the same for all subjects that match the same patterns */
+    bool is_general;  /* and these subjects can share a batch */
+    bool has_filters; /* a subscription on this shard has one: see struct message_format */
+    bool has_key_rules;             /* the account has some for one of its queue groups */
+    bool is_patched;                /* since it was built */
+    uint32_t patches_left;          /* calls of plan_patch() until it must be built again */
+    uint64_t logged_count;          /* the changes in the account's member_log that it includes */
+    const struct plan_donor *donor; /* that describes it; NULL: none */
 
     struct plan_group *groups;
     struct plan_queue *queues; /* see plan_find_queue() */
@@ -250,13 +256,23 @@ struct plan_match {
     struct plan_name name;
 };
 
+/* Finds a reusable plan by its patterns. The entry is valid while plan->donor points back to it. */
+struct plan_donor {
+    struct plan *plan;
+    struct interest_patterns
+        patterns; /* valid while the plan is current, and has not been patched */
+};
+
 /* It begins as zeros, except for <own_shard>. */
 struct plan_cache {
     struct plan *plans;    /* PLAN_CACHE_SLOTS of them; NULL until the first is needed */
     struct plan for_links; /* see plan_for_links() */
     /* for each pair of slots: 1 or 2 for the one that was used last; 0: neither has ever held a plan */
     uint8_t last_used[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS];
-    struct plan_match *matches; /* scratch for building */
+    /* for each pair: a part of the hashes of the last subjects that it has lacked */
+    uint16_t missed[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS][PLAN_CACHE_WAYS];
+    struct plan_donor donors[PLAN_CACHE_DONORS]; /* by the hash of their patterns */
+    struct plan_match *matches;                  /* scratch for building */
     unsigned own_shard;
     uint64_t visits; /* for the last plan that was built: see step.h */
     uint32_t match_count;

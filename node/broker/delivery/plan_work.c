@@ -196,7 +196,8 @@ void plan_count_build(const struct plan *p, struct shard *shard)
 
     /* If building a high-fan-out plan ended the step, each subject of a burst would need a step and a plan of its
      * own. */
-    if (p->is_general && p->subscriber_count >= PLAN_COPIES_MIN && visits <= PLAN_MIXED_MATCHES_MAX)
+    if (p->is_general && visits >= PLAN_COPIES_MIN && p->subscriber_count >= PLAN_COPIES_MIN &&
+        visits <= PLAN_MIXED_MATCHES_MAX)
         step_count_and_renew(shard, visits);
     else
         step_count(shard, visits);

@@ -144,13 +144,29 @@ Test(many_subjects, need_one_plan_although_it_takes_a_whole_step)
     say(feed, PUBLISHED);
     cr_expect_str_eq(heard(reader), each("MSG", ALL, "7 "));
     cr_expect_eq(plans_built(0), 1);
+    plan_cache_clear(&fixture.shards[0]->delivery->plans);
     fake_route_say(b, each("RMSG $G", "s.5 s.6 s.7", ""));
     cr_expect_str_eq(heard(reader), each("MSG", "s.5 s.6 s.7", "7 "));
     cr_expect_eq(plans_built(0), 1);
 
+    plan_cache_clear(&fixture.shards[0]->delivery->plans);
     two_crowds = bytes_of_str(each("PUB", "s.8 t.8 s.9 t.9", ""));
     cr_expect_eq(turn_input(&feed->peer, two_crowds, NULL, fixture.now_ns), two_crowds.len / 2,
                  "a second plan ends the step");
+}
+
+Test(many_subjects, keep_their_subjects_in_batches_of_their_own)
+{
+    struct fake_route *b = node_with("b", "RS+ $G s.* workers 1\r\n");
+    struct client *feed = join(0);
+
+    forget_plans_built();
+    fake_route_heard(b);
+    for (unsigned i = 1; i < 100000; i *= 10) {
+        sayf(feed, "PUB s.%u 0\r\n\r\n", i);
+        cr_expect_str_eq(fake_route_heard(b), text_of("RMSG $G s.%u | workers 0\r\n\r\n", i));
+    }
+    cr_expect_eq(plans_built(0), 1);
 }
 
 Test(many_subjects, keep_their_subjects_in_large_messages)

@@ -340,8 +340,8 @@ Test(plan, cache_may_overflow)
     struct client *c = join(0);
 
     say(c, "SUB > 1\r\nSUB s.7 7\r\n");
-    for (unsigned i = 0; i < 3 * PLAN_CACHE_SLOTS; i++)
-        plan(text_of("s.%u", i));
+    for (unsigned i = 0; i < 2 * 3 * PLAN_CACHE_SLOTS; i++)
+        plan(text_of("s.%u", i / 2));
     cr_expect_str_eq(groups(plan("s.7")), "s.7 1 x1; s.7 7 x1");
     cr_expect_str_eq(groups(plan("s.8")), "s.8 1 x1");
 }
@@ -354,6 +354,7 @@ Test(plan, cache_respects_its_memory_limit)
     for (int i = 0; i < 1000; i++)
         sayf(c, "SUB > %d\r\n", i);
     for (int i = 0; i < 2000; i++) {
+        plan(text_of("subject.%d", i)); /* only a subject that comes again gets its own plan */
         cr_assert_eq(plan(text_of("subject.%d", i))->member_count, 1000);
         if (fixture.shards[0]->delivery->plans.bytes > most)
             most = fixture.shards[0]->delivery->plans.bytes;
@@ -368,9 +369,23 @@ Test(plan, two_alternating_subjects_are_both_cached)
     for (unsigned i = 0; i < 200; i++)
         plan(text_of("s.%u", i));
     for (unsigned i = 0; i < 200; i++) {
+        plan(text_of("s.%u", i)); /* this may still be the plan of another subject */
         cr_expect_str_eq(groups(plan(text_of("s.%u", i))), text_of("s.%u 1 x1", i));
         cr_expect_not(is_rebuilt(text_of("s.%u", i)));
     }
+}
+
+Test(plan, new_subjects_reuse_the_plan_of_their_patterns)
+{
+    say(join(0), "SUB a.* 1\r\nSUB a.*.x 2\r\nSUB a.7 3\r\n");
+    for (unsigned i = 0; i < 100; i++) {
+        cr_expect_str_eq(groups(plan(text_of("a.%u", i))),
+                         i == 7 ? "a.7 1 x1; a.7 3 x1" : text_of("a.%u 1 x1", i));
+        cr_expect_str_eq(groups(plan(text_of("a.%u.x", i))), text_of("a.%u.x 2 x1", i));
+    }
+    cr_expect_eq(built(), 3);
+    say(join(0), "SUB a.* 4\r\n");
+    cr_expect_str_eq(groups(plan("a.new")), "a.new 1 x1; a.new 4 x1");
 }
 
 /* --- other subjects --------------------------------------------------------------------------- */

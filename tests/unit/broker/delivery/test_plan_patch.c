@@ -47,6 +47,20 @@ Test(plan_patch, members_that_join_and_leave_between_messages_need_few_builds)
     cr_expect_lt(cache()->built, SIDS / 10);
 }
 
+Test(plan_patch, new_subjects_need_few_builds_too)
+{
+    struct client *worker = join(0);
+
+    for (unsigned sid = 0; sid < 2 * MEMBER_LOG_LENGTH + SIDS; sid++)
+        sayf(worker, "SUB jobs.* q %u\r\n", sid);
+    for (unsigned sid = 0; sid < SIDS; sid++) {
+        sayf(worker, "UNSUB %u\r\n", sid);
+        cr_assert_eq(plan_of(text_of("jobs.%u", sid))->queue_member_count,
+                     2 * MEMBER_LOG_LENGTH + SIDS - sid - 1);
+    }
+    cr_expect_lt(cache()->built, SIDS / 10);
+}
+
 Test(plan_patch, batches_return_when_the_members_stay)
 {
     struct client *workers[MEMBER_LOG_LENGTH + 2];
