@@ -33,7 +33,7 @@ bool redis_channel_is_subject(struct bytes channel, char separator)
     for (size_t i = 0; i < channel.len; i++) {
         char c = channel.data[i];
 
-        if (c > '>' && c < SUBJECT_ESCAPE && c != separator) {
+        if (c > '.' && c < SUBJECT_ESCAPE && c != '>' && c != separator) {
             begins_token = false;
             continue;
         }
@@ -104,6 +104,10 @@ bool redis_subject_to_channel(struct bytes subject, char separator, char *out,
 {
     size_t len = 0;
 
+    if (redis_channel_is_subject(subject, separator)) {
+        *channel = bytes_of(memcpy(out, subject.data, subject.len), subject.len);
+        return true;
+    }
     for (;;) {
         size_t left = subject.len;
         struct bytes token = bytes_take_until(&subject, '.');
