@@ -19,21 +19,23 @@ static void log_problem(void *, bool is_error, const char *line)
     log_event(is_error ? LOG_ERROR : LOG_WARN, "reload.warning", "reason=\"%s\"", line);
 }
 
-static void log_change(void *, const struct settings_change *change)
+/* Changes are logged on the loop, so that they apply to whatever the server does after these lines. */
+static void keep_change(void *changes, const struct settings_change *change)
 {
-    log_event(change->needs_restart ? LOG_WARN : LOG_INFO,
-              change->needs_restart ? "reload.needs_restart" : "reload.changed",
-              "option=%s from=\"%s\" to=\"%s\"", change->name, change->from, change->to);
+    buffer_printf(changes, "%d%s%c%s%c%s%c", change->needs_restart, change->name, '\0',
+                  change->from, '\0', change->to, '\0');
 }
 
 static void read_settings(struct reloader *reloader)
 {
     const struct settings *running = *reloader->setup.running;
 
+    buffer_init(&reloader->changes, SIZE_MAX);
     /* Note the state of the files first, so that a change during the reading causes another reload. */
     settings_watch(running, &reloader->watch);
     reloader->fresh = settings_reload(
-        running, &(struct settings_listener){.problem = log_problem, .change = log_change});
+        running, &(struct settings_listener){
+                     .problem = log_problem, .change = keep_change, .arg = &reloader->changes});
     if (reloader->fresh == nullptr)
         return;
     settings_watch_new(running, reloader->fresh, &reloader->watch);
@@ -78,14 +80,31 @@ static void start_work(struct reloader *reloader)
     ev_async_send(reloader->setup.loop, &reloader->done);
 }
 
+static void log_changes(const struct buffer *changes)
+{
+    for (struct bytes rest = buffer_bytes(changes); rest.len > 0 && !changes->has_failed;) {
+        bool needs_restart = rest.data[0] == '1';
+        const char *name = bytes_take_until(&rest, '\0').data + 1;
+        const char *from = bytes_take_until(&rest, '\0').data;
+        const char *to = bytes_take_until(&rest, '\0').data;
+
+        log_event(needs_restart ? LOG_WARN : LOG_INFO,
+                  needs_restart ? "reload.needs_restart" : "reload.changed",
+                  "option=%s from=\"%s\" to=\"%s\"", name, from, to);
+    }
+}
+
 static void end_reload(struct reloader *reloader)
 {
     const struct reloader_setup *setup = &reloader->setup;
     struct settings *before = *setup->running;
     struct settings *fresh = reloader->fresh;
-    bool is_applied = fresh != nullptr && open_log(process_of(reloader, fresh)) &&
-                      setup->apply(setup->arg, fresh, reloader->has_changed);
+    bool is_applied;
 
+    log_changes(&reloader->changes);
+    buffer_fini(&reloader->changes);
+    is_applied = fresh != nullptr && open_log(process_of(reloader, fresh)) &&
+                 setup->apply(setup->arg, fresh, reloader->has_changed);
     if (fresh != nullptr)
         reloader->unused = *setup->running == fresh ? before : fresh;
     reloader->fresh = nullptr;
@@ -153,6 +172,7 @@ void reloader_end(struct reloader *reloader)
     join_thread(reloader);
     settings_free(reloader->unused);
     settings_free(reloader->fresh);
+    buffer_fini(&reloader->changes);
     ev_async_stop(reloader->setup.loop, &reloader->done);
     file_watch_end(&reloader->watch);
     *reloader = (struct reloader){};

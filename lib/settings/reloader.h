@@ -13,6 +13,7 @@
 #ifndef NATTER_LIB_SETTINGS_RELOADER_H
 #define NATTER_LIB_SETTINGS_RELOADER_H
 
+#include "lib/base/buffer.h"
 #include "lib/process/file_watch.h"
 #include "lib/settings/settings.h"
 
@@ -44,6 +45,7 @@ struct reloader {
     bool reads;
     struct settings *fresh; /* NULL: the files have errors */
     bool has_changed;
+    struct buffer changes; /* for the log */
 };
 
 void reloader_begin(struct reloader *reloader, const struct reloader_setup *setup);

@@ -351,14 +351,16 @@ static bool expect_duration(struct play *play, const struct step *step, int64_t 
 
 static bool reload(struct play *play, const struct step *step)
 {
+    const char *done = node_is_reference() ? "Reloaded server configuration" : "reload.done";
+    int count = node_log_count(play->node, done) + 1;
     char config[RELOAD_TEXT_BYTES];
 
     snprintf(config, sizeof config, "%s\n%s\n",
              play->script->config == NULL ? "" : play->script->config, step->text);
     node_configure(play->node, config);
     node_signal(play->node, SIGHUP);
-    return !node_is_reference() || node_logs(play->node, "Reloaded server configuration") ||
-           report_failure(play, step, "the reference did not reload");
+    return node_await_log_count(play->node, done, count) >= count ||
+           report_failure(play, step, "the node did not reload");
 }
 
 static bool run_node_step(struct play *play, const struct step *step)
