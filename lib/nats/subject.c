@@ -106,11 +106,25 @@ bool subject_covers(struct bytes wide, struct bytes narrow)
     return narrow.data == NULL;
 }
 
+static bool is_wildcard_byte(char byte)
+{
+    return byte == '*' || byte == '>';
+}
+
 bool subject_overlap(struct bytes a, struct bytes b)
 {
     struct bytes one;
     struct bytes other;
 
+    /* Callers compare a subject with long lists of rules. Nearly all of these differ from it in a literal token, which
+     * shows without splitting them. */
+    for (size_t i = 0; i < a.len && i < b.len && !is_wildcard_byte(a.data[i]); i++) {
+        if (a.data[i] == b.data[i])
+            continue;
+        if (!is_wildcard_byte(b.data[i]))
+            return false;
+        break;
+    }
     while (subject_next_token(&a, &one)) {
         if (!subject_next_token(&b, &other))
             return false;

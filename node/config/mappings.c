@@ -22,7 +22,6 @@ struct destination {
 /* One source and its destinations. */
 struct mapping {
     struct bytes source;
-    struct bytes prefix; /* literal start of all matching subjects: a quick first check */
     /* The source is also a destination. If the weights add up to less than 100, the other messages are dropped. */
     bool names_source;
     bool drops_all;
@@ -169,7 +168,6 @@ static struct mapping *mapping_new(enum transform_rules rules, struct bytes sour
     }
     texts = (char *)mapping + size;
     mapping->source = copy_text(&texts, source);
-    mapping->prefix = subject_literal_prefix(mapping->source);
     for (size_t i = 0; i < count; i++) {
         const struct mapping_destination *given = &destinations[i];
         struct subject_transform *transform =
@@ -357,7 +355,8 @@ struct mapped mappings_apply(const struct mappings *mappings, const struct mappi
     for (size_t i = 0; mapping == NULL && i < mappings->pattern_count; i++) {
         const struct mapping *pattern = mappings->patterns[i];
 
-        if (bytes_start_with(subject, pattern->prefix) && subject_matches(pattern->source, subject))
+        /* The first check is the faster one. The second knows that a subject has no wildcards. */
+        if (subject_overlap(pattern->source, subject) && subject_matches(pattern->source, subject))
             mapping = pattern;
     }
     if (mapping == NULL)

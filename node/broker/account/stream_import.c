@@ -170,6 +170,9 @@ static enum status add_imports_of(const struct chain_step *step)
         struct chain_step next = *step;
         struct account *account;
 
+        /* Most imports end here, before the large stack frame of import_reaches(). */
+        if (!subject_overlap(step->pattern, subject_transform_source(import->outward)))
+            continue;
         /* A registration or a loop subject says something only in its own account. */
         if (!import_reaches(import, step->pattern, text, &next.pattern) ||
             !import_walk_is_admitted(step->walk, import) || registers_instance(next.pattern) ||

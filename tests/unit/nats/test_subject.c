@@ -216,6 +216,10 @@ Test(subject, patterns_overlap_if_a_subject_matches_both)
     cr_expect_not(overlap("foo.*", "bar.*"));
     cr_expect_not(overlap("*.a", "*.b"));
     cr_expect_not(overlap("*.*", "*"));
+    cr_expect_not(overlap("foo.bar", "foobar.*"));
+    cr_expect_not(overlap("f*o", "foo"));
+    cr_expect_not(overlap("a.*x", "a.x"));
+    cr_expect(overlap("a>b.*", "a>b.c"));
 }
 
 /* Writes all patterns or subjects of up to three tokens from a small alphabet. The functions must
