@@ -162,6 +162,21 @@ dns:
   accounts: []
   # Fixed address of that Service, because CoreDNS forwards only to addresses. Empty: Kubernetes chooses one.
   clusterIP: ""
+syncer:
+  # Register the endpoints of the Services with the label `natter/register: "true"`. The syncer may read the Services
+  # and EndpointSlices of all namespaces.
+  enabled: false
+  # Number of syncers. The endpoints stay registered while one of them runs.
+  replicas: 2
+  # Additional service names per namespace, such as `{web: [www]}`. Those in `serviceAccounts.grants` also count.
+  grants: {}
+  # Secret with the syncer's login, in the format of `testSecret`. Required for any authentication other than
+  # `serviceAccounts` and `clientSecret`.
+  secretName: ""
+  # CPU and memory per syncer.
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 128Mi}
 
 ## Leaf nodes
 
@@ -230,7 +245,7 @@ networkPolicy:
   cluster: []
   # Sources for DNS queries: the namespaces of CoreDNS and of load balancers. natter's namespace is always allowed.
   dns: [kube-system]
-  # Additional `egress` rules for the nodes.
+  # Additional `egress` rules for the nodes and the syncer.
   egress: []
 
 ## Monitoring
@@ -270,7 +285,7 @@ image:
   # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
 cliImage:
-  # CLI image for the toolbox and `helm test`. Defaults to `image.repository` with the suffix `-cli`.
+  # CLI image for the syncer, the toolbox and `helm test`. Defaults to `image.repository` with the suffix `-cli`.
   repository: ""
   # Tag of the CLI image. Defaults to `image.tag`.
   tag: ""
@@ -307,7 +322,7 @@ topologySpreadConstraints: null
 nodeSelector: {}
 # Taints that the pods tolerate.
 tolerations: []
-# Affinity of the pods. Jobs, the toolbox and `helm test` get only `nodeAffinity`.
+# Affinity of the pods. Jobs, the syncer, the toolbox and `helm test` get only `nodeAffinity`.
 affinity: {}
 # Priority class of the pods.
 priorityClassName: ""

@@ -152,6 +152,7 @@ const types = {
     "batch/v1": "kubernetes-types/batch/v1",
     "networking.k8s.io/v1": "kubernetes-types/networking/v1",
     "policy/v1": "kubernetes-types/policy/v1",
+    "rbac.authorization.k8s.io/v1": "kubernetes-types/rbac/v1",
     "cert-manager.io/v1": "@kubernetes-models/cert-manager/cert-manager.io/v1",
     "gateway.networking.k8s.io/v1": "@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1",
     "monitoring.coreos.com/v1": "@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1",
@@ -399,6 +400,18 @@ describe("manifests", () => {
         }
     });
 
+    it("give the syncer the grants of pods, and a login of its own", () => {
+        const syncer = (objects) => find(objects, "Deployment", "shop-natter-syncer").spec.template.spec.containers[0];
+        assert.equal(syncer(rendered.syncer).args.at(-1), "--grant=web=www,shop=cart,shop=till");
+        const values = "syncer.enabled=true,accessSecret=users,testSecret=tester";
+        assert.match(refusal("--set", values), /syncer\.secretName: the syncer needs a login/);
+        const objects = render("default", "--set", `${values},syncer.secretName=own`);
+        assert.deepEqual(syncer(objects).envFrom, [{ secretRef: { name: "own" } }]);
+        assert.deepEqual(find(objects, "Pod", "shop-natter-test").spec.containers[0].envFrom, [
+            { secretRef: { name: "tester" } },
+        ]);
+    });
+
     it("have the usual nameOverride and serviceAccount", () => {
         const objects = render("default", "--set", "nameOverride=bus,serviceAccount.create=true");
         find(objects, "ServiceAccount", "shop-bus");
@@ -571,7 +584,9 @@ describe("manifests", () => {
                         container.readinessProbe,
                     ].filter(Boolean))
                         assert.ok(
-                            container.ports.some((port) => port.name === probe.httpGet.port),
+                            probe.tcpSocket
+                                ? container.args.includes(`--ready-port=${probe.tcpSocket.port}`)
+                                : container.ports.some((port) => port.name === probe.httpGet.port),
                             `${set}: ${pod.name}`,
                         );
                 }
@@ -585,6 +600,7 @@ describe("manifests", () => {
             ["node", 4160, "lookupd"],
             ["lookupd", 4222, "node"],
             ["test", 4222, "node"],
+            ["syncer", 4222, "node"],
             ["toolbox", 4222, "node"],
             ["toolbox", 8222, "node"],
             ["toolbox", 4161, "lookupd"],

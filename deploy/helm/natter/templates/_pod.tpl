@@ -84,6 +84,12 @@
 {{- end }}
 {{- end }}
 
+{{/* The token and the CA for the API server. */}}
+{{- define "natter.apiVolume" -}}
+name: kubernetes
+projected: {sources: [{serviceAccountToken: {path: token}}, {configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}}]}
+{{- end }}
+
 {{- define "natter.volumes" -}}
 - name: configuration
   configMap: {name: {{ include "natter.configMapName" . }}}
@@ -95,8 +101,7 @@
 - name: access
   secret: {secretName: {{ include "natter.accessSecretName" .root }}}
 {{- if .root.Values.serviceAccounts.enabled }}
-- name: kubernetes
-  projected: {sources: [{serviceAccountToken: {path: token}}, {configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}}]}
+- {{ include "natter.apiVolume" . | indent 2 | trim }}
 {{- end }}
 {{- with .root.Values.operatorSecret }}
 - name: operator

@@ -18,7 +18,8 @@ data:
     {{- include "natter.options" $args | fromYaml | include "natter.conf" | trimPrefix "\n" | nindent 4 }}
     {{- if eq $component "node" }}
     {{- if $.Values.serviceAccounts.enabled }}
-    {{- include "natter.podTokens" $.Values.serviceAccounts | fromYaml | include "natter.conf" | trim | nindent 4 }}
+    {{- $syncer := dict "grants" (include "natter.syncerGrant" $ | fromYaml) }}
+    {{- include "natter.podTokens" (merge (deepCopy $.Values.serviceAccounts) $syncer) | fromYaml | include "natter.conf" | trim | nindent 4 }}
     {{- end }}
     include "../access/access.conf"
     {{- if $.Values.operatorSecret }}

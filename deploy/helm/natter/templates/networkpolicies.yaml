@@ -64,8 +64,7 @@ spec:
     - ports: {{ toJson . }}
     {{- end }}
     {{- if $.Values.serviceAccounts.enabled }}
-    # The API server, at its usual ports.
-    - ports: [{port: 443}, {port: 6443}, {port: 8443}]
+    {{- include "natter.apiRule" . | nindent 4 }}
     {{- end }}
     {{- with .egress }}
     {{- toYaml . | nindent 4 }}
@@ -178,7 +177,7 @@ spec:
   from:
     {{- with $policy.clients }}
     {{- include "natter.sources" . | nindent 4 }}
-    # Lookup daemons publish and subscribe for users of the web UI. The others are the toolbox and `helm test`.
+    # Lookup daemons publish and subscribe for users of the web UI. The others are the pods with the CLI.
     - podSelector:
         matchLabels: {app.kubernetes.io/name: {{ include "natter.app" $.root }}, app.kubernetes.io/instance: {{ $.root.Release.Name }}}
     {{- else }}
@@ -210,6 +209,11 @@ spec:
 {{- $ports = append $ports (dict "port" (int $port)) -}}
 {{- end -}}
 {{- toYaml (uniq $ports) -}}
+{{- end }}
+
+{{- define "natter.apiRule" -}}
+# The API server, at its usual ports.
+- ports: [{port: 443}, {port: 6443}, {port: 8443}]
 {{- end }}
 
 {{- define "natter.dnsRule" -}}
