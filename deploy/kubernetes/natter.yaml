@@ -143,7 +143,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-982594b8cf
+  name: natter-access-d7fcf0b3b9
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -165,7 +165,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-982594b8cf
+  name: natter-node-d7fcf0b3b9
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -198,7 +198,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-abd20f5eae
+  name: natter-lookupd-7cf903036e
   labels:
     app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
@@ -258,6 +258,8 @@ metadata:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
     app.kubernetes.io/version: "1.0.0"
+  annotations:
+    config.linkerd.io/opaque-ports: "4222"
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -296,6 +298,8 @@ metadata:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/version: "1.0.0"
+  annotations:
+    config.linkerd.io/opaque-ports: "4160"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -319,6 +323,8 @@ metadata:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
     app.kubernetes.io/version: "1.0.0"
+  annotations:
+    config.linkerd.io/opaque-ports: "6222"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -359,6 +365,7 @@ spec:
       annotations:
         natter/chart: natter
         natter/restart-options: "21e03cf86a631271"
+        config.linkerd.io/opaque-ports: "4160"
     spec:
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
@@ -392,7 +399,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-abd20f5eae}
+          configMap: {name: natter-lookupd-7cf903036e}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -495,6 +502,7 @@ spec:
       annotations:
         natter/chart: natter
         natter/restart-options: "b8f3d8f29ab15591"
+        config.linkerd.io/opaque-ports: 4222,6222
     spec:
       # After drain_timeout, the node may need nine seconds to send what is pending.
       terminationGracePeriodSeconds: 45
@@ -529,13 +537,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-982594b8cf}
+          configMap: {name: natter-node-d7fcf0b3b9}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-982594b8cf}
+          secret: {secretName: natter-access-d7fcf0b3b9}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]

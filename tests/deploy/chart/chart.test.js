@@ -232,6 +232,28 @@ describe("manifests", () => {
         }
     });
 
+    it("tell Linkerd not to wait for clients to speak first, unless the values know better", () => {
+        const key = "config.linkerd.io/opaque-ports";
+        const ofPods = (objects, name) => find(objects, "Deployment", name).spec.template.metadata.annotations[key];
+        const objects = render("leafnodes", "--set", "leafnodes.port=7000,websocket.enabled=true");
+        assert.equal(ofPods(objects, "shop-natter"), "4222,6222,7422");
+        assert.equal(ofPods(objects, "shop-natter-lookupd"), "4160");
+        assert.equal(ofPods(rendered.redis, "shop-natter"), "4222,6222,6379"); // the list replaces Linkerd's own
+        for (const [suffix, ports] of Object.entries({ "": "4222,7000", "-nodes": "6222", "-lookupd": "4160" }))
+            assert.equal(find(objects, "Service", `shop-natter${suffix}`).metadata.annotations[key], ports);
+        assert.equal(ofPods(render("default", ...withValues(`podAnnotations: {${key}: "1"}`)), "shop-natter"), "1");
+    });
+
+    it("send the health checks of Azure's Ingress controller to the WebSocket port", () => {
+        assert.partialDeepStrictEqual(
+            find(rendered.websocket, "Ingress", "shop-natter-websocket").metadata.annotations,
+            {
+                "appgw.ingress.kubernetes.io/health-probe-port": "8080",
+                "appgw.ingress.kubernetes.io/health-probe-path": "/",
+            },
+        );
+    });
+
     it("come from a chart that depends on this one, unless it is switched off", () => {
         const parent = join(work, "parent");
         cpSync(chart, join(parent, "charts/natter"), { recursive: true, dereference: true });

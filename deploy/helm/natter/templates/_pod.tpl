@@ -194,9 +194,8 @@ annotations:
   prometheus.io/path: /metrics
   prometheus.io/port: {{ eq .component "node" | ternary "8222" "4161" | quote }}
   {{- end }}
-  {{- with .root.Values.podAnnotations }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
+  {{- $opaque := eq .component "node" | ternary (list .root "port" 6222) (list .root "" 4160) | include "natter.opaquePorts" }}
+  {{- merge (deepCopy .root.Values.podAnnotations) (fromYaml $opaque) | toYaml | nindent 2 }}
 {{- end }}
 
 {{/* Fields of all pods, also of those with the CLI. Takes $. */}}

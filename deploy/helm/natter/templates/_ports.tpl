@@ -95,6 +95,18 @@
 {{- toYaml $ports -}}
 {{- end }}
 
+{{/* An annotation, as YAML. Without it, Linkerd waits 10 s for the client to speak first, whatever appProtocol says. It
+     belongs on pods and on their Services, even if only the clients are in the mesh. Takes (list $ FIELD OTHER_PORT...),
+     where FIELD names the port in these rows; or is empty, to list only the others. */}}
+{{- define "natter.opaquePorts" -}}
+{{- $field := index . 1 -}}
+{{- $ports := slice . 2 -}}
+{{- range include "natter.ports" (first .) | fromYamlArray -}}
+{{- if and $field (ne .name "websocket") }}{{ $ports = append $ports (int (get . $field)) }}{{ end -}}
+{{- end -}}
+config.linkerd.io/opaque-ports: {{ sortAlpha $ports | join "," | quote }}
+{{- end }}
+
 {{/* One of these rows, or nothing if the port is off. Takes (list $ NAME). */}}
 {{- define "natter.port" -}}
 {{- range include "natter.ports" (first .) | fromYamlArray }}{{ if eq .name (last $) }}{{ toYaml . }}{{ end }}{{ end -}}

@@ -10,6 +10,8 @@ metadata:
   name: {{ $name }}
   labels:
     {{- include "natter.labels" $node | nindent 4 }}
+  annotations:
+    {{- include "natter.opaquePorts" (list $ "servicePort") | nindent 4 }}
 spec:
   selector:
     {{- include "natter.selector" $node | nindent 4 }}
@@ -56,6 +58,8 @@ metadata:
   name: {{ $name }}-lookupd
   labels:
     {{- include "natter.labels" $lookupd | nindent 4 }}
+  annotations:
+    {{- include "natter.opaquePorts" (list $ "" 4160) | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -73,6 +77,8 @@ metadata:
   name: {{ $name }}-nodes
   labels:
     {{- include "natter.labels" $node | nindent 4 }}
+  annotations:
+    {{- include "natter.opaquePorts" (list $ "" 6222) | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -149,7 +155,12 @@ metadata:
   name: {{ $name }}-websocket
   labels:
     {{- include "natter.labels" $node | nindent 4 }}
-  {{- with .annotations }}
+  {{- $annotations := deepCopy .annotations }}
+  {{- if not .parentRefs }}
+  {{- /* Azure's controller would adopt the readiness probe, whose port the NetworkPolicy closes. */}}
+  {{- $_ := merge $annotations (dict "appgw.ingress.kubernetes.io/health-probe-port" "8080" "appgw.ingress.kubernetes.io/health-probe-path" "/") }}
+  {{- end }}
+  {{- with $annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
