@@ -20,6 +20,10 @@
  * it is empty. */
 #define MICRO_ZONE "zone"
 
+/* True in the answer to $SRV.STATS if several processes may register the same instance. It then stays until the last of
+ * them deregisters it, however long the others take to answer. */
+#define MICRO_REPLICATED "replicated"
+
 /* A daemon leaves out the metadata beyond these limits, and says so. */
 #define MICRO_METADATA_BYTES_MAX 16384 /* of all keys and values */
 #define MICRO_METADATA_KEYS_MAX 64

@@ -120,12 +120,23 @@ static struct bytes find_description(struct bytes error)
     return description.len > 0 ? description : error;
 }
 
-enum { NAME, VERSION, DESCRIPTION, METADATA, ENDPOINTS, FIRST_NODE, ZONE, ANSWER_MEMBERS };
+enum {
+    NAME,
+    VERSION,
+    DESCRIPTION,
+    METADATA,
+    ENDPOINTS,
+    FIRST_NODE,
+    ZONE,
+    REPLICATED,
+    ANSWER_MEMBERS
+};
 
 static bool scan_answer(struct bytes json, struct bytes members[ANSWER_MEMBERS])
 {
-    static const char *const names[] = {"name",      "version",        "description", "metadata",
-                                        "endpoints", MICRO_FIRST_NODE, MICRO_ZONE,    NULL};
+    static const char *const names[] = {"name",     "version",        "description",
+                                        "metadata", "endpoints",      MICRO_FIRST_NODE,
+                                        MICRO_ZONE, MICRO_REPLICATED, NULL};
 
     if (json.len > INSTANCE_ANSWER_MAX)
         return false;
@@ -362,6 +373,7 @@ bool instance_stats_read(struct bytes json, struct instance_stats *out)
     out->profile_digest = bytes_digest(members[METADATA], bytes_digest(members[VERSION], 0));
     if (members[ZONE].len > 0)
         out->profile_digest = bytes_digest(members[ZONE], out->profile_digest);
+    out->is_replicated = bytes_equal_str(members[REPLICATED], "true");
     out->has_metadata = members[METADATA].len > 0;
     if (has_text(members[FIRST_NODE]))
         out->first_node = bytes_digest(json_scan_text(members[FIRST_NODE], id, sizeof id), 0);

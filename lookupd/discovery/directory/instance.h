@@ -81,6 +81,7 @@ struct instance_stats {
     struct bytes details;
     struct bytes check_output; /* why its check fails; in the memory of <details> */
     bool fails_check;
+    bool is_replicated;        /* MICRO_REPLICATED */
     bool has_warning;          /* it is healthy, but not "passing" in Consul's API */
     bool has_metadata;         /* some libraries send it only with $SRV.INFO */
     uint64_t profile_digest;   /* of version, zone and metadata, as they were sent */

@@ -58,7 +58,8 @@ static uint64_t find_lease_end(const struct instance *instance)
     /* A new instance has no lease, and becomes silent when its first questions remain unanswered. */
     if (instance->renewed_ns == 0)
         return instance->unanswered_ns != 0 ? instance->unanswered_ns : UINT64_MAX;
-    if (instance->deregistered_ns == 0)
+    if (instance->deregistered_ns == 0 ||
+        (instance->stats.is_replicated && instance->is_subscribed))
         return end_ns;
     /* A deregistration cuts the lease short. If a subscription remains, a sidecar may have closed only one of its
      * connections, or a hung node may be unable to report the others. So the instance gets a moment to answer. */
@@ -460,8 +461,8 @@ static void instances_deregister(struct registry *registry, const struct member 
         subjects_service(subject, &service.name, &id))
         instance = directory_find(directory_of(registry), &service, id);
     /* Anybody may have subscribed at another node, unless the instance is known to have several connections. */
-    if (instance == NULL ||
-        (instance->stats.first_node == 0 && instance->node != member->watcher_state))
+    if (instance == NULL || (instance->stats.first_node == 0 && !instance->stats.is_replicated &&
+                             instance->node != member->watcher_state))
         return;
     deregister(registry, instance, seconds);
     prompt(registry, instance, SLOT_NS);

@@ -13,13 +13,13 @@ static void answer(struct server *server, const char *verb, unsigned id, const c
                                  server == program->intruder ? "10.6.6.6" : program->ip);
     bool is_info = strcmp(verb, "INFO") == 0;
     const char *json = text_of(
-        "{\"name\":\"web\",\"version\":\"1.0.0\",%s%s\"metadata\":{%s},\"endpoints\":[{"
+        "{\"name\":\"web\",\"version\":\"1.0.0\",%s%s%s\"metadata\":{%s},\"endpoints\":[{"
         "\"name\":\"get\","
         "\"num_requests\":%u,\"num_errors\":%u%s%s}]}",
         is_info ? "\"description\":\"pages\"," : "",
         program->first_node == NULL ? "" : text_of("\"first_node\":\"%s\",", program->first_node),
-        program->metadata, program->requests, program->errors,
-        program->endpoint[0] == '\0' ? "" : ",", program->endpoint);
+        program->is_replicated ? "\"replicated\":true," : "", program->metadata, program->requests,
+        program->errors, program->endpoint[0] == '\0' ? "" : ",", program->endpoint);
 
     program->asked += !is_info;
     program->asked_for_info += is_info;

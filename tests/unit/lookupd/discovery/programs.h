@@ -14,6 +14,7 @@ struct program {
     const char *first_node;  /* the server ID that a sidecar reports; may be NULL */
     bool hangs;
     bool is_reached; /* also at other nodes, as a sidecar is */
+    bool is_replicated;
     bool is_denied;
     unsigned requests;
     unsigned errors;

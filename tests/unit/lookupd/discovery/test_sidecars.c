@@ -283,3 +283,19 @@ Test(sidecars, sidecar_that_replaces_a_standby_with_its_first_connection_stays_l
         cr_assert_str_eq(list_of(PASSING), "1:ok");
     }
 }
+
+Test(sidecars, replicated_instance_stays_until_its_last_replica_deregisters)
+{
+    struct program *one = starts(a, 1, "");
+
+    one->is_reached = one->is_replicated = true;
+    says(b, "RS+ $G $SRV.PING.web.1\r\n");
+    run_for(1);
+    one->hangs = true; /* the other replica is asked about thousands of instances at once */
+    ends(1);
+    run_for(3);
+    cr_expect_str_eq(served(), "1:ok");
+    one->server = b;
+    ends(1);
+    cr_expect_str_eq(list_of(ALL), "");
+}
