@@ -59,7 +59,7 @@ async function recordEvents(t, daemon, name) {
         [...text.matchAll(new RegExp(`event: (service.*)\ndata: .*"service":"${name}".*`, "g"))].map((m) => m[0]);
 }
 
-describe("the syncer", { concurrency: 5 }, () => {
+describe("the syncer", { concurrency: 6 }, () => {
     const cluster = new Cluster();
     let daemon, node, other;
 
@@ -91,6 +91,34 @@ describe("the syncer", { concurrency: 5 }, () => {
                 return passing.join() === "10.0.0.3 8080 ok";
             });
             assert.doesNotMatch(syncer.log, /Violation/);
+        }),
+    );
+
+    it(
+        "lists pods behind a leaf node under one name with a sidecar at the hub",
+        withCluster(async (cluster, t) => {
+            const [daemon, port] = [await cluster.daemon(), await freePort()];
+            const hub = await cluster.node({ config: `leafnodes { listen: "127.0.0.1:${port}" }` });
+            const leaf = await cluster.node({
+                daemons: [],
+                cluster: "site",
+                config: `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }`,
+            });
+            const api = await startApi(t, service("site/web"), slice("site/web", ["10.0.0.1", "10.0.0.2"]));
+            startSyncer(t, leaf, "Site", api);
+            startProcess(t, programs.natter, [
+                "register",
+                "site_web",
+                "--address",
+                "10.9.0.1",
+                "--port",
+                "80",
+                "-s",
+                hub.url,
+            ]);
+            await lists(daemon, "site_web", "10.0.0.1 8080 ok", "10.0.0.2 8080 ok", "10.9.0.1 80 ok");
+            api.put(slice("site/web", [unready("10.0.0.2")]));
+            await lists(daemon, "site_web", "10.0.0.2 8080 failing", "10.9.0.1 80 ok");
         }),
     );
 

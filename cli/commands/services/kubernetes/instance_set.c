@@ -23,6 +23,7 @@ static struct {
      * a later PONG. */
     struct buffer checks;
     struct buffer ended;
+    size_t confirmed_checks; /* the first ones of <checks>, which the server has processed */
     bool has_changed;
 } set = {.lock = PTHREAD_MUTEX_INITIALIZER, .checks.max = SIZE_MAX, .ended.max = SIZE_MAX};
 
@@ -108,7 +109,7 @@ static bool add_entry(natsConnection *nats, const char *key, json_t *answer)
 
     if (entry == nullptr)
         return false;
-    memcpy(entry->key, key, strlen(key));
+    memcpy(entry->key, key, strlen(key) + 1);
     entry->answer = answer;
     pthread_mutex_lock(&set.lock);
     is_added = table_add(&set.entries, hash_key(key), entry);
@@ -171,15 +172,18 @@ static void destroy_subscriptions(struct buffer *array)
 
 bool instance_set_commit(natsConnection *nats)
 {
+    natsSubscription *sub;
+
+    /* They have lasted since the previous call, so the node cannot cancel their announcement against their end. */
+    for (; set.confirmed_checks > 0 && take_subscription(&set.checks, &sub); set.confirmed_checks--)
+        end_subscription(sub);
     if (!set.has_changed)
         return true;
     if (natsConnection_FlushTimeout(nats, CONNECTION_TIMEOUT_MS) != NATS_OK)
         return false;
     set.has_changed = false;
     destroy_subscriptions(&set.ended);
-    /* The node has processed these subscriptions, so it cannot cancel them against their end. */
-    for (natsSubscription *sub; take_subscription(&set.checks, &sub);)
-        end_subscription(sub);
+    set.confirmed_checks = set.checks.len / sizeof(natsSubscription *);
     return true;
 }
 
@@ -196,5 +200,6 @@ void instance_set_clear(void)
         free_entry(entry);
     table_fini(&entries);
     destroy_subscriptions(&set.checks);
+    set.confirmed_checks = 0;
     destroy_subscriptions(&set.ended);
 }

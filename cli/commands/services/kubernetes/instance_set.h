@@ -23,8 +23,8 @@ bool instance_set_put(natsConnection *nats, const char *key, json_t *answer);
 /* Deregisters an instance, if it exists. */
 void instance_set_remove(const char *key);
 
-/* Call this after each batch of changes. If there were any, it waits for the server. Returns false if the server has
- * not answered; call it again then. */
+/* Call this regularly, and after each batch of changes. If there were any, it waits for the server. Returns false if
+ * the server has not answered. */
 bool instance_set_commit(natsConnection *nats);
 
 /* Forgets all instances. The connection must be closed. */
