@@ -244,7 +244,7 @@ static struct waiting_entry *allocate_entry(struct waiting_queue *q, struct byte
         *slab = (struct entry_slab){.room_bytes = (uint32_t)capacity, .capacity = capacity};
         count_slab_bytes(q, 0, capacity + OVERHEAD_BYTES);
     }
-    e = (struct waiting_entry *)(void *)(slab->data + slab->capacity - slab->room_bytes);
+    e = (struct waiting_entry *)(slab->data + slab->capacity - slab->room_bytes);
     slab->room_bytes -= (uint32_t)bytes;
     slab->entry_count++;
     *e = (struct waiting_entry){
