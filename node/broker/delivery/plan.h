@@ -272,6 +272,7 @@ struct plan_cache {
     /* for each pair: a part of the hashes of the last subjects that it has lacked */
     uint16_t missed[PLAN_CACHE_SLOTS / PLAN_CACHE_WAYS][PLAN_CACHE_WAYS];
     struct plan_donor donors[PLAN_CACHE_DONORS]; /* by the hash of their patterns */
+    uint8_t unreusable;                          /* plans in a row: see UNREUSABLE_MAX */
     struct plan_match *matches;                  /* scratch for building */
     unsigned own_shard;
     uint64_t visits; /* for the last plan that was built: see step.h */

@@ -21,6 +21,9 @@
 /* plan_fits() gives up after so many nodes of the wildcard tree. */
 #define FIT_VISITS_MAX 40
 
+/* After so many plans in a row that are not reusable, new subjects look for no donor until one is. */
+constexpr uint8_t UNREUSABLE_MAX = 8;
+
 /* --- finding a plan --------------------------------------------------------------------------- */
 
 static bool plan_set_subject(struct plan *p, struct account *account, struct bytes subject,
@@ -250,8 +253,8 @@ __attribute__((noinline)) static struct plan *update_plan(struct shard *shard, s
     /* Subjects with an id in them often occur only once. So a subject first reuses the plan of a similar one, and gets
      * its own when it comes again. The node's own subjects, and marked messages, have too many rules for that. */
     if (!is_found && subject.len > 0 && subject.data[0] != '$' &&
-        (from->flags & MESSAGE_MARKS) == 0 && is_first_miss(cache, at, hash) &&
-        (donor = find_donor(cache, account, subject)) != nullptr)
+        (from->flags & MESSAGE_MARKS) == 0 && cache->unreusable < UNREUSABLE_MAX &&
+        is_first_miss(cache, at, hash) && (donor = find_donor(cache, account, subject)) != nullptr)
         p = reused = check_donor(shard, donor, account, subject);
     if (p == nullptr) { /* replace the plan of the pair that was used less recently */
         cache->last_used[at] = (uint8_t)(2 - (cache->last_used[at] >> 1));
@@ -273,6 +276,7 @@ __attribute__((noinline)) static struct plan *update_plan(struct shard *shard, s
         }
     }
     account_read_end(account);
+    cache->unreusable = p->is_reusable ? 0 : (uint8_t)min_of(cache->unreusable + 1, UNREUSABLE_MAX);
     plan_count_build(p, shard);
     cache->bytes += plan_bytes(p) - bytes_before;
     if (cache->bytes > cache_bytes_max(shard))
