@@ -28,6 +28,24 @@ static_assert(MQTT_PUBLISH_HEAD_BYTES_MAX(0) + 3 <= FORMAT_HEAD_EXTRA,
 
 /* --- messages --------------------------------------------------------------------------------- */
 
+/* A function touches each page of its stack frame, so the room for long subjects has a function of its own. */
+[[gnu::noinline]] static bool long_subject_has_topic(struct bytes subject)
+{
+    char text[CONTROL_LINE_BYTES_MAX];
+    struct bytes topic;
+
+    return subject.len <= sizeof text && mqtt_subject_to_topic(subject, text, &topic);
+}
+
+static bool has_topic(struct bytes subject)
+{
+    char text[1024];
+    struct bytes topic;
+
+    return subject.len <= sizeof text ? mqtt_subject_to_topic(subject, text, &topic)
+                                      : long_subject_has_topic(subject);
+}
+
 /* Decides whether a subscription gets a subject that its pattern matches. The subject must have a valid topic, and a
  * filter that begins with a wildcard gets no topic that begins with '$'. */
 static enum filter_result filter_subject(const struct options *options,
@@ -35,8 +53,6 @@ static enum filter_result filter_subject(const struct options *options,
                                          uint64_t *steps)
 {
     struct bytes pattern = subscription_view(sub).pattern;
-    char text[CONTROL_LINE_BYTES_MAX];
-    struct bytes topic;
 
     (void)options;
     if (bytes_equal(pattern, subject))
@@ -44,9 +60,7 @@ static enum filter_result filter_subject(const struct options *options,
     if (subject.data[0] == '$' && pattern.data[0] != '$') /* MQTT-4.7.2-1 */
         return FILTER_REJECTS;
     *steps += subject.len;
-    return subject.len <= sizeof text && mqtt_subject_to_topic(subject, text, &topic)
-               ? FILTER_ACCEPTS
-               : FILTER_REJECTS;
+    return has_topic(subject) ? FILTER_ACCEPTS : FILTER_REJECTS;
 }
 
 static size_t write_topic(const struct subscription *sub, struct bytes subject, char *out)

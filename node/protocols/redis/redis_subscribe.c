@@ -26,6 +26,27 @@
 #define FILTER_STEPS_PER_LATE_PATTERN 512 /* from then on, whatever the lengths */
 #define END_USER_STEPS_PER_BYTE 16        /* of the subject; enough for "*[a-zA-Z0-9_]" */
 
+static enum filter_result match_channel(struct bytes pattern, struct bytes channel, uint64_t *steps,
+                                        uint64_t steps_max)
+{
+    if (redis_pattern_matches(pattern, channel, steps, steps_max))
+        return FILTER_ACCEPTS;
+    return *steps > steps_max ? FILTER_UNDECIDED : FILTER_REJECTS;
+}
+
+/* A function touches each page of its stack frame, so the few subjects that need decoding have one of their own. */
+[[gnu::noinline]] static enum filter_result match_decoded(struct bytes pattern,
+                                                          struct bytes subject, char separator,
+                                                          uint64_t *steps, uint64_t steps_max)
+{
+    char text[CONTROL_LINE_BYTES_MAX];
+    struct bytes channel;
+
+    if (subject.len > sizeof text || !redis_subject_to_channel(subject, separator, text, &channel))
+        return FILTER_REJECTS;
+    return match_channel(pattern, channel, steps, steps_max);
+}
+
 /* Decides whether a subscription gets a subject. The pattern "news.s*" subscribes to "news.>", so "news.weather" must
  * be filtered out here.
  *
@@ -39,8 +60,7 @@ static enum filter_result filter(const struct options *options, const struct sub
     struct subscription_view view = subscription_view(sub);
     struct bytes sid = view.sid;
     uint64_t steps_max = *steps + FILTER_STEPS_PER_BYTE * (sid.len + subject.len);
-    char text[CONTROL_LINE_BYTES_MAX];
-    struct bytes channel;
+    char separator = redis_separator(options)[0];
 
     if (sid.data[0] != REDIS_SID_PATTERN)
         return FILTER_ACCEPTS; /* it has subscribed to this very subject */
@@ -49,16 +69,13 @@ static enum filter_result filter(const struct options *options, const struct sub
     if (*steps + subject.len > steps_max)
         return FILTER_UNDECIDED;
     *steps += subject.len;
-    if (subject.len > sizeof text ||
-        !redis_subject_to_channel(subject, redis_separator(options)[0], text, &channel))
-        return FILTER_REJECTS;
     if (view.is_end_user)
         steps_max = *steps + sid.len + END_USER_STEPS_PER_BYTE * subject.len;
     else
         steps_max = max_of(steps_max, FILTER_STEPS_MAX);
-    if (redis_pattern_matches(bytes_after(sid, 1), channel, steps, steps_max))
-        return FILTER_ACCEPTS;
-    return *steps > steps_max ? FILTER_UNDECIDED : FILTER_REJECTS;
+    if (subject.len <= CONTROL_LINE_BYTES_MAX && redis_channel_is_subject(subject, separator))
+        return match_channel(bytes_after(sid, 1), subject, steps, steps_max);
+    return match_decoded(bytes_after(sid, 1), subject, separator, steps, steps_max);
 }
 
 static uint64_t is_resp3(const struct subscription *sub)

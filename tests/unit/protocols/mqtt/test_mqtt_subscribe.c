@@ -73,6 +73,21 @@ Test(mqtt_subscribe, messages_of_one_read_keep_their_own_topics)
     }
 }
 
+Test(mqtt_subscribe, subject_of_any_length_needs_a_valid_topic)
+{
+    begin("");
+    for (int digits = 10; digits < 4000; digits *= 14) {
+        char line[4096];
+
+        snprintf(line, sizeof line, "PUB p.%0*d+ 0\r\n\r\n", digits, 0);
+        say(feed, line);
+        cr_expect_eq(heard_bytes(device).len, 0);
+        snprintf(line, sizeof line, "PUB p.%0*d 0\r\n\r\n", digits, 0);
+        say(feed, line);
+        cr_expect_gt(heard_bytes(device).len, (size_t)digits);
+    }
+}
+
 Test(mqtt_subscribe, long_packet_continues_on_another_shard)
 {
     struct bytes rest = begin_long_subscribe();
