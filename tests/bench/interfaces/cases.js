@@ -4,7 +4,7 @@
 // servers.js, it runs on natter.
 
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
-const { httpHead, natsPublish, resp, times } = require("./clients.js");
+const { httpHead, mqtt, natsPublish, resp, times } = require("./clients.js");
 const { dns, flow, natterLoad, receivingClient, sendingClient, visits } = require("./loads.js");
 const { DOMAIN } = require("./servers.js");
 
@@ -13,6 +13,7 @@ const DEFAULTS = {
     server: "natter",
     config: "",
     link: undefined, // "route" or "leaf": the readers are at a second server
+    linkConfig: "", // for the cluster block, or the leaf node's remote
     login: () => ({}), // gets "writer" or "reader", and the reader's number
     from: "nats", // the writer's interface, from clients.js
     to: "nats", // that of the readers
@@ -318,6 +319,77 @@ for (const link of ["route", "leaf"]) {
 add("route/histories", { link: "route" }, DELIVERED_HISTORIES, PLAIN);
 add("route/deny-200", { link: "route" }, newSubjects, denyRules(200), NATS_SERVER);
 
+const denied = `[ ${secrets(200)} ]`;
+const acrossRules = { ...newSubjects, pattern: "bench.>" };
+add(
+    "route/permissions-200",
+    acrossRules,
+    { link: "route", linkConfig: `permissions { export { deny: ${denied} } }` },
+    NATS_SERVER,
+);
+add(
+    "leaf/deny-imports-200",
+    acrossRules,
+    { link: "leaf", config: "max_control_line: 16kb", linkConfig: `deny_imports: ${denied}` },
+    NATS_SERVER,
+);
+
+// --- many subscriptions, groups and users
+
+const ownPattern = (i) => ({ pattern: i === 0 ? "bench.*" : `other.${i}.*` });
+const sharedTopic = { from: "mqtt", to: "mqtt", peers: { mosquitto: {} } };
+const ownSubscriptions = (count) => () => lines(count, (i) => `SUB other.${i}.* ${i + 10}\r\n`);
+
+for (const to of ["nats", "redis", "mqtt"])
+    add(`many/patterns/${to}`, newSubjects, { to, readers: 200, deliveries: 1, ofReader: ownPattern }, peersOf(to));
+add("many/globs", newSubjects, peersOf("redis"), {
+    readers: 200,
+    deliveries: 1,
+    ofReader: (i) => ({ pattern: i === 0 ? "ben*" : `*other${i}*` }),
+});
+add("many/queue-groups", newSubjects, { readers: 100, ofReader: (i) => ({ queue: `q${i}` }) }, NATS_SERVER);
+add("many/shared-subscriptions", group, sharedTopic);
+add("many/no-responders", requests, NATS_SERVER, {
+    readers: 0,
+    login: () => ({ no_responders: true }),
+    setup: () => ownSubscriptions(10_000)() + requests.setup(),
+});
+add("many/users", NATS_SERVER, {
+    load: visits,
+    round: 50,
+    config: `authorization { users: [ ${list(10_000, (i) => user(`u${i}`))} ] }`,
+    login: (_, i) => ({ user: `u${(i * 7919) % 10_000}`, pass: "x" }),
+});
+add(
+    "many/token-rules",
+    { load: visits, round: 50 },
+    endUsers(`${list(200, (i) => `"other.${i}.{{sub}}"`)}, "bench.>"`),
+    PLAIN,
+);
+
+// --- other options of publishing
+
+add("publish/nats/verbose", { login: () => ({ verbose: true, pedantic: true }) }, NATS_SERVER);
+add(
+    "publish/nats/rate-limit",
+    newSubjects,
+    { config: "authorization { limits { max_messages_per_second: 1000000000 } }" },
+    PLAIN,
+);
+add("publish/nats/unrouted", newSubjects, {
+    pattern: "mapped.*",
+    config: 'unrouted { "bench.*": "mapped.{{wildcard(1)}}" }',
+    peers: { "no rules": { config: "", pattern: "bench.*" } },
+});
+add("publish/nats/partition", newSubjects, NATS_SERVER, {
+    pattern: "mapped.*",
+    config: 'mappings { "bench.*": "mapped.{{partition(10,1)}}" }',
+});
+add("publish/mqtt/qos-1", sharedTopic, {
+    operation: (i, payload) => mqtt.publish("bench/a", payload, { qos: 1, id: 1 + (i % 1000) }),
+});
+add("deliver/nats/conflation", thousandSubjects, { config: "slow_subscribers: [ { keep: latest } ]" }, PLAIN);
+
 // --- stored messages
 
 const fill = (count, subject) => (payload) => lines(count, (i) => natsPublish({ subject: subject(i), payload }));
@@ -359,6 +431,27 @@ const replay = {
 };
 add("store/replay-1000/nats", replay, { visit: () => "SUB $SYS.READ.ALL.bench.a 1\r\n", answer: "\nlive\r" });
 add("store/replay-1000/sse", replay, { to: "sse" });
+
+const snapshot = { ...VALUES, load: visits, round: 5, setup: fill(1000, key) };
+const hash = {
+    ...VALKEY,
+    setup: fillValkey(1000, (i) => ["HSET", "bench", key(i)]),
+    visit: () => resp("HGETALL", "bench") + resp("PING"),
+    answer: "+PONG",
+};
+add("store/values-1000/nats", snapshot, {
+    visit: () => "SUB $SYS.READ.ALL.bench.* 1\r\n",
+    answer: "\nlive\r",
+    peers: { valkey: hash },
+});
+add("store/values-1000/sse", snapshot, { to: "sse", peers: { valkey: hash } });
+add("store/values-1000/mqtt", snapshot, sharedTopic, {
+    config: "",
+    setup: (payload) => lines(1000, (i) => mqtt.publish(`bench/${i}`, payload, { retain: true })),
+    visit: () => mqtt.subscribe("bench/+"),
+    answer: "bench/",
+    answers: 1000,
+});
 
 // The members 450 to 550 announce themselves to the others, and get the list.
 const presence = {

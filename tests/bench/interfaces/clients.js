@@ -178,15 +178,15 @@ async function open(name, ports, { isCompressed = false, onOperation } = {}) {
             socket.on(event, listener);
             return () => socket.off(event, listener);
         },
-        // Sends <text>, and waits for <marker>.
-        async ask(text, marker) {
+        // Sends <text>, and waits for <count> markers.
+        async ask(text, marker, count = 1) {
             const tally = new Tally(marker);
             const stop = this.count(tally);
             this.send(text);
-            await tally.more(1).finally(stop);
+            await tally.more(count).finally(stop);
         },
         close: () => (isWebSocket ? socket.terminate() : socket.destroy()),
     };
 }
 
-module.exports = { INTERFACES, Tally, dependency, httpHead, natsPublish, open, resp, times };
+module.exports = { INTERFACES, Tally, dependency, httpHead, mqtt, natsPublish, open, resp, times };

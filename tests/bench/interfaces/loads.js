@@ -34,7 +34,8 @@ function greeting(name, side, login, isReader) {
     return [`${hello?.(login) ?? ""}${subscription}${marker === pong ? ping : ""}`, marker];
 }
 
-// Connects the readers, and returns the tally of their messages. Those that speak NATS answer requests.
+// Connects the readers, and returns the tally of their messages. ofReader(number) gives one its own <pattern> or
+// <queue>. With <isAnswered>, they answer requests.
 async function openReaders(side, { readerPorts, atEnd }) {
     const received = new Tally(side.message ?? INTERFACES[side.to].message);
     const { payload } = payloadOf(side);
@@ -48,7 +49,7 @@ async function openReaders(side, { readerPorts, atEnd }) {
             onOperation: side.isAnswered ? onOperation : undefined,
         });
         atEnd(reader.close);
-        await reader.ask(...greeting(side.to, side, side.login("reader", i), true));
+        await reader.ask(...greeting(side.to, { ...side, ...side.ofReader?.(i) }, side.login("reader", i), true));
         reader.count(received);
     }
     return received;
@@ -82,7 +83,7 @@ async function flow(side, context) {
         const count = roundOf(side);
         writer.send(batch(times(count, () => operation(next++)).join(""), login) + ping);
         await confirmed.more(published && !INTERFACES[side.from].batch ? count : 1);
-        await answered.more(side.answer ? count * (side.answers ?? 1) : 0);
+        await answered.more(side.answer ? count : 0);
         await received.more(count * deliveriesOf(side));
         return count;
     }
@@ -100,9 +101,9 @@ async function awaitInterest(side, { ports, readerPorts }) {
     for (const connection of [probe, sender]) connection.close();
 }
 
-// Each operation is a new client, which logs in and subscribes, or sends <visit> and waits for <answer>. Then it
-// leaves, unless it <stays>. Before that, a writer of the interface <from> sends <setup>. With <isBurst>, the
-// clients of a round come at once.
+// Each operation is a new client, which logs in and subscribes, or sends <visit> and waits for <answer>, as often as
+// <answers> says. Then it leaves, unless it <stays>. Before that, a writer of the interface <from> sends <setup>. With
+// <isBurst>, the clients of a round come at once.
 async function visits(side, context) {
     if (side.setup) await flow({ ...side, readers: 0, answer: undefined }, context);
     let next = 0;
@@ -111,7 +112,7 @@ async function visits(side, context) {
         const login = side.login("reader", number);
         const [text, marker] = greeting(side.to, side, login, !side.visit);
         const hello = INTERFACES[side.to].hello?.(login) ?? "";
-        await visitor.ask(side.visit ? hello + side.visit(number) : text, side.answer ?? marker);
+        await visitor.ask(side.visit ? hello + side.visit(number) : text, side.answer ?? marker, side.answers);
         if (side.stays) context.atEnd(visitor.close);
         else visitor.close();
     }

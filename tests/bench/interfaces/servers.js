@@ -29,8 +29,8 @@ const addressOf = (instance) => `10.0.${instance >> 8}.${instance & 255}`;
 function brokerConfig(side, ports, first) {
     const url = `"nats://${HOST}:${first?.route}"`;
     const links = {
-        route: `cluster { name: bench, ${listen(ports.route)}, routes: [${first ? url : ""}] }`,
-        leaf: `leafnodes { ${first ? `remotes: [{ url: ${url} }]` : listen(ports.route)} }`,
+        route: `cluster { name: bench, ${listen(ports.route)}, routes: [${first ? url : ""}], ${side.linkConfig} }`,
+        leaf: `leafnodes { ${first ? `remotes: [{ url: ${url}, ${side.linkConfig} }]` : listen(ports.route)} }`,
     };
     return `${listen(ports.nats)}, http: "${HOST}:${ports.http}"
         ${side.hasTls ? tlsBlock() : ""}
