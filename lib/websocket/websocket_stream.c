@@ -16,6 +16,9 @@
  * TLS record. */
 #define FRAME_BYTES_MAX (((uint64_t)16 << 10) - 4)
 
+/* Frames that share a system call. Further ones would hardly ever fit into the socket. */
+#define FRAMES_PER_WRITE 32
+
 /* Compressing this much takes about half a millisecond. A write then ends as if the socket were full. */
 #define DEFLATED_BYTES_PER_WRITE ((uint64_t)32 << 10)
 
@@ -270,20 +273,22 @@ static struct iovec preamble_piece(struct preamble *preamble)
                           .iov_len = preamble_left(preamble)};
 }
 
-/* Collects the preamble and as many pieces as fit into the current frame. */
-static size_t gather_frame(struct websocket_state *state, const struct iovec *pieces, size_t count,
-                           struct iovec out[PIECES_MAX + 1])
+/* Collects up to <len> bytes of <pieces>, from the offset <at>. Returns the number of pieces in <out>, which may be the
+ * same array. */
+static size_t gather_bytes(const struct iovec *pieces, size_t count, size_t at, size_t len,
+                           struct iovec *out)
 {
-    uint64_t left = state->frame_left;
     size_t n = 0;
 
-    if (preamble_left(&state->preamble) > 0)
-        out[n++] = preamble_piece(&state->preamble);
-    for (size_t i = 0; i < count && left > 0; i++) {
-        size_t len = pieces[i].iov_len < left ? pieces[i].iov_len : left;
+    for (size_t i = 0; i < count && len > 0; i++) {
+        size_t skipped = min_of(at, pieces[i].iov_len);
+        size_t taken = min_of(len, pieces[i].iov_len - skipped);
 
-        out[n++] = (struct iovec){.iov_base = pieces[i].iov_base, .iov_len = len};
-        left -= len;
+        if (taken > 0)
+            out[n++] =
+                (struct iovec){.iov_base = (char *)pieces[i].iov_base + skipped, .iov_len = taken};
+        at -= skipped;
+        len -= taken;
     }
     return n;
 }
@@ -324,37 +329,49 @@ static void send_pong(struct websocket_state *state)
         (void)write_control_frames(state);
 }
 
+/* Writes the rest of the current frame, or a new one. Over plain TCP, further frames follow in the same system call.
+ * TLS keeps what the socket refuses, and must get the same bytes again, so it gets only the frame that has begun. */
 static ssize_t write_frame(struct stream *stream, const struct iovec *pieces, size_t count)
 {
     struct websocket_state *state = websocket_state_of(stream);
-    struct iovec all[PIECES_MAX + 1];
+    size_t offered = stream_total_bytes(pieces, count);
+    struct iovec all[PIECES_MAX + 2 * FRAMES_PER_WRITE];
+    char heads[FRAMES_PER_WRITE - 1][WEBSOCKET_HEAD_MAX];
+    size_t used = 0;
+    size_t written = 0;
     ssize_t n;
 
     if (state->frame_left == 0)
-        begin_frame(state, min_of(stream_total_bytes(pieces, count), FRAME_BYTES_MAX));
-    n = stream_write(&state->below, all, gather_frame(state, pieces, count, all));
+        begin_frame(state, min_of(offered, FRAME_BYTES_MAX));
+    if (preamble_left(&state->preamble) > 0)
+        all[used++] = preamble_piece(&state->preamble);
+    used += gather_bytes(pieces, count, 0, state->frame_left, all + used);
+    if (state->below.transport == NULL && !state->reader.is_client && !state->is_mqtt &&
+        state->pong_len == 0) {
+        for (size_t i = 0, at = state->frame_left; i < FRAMES_PER_WRITE - 1 && at < offered;
+             i++, at += FRAME_BYTES_MAX) {
+            size_t len = min_of(offered - at, FRAME_BYTES_MAX);
+
+            all[used++] = (struct iovec){.iov_base = heads[i],
+                                         .iov_len = websocket_write_head(heads[i], len)};
+            used += gather_bytes(pieces, count, at, len, all + used);
+        }
+    }
+    n = stream_write(&state->below, all, used);
     if (n < 0)
         return copy_error(stream, n);
-    n = (ssize_t)consume_written(state, (size_t)n);
-    send_pong(state);
-    return n == 0 ? STREAM_AGAIN : n;
-}
 
-/* Copies <pieces> without their first <n> bytes to <out>, which may be the same array. Returns the number of pieces. */
-static size_t skip_bytes(const struct iovec *pieces, size_t count, size_t n, struct iovec *out)
-{
-    size_t left = 0;
+    /* Begin each further frame that the socket has reached, with the same header as above. */
+    for (size_t left = (size_t)n; left > 0;) {
+        size_t of_frame = min_of(left, preamble_left(&state->preamble) + state->frame_left);
 
-    for (size_t i = 0; i < count; i++) {
-        struct iovec piece = pieces[i];
-        size_t gone = n < piece.iov_len ? n : piece.iov_len;
-
-        n -= gone;
-        if (gone < piece.iov_len)
-            out[left++] = (struct iovec){.iov_base = (char *)piece.iov_base + gone,
-                                         .iov_len = piece.iov_len - gone};
+        written += consume_written(state, of_frame);
+        left -= of_frame;
+        if (left > 0)
+            begin_frame(state, min_of(offered - written, FRAME_BYTES_MAX));
     }
-    return left;
+    send_pong(state);
+    return written == 0 ? STREAM_AGAIN : (ssize_t)written;
 }
 
 /* Returns the length of the MQTT packet that begins <at> bytes into <pieces>, or 0 if its fixed header is incomplete
@@ -490,7 +507,7 @@ static ssize_t write_frames(struct stream *stream, const struct iovec *pieces, s
 
     if (state->has_said_close)
         return STREAM_CLOSED;
-    count = skip_bytes(pieces, count < PIECES_MAX ? count : PIECES_MAX, 0, rest);
+    count = gather_bytes(pieces, min_of(count, PIECES_MAX), 0, SIZE_MAX, rest);
     while (count > 0) {
         ssize_t n = state->is_mqtt               ? write_mqtt_frames(stream, rest, count)
                     : state->compression != NULL ? write_copied_frames(stream, rest, count)
@@ -503,7 +520,7 @@ static ssize_t write_frames(struct stream *stream, const struct iovec *pieces, s
             (state->compression != NULL &&
              websocket_deflated_bytes() - deflated_before >= DEFLATED_BYTES_PER_WRITE))
             break;
-        count = skip_bytes(rest, count, (size_t)n, rest);
+        count = gather_bytes(rest, count, (size_t)n, SIZE_MAX, rest);
     }
     return written;
 }
