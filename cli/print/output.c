@@ -15,7 +15,6 @@
 #include <locale.h>
 #include <poll.h>
 #include <signal.h>
-#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,19 +181,6 @@ static void put_header(const char *key, const char *const *values, int value_cou
     json_put_list(arg, key, values, (size_t)value_count);
 }
 
-static void put_base64(struct buffer *out, const char *name, struct bytes data)
-{
-    size_t size = sodium_base64_encoded_len(data.len, sodium_base64_VARIANT_ORIGINAL);
-    char *text = malloc(size);
-
-    if (text != NULL)
-        sodium_bin2base64(text, size, (const uint8_t *)data.data, data.len,
-                          sodium_base64_VARIANT_ORIGINAL);
-    out->has_failed |= text == NULL;
-    json_put_str(out, name, text);
-    free(text);
-}
-
 /* Leaves out headers that libnats cannot read, such as one without a value. */
 static void print_message_as_json(const struct output_message *m)
 {
@@ -214,7 +200,7 @@ static void print_message_as_json(const struct output_message *m)
         json_put_real(&out, "rtt_ms", m->rtt_ms, 6);
     json_put_str_if(&out, "time", m->time);
     if (!m->hides_payload && !json_put_if_utf8(&out, "payload", payload_of(m->msg)))
-        put_base64(&out, "payload_base64", payload_of(m->msg));
+        json_put_base64(&out, "payload_base64", payload_of(m->msg));
     print_json(buffer_finish(&out), "}\n");
     buffer_fini(&headers);
 }

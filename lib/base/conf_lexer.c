@@ -212,20 +212,6 @@ static int take_hex(struct conf_lexer *lx, const char *prefix, size_t count)
     return value;
 }
 
-/* Reads JSON's \uHHHH, or a surrogate pair of them. Returns the character, or -1. */
-static int take_unicode_escape(struct conf_lexer *lx)
-{
-    int high = take_hex(lx, "\\u", 4);
-    int low;
-
-    if (high < 0xd800 || high > 0xdfff)
-        return high;
-    low = take_hex(lx, "\\u", 4);
-    if (high > 0xdbff || low < 0xdc00 || low > 0xdfff)
-        return -1;
-    return 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-}
-
 /* Reads the next byte, or the escape sequence that it begins, and appends the result at *to. That never overtakes the
  * reading position. */
 static bool take_character(struct conf_lexer *lx, char **to)
@@ -241,11 +227,15 @@ static bool take_character(struct conf_lexer *lx, char **to)
             return false;
         conf_lexer_step(lx);
     } else if (peek_second(lx) == 'u') {
-        if ((c = take_unicode_escape(lx)) < 0)
+        uint32_t point;
+        size_t len = utf8_read_escape(bytes_of(lx->at, (size_t)(lx->end - lx->at)), &point);
+
+        if (len == 0)
             return conf_lexer_fail(lx, place,
                                    "expected a Unicode character in four hexadecimal digits after "
                                    "\\u; write \\\\ for a backslash");
-        *to += utf8_write((uint32_t)c, *to);
+        lx->at += len; /* none of these is a newline */
+        *to += utf8_write(point, *to);
         return true;
     } else if (peek_second(lx) == 'x') {
         if ((c = take_hex(lx, "\\x", 2)) < 0)

@@ -34,7 +34,8 @@ static void load_once(void)
     LIBCRYPTO_FUNCTIONS(LOAD)
     if (!has_all)
         snprintf(reason, sizeof reason,
-                 "TLS and public keys need " LIBRARY " (Debian: package libssl3): %s", dlerror());
+                 "TLS, public keys and the HTTP API need " LIBRARY " (Debian: package libssl3): %s",
+                 dlerror());
 }
 
 const char *libcrypto_load(void)

@@ -1,4 +1,5 @@
-/* libcrypto: functions of OpenSSL's library, which is loaded with the first certificate or public key.
+/* libcrypto: functions of OpenSSL's library, which is loaded with the first certificate or public key, or for the
+ * HTTP API.
  *
  * Linked as usual, it would take 1.5 MB of memory, even without TLS. So it is opened at run time, and called by
  * pointers:
@@ -34,6 +35,8 @@
     X(ERR_clear_error)                                                                             \
     X(EVP_CIPHER_fetch)                                                                            \
     X(EVP_CIPHER_get0_provider)                                                                    \
+    X(EVP_DecodeBlock)                                                                             \
+    X(EVP_EncodeBlock)                                                                             \
     X(EVP_PKEY_CTX_free)                                                                           \
     X(EVP_PKEY_CTX_new)                                                                            \
     X(EVP_PKEY_CTX_new_from_name)                                                                  \

@@ -35,14 +35,79 @@ size_t utf8_write(uint32_t point, char *out)
     return len;
 }
 
+/* Reads "\uHHHH" at <at>. Returns -1 if it is something else. */
+static int32_t read_code_unit(struct bytes text, size_t at)
+{
+    int32_t unit = 0;
+
+    if (text.len < at + 6 || text.data[at] != '\\' || text.data[at + 1] != 'u')
+        return -1;
+    for (size_t i = at + 2; i < at + 6; i++) {
+        int digit = bytes_hex_digit((unsigned char)text.data[i]);
+
+        if (digit < 0)
+            return -1;
+        unit = unit << 4 | digit;
+    }
+    return unit;
+}
+
+size_t utf8_read_escape(struct bytes text, uint32_t *point)
+{
+    int32_t high = read_code_unit(text, 0);
+    int32_t low;
+
+    *point = (uint32_t)high;
+    if (high < 0xd800 || high > 0xdfff)
+        return high < 0 ? 0 : 6;
+    low = read_code_unit(text, 6);
+    if (high > 0xdbff || low < 0xdc00 || low > 0xdfff)
+        return 0;
+    *point = (uint32_t)(0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00));
+    return 12;
+}
+
+/* Whether any of the 16 bytes at <at> cannot follow the three before it (Unicode, table 3-7). The compiler turns each
+ * operation into a few vector instructions. */
+static bool has_invalid_byte(const char *at)
+{
+    typedef uint8_t block [[gnu::vector_size(16)]];
+    block byte, before_1, before_2, before_3, faults;
+    uint64_t halves[2];
+
+    memcpy(&byte, at, sizeof byte);
+    memcpy(&before_1, at - 1, sizeof byte);
+    memcpy(&before_2, at - 2, sizeof byte);
+    memcpy(&before_3, at - 3, sizeof byte);
+    faults = (block)((((before_1 >= 0xc0) | (before_2 >= 0xe0) | (before_3 >= 0xf0)) ^
+                      ((byte & 0xc0) == 0x80)) |
+                     ((byte & 0xfe) == 0xc0) | (byte >= 0xf5) |
+                     ((before_1 == 0xe0) & (byte <= 0x9f)) | ((before_1 == 0xed) & (byte >= 0xa0)) |
+                     ((before_1 == 0xf0) & (byte <= 0x8f)) | ((before_1 == 0xf4) & (byte >= 0x90)));
+    memcpy(halves, &faults, sizeof halves);
+    return (halves[0] | halves[1]) != 0;
+}
+
 bool utf8_is_valid(struct bytes text)
 {
     uint32_t point;
     size_t len;
 
-    while ((len = utf8_read(text, &point)) > 0)
-        text = bytes_after(text, len);
-    return text.len == 0;
+    for (size_t at = 0; at < text.len; at += len) {
+        /* After the first three bytes, check whole blocks. They may end within a character, so go back to its start. */
+        if (at >= 3 && text.len - at >= 32) {
+            for (; text.len - at >= 16; at += 16) {
+                if (has_invalid_byte(text.data + at))
+                    return false;
+            }
+            while ((text.data[--at] & 0xc0) == 0x80)
+                continue;
+        }
+        len = utf8_read(bytes_after(text, at), &point);
+        if (len == 0)
+            return false;
+    }
+    return true;
 }
 
 bool utf8_is_blank(uint32_t point)

@@ -15,6 +15,9 @@
  * <text> is empty or does not begin with valid UTF-8. */
 size_t utf8_read(struct bytes text, uint32_t *point);
 
+/* The same for JSON's \uHHHH, or a surrogate pair of them. */
+size_t utf8_read_escape(struct bytes text, uint32_t *point);
+
 /* Writes <point>, which is at most 0x10ffff, and returns its length: 1 to 4 bytes. */
 size_t utf8_write(uint32_t point, char *out);
 

@@ -1,9 +1,9 @@
 #include "lib/json/put.h"
 
+#include "lib/base/base64.h"
 #include "lib/base/clock.h"
 #include "lib/base/utf8.h"
-
-#include <endian.h>
+#include "lib/json/plain.h"
 
 static void put_char(struct buffer *out, char c)
 {
@@ -15,13 +15,8 @@ static void put_char(struct buffer *out, char c)
     out->len++;
 }
 
-static bool is_plain(char c)
-{
-    return c >= ' ' && c < 0x7f && c != '"' && c != '\\';
-}
-
 /* Copies the first character of *text, which is not plain, to <out>. Returns the end there. */
-static char *copy_special(struct bytes *text, char *out, bool *is_utf8)
+static char *copy_special(struct bytes *text, char *out)
 {
     static const char digits[] = "0123456789abcdef";
     static const char letters[0x80] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
@@ -31,7 +26,6 @@ static char *copy_special(struct bytes *text, char *out, bool *is_utf8)
 
     if (len == 0) {
         out = mempcpy(out, "\xef\xbf\xbd", 3); /* U+FFFD */
-        *is_utf8 = false;
     } else if (point >= sizeof letters) {
         out = mempcpy(out, text->data, len);
     } else if (letters[point] != '\0') {
@@ -46,48 +40,36 @@ static char *copy_special(struct bytes *text, char *out, bool *is_utf8)
     return out;
 }
 
-/* Copies the plain bytes at the front of <text> to <out>, eight at most, and returns how many. Needs room for eight. */
-static size_t copy_plain(struct bytes text, char *out)
-{
-    const uint64_t ones = UINT64_C(0x0101010101010101);
-    uint64_t w;
-
-    if (text.len < sizeof w) {
-        *out = text.data[0];
-        return is_plain(*out);
-    }
-    memcpy(&w, text.data, sizeof w);
-    memcpy(out, &w, sizeof w);
-    w = le64toh(w);
-    /* Sets the high bit of a byte from 0x7f on, below the blank, or equal to a quote or a backslash. Carries change
-     * only the bytes behind such a one. */
-    w = (w | (w + ones) | (w - ones * ' ') | ((w ^ ones * '"') - ones) |
-         ((w ^ ones * '\\') - ones)) &
-        ones * 0x80;
-    return w == 0 ? sizeof w : (size_t)__builtin_ctzll(w) / 8;
-}
+enum on_invalid { REPLACE_INVALID, STOP_AT_INVALID };
 
 /* Returns whether <text> is UTF-8. Readers over HTTP get each payload through this loop. */
-static bool put_string(struct buffer *out, struct bytes text)
+static bool put_string(struct buffer *out, struct bytes text, enum on_invalid on_invalid)
 {
     char chunk[512];
     char *at = chunk;
-    bool is_utf8 = true;
+    bool is_checked = false; /* the rest is checked once, at the first byte that is not ASCII */
+    bool is_utf8 = false;
 
     *at++ = '"';
     while (text.len > 0) {
-        size_t len = copy_plain(text, at);
-
-        text = bytes_after(text, len);
-        at = len > 0 ? at + len : copy_special(&text, at, &is_utf8);
-        if (at >= chunk + sizeof chunk - sizeof(uint64_t)) {
+        if (!json_copy_plain(&text, is_utf8, &at)) {
+            /* more of the same */
+        } else if (is_checked || (unsigned char)text.data[0] <= 0x7f) {
+            at = copy_special(&text, at);
+        } else {
+            is_checked = true;
+            is_utf8 = utf8_is_valid(text);
+            if (!is_utf8 && on_invalid == STOP_AT_INVALID)
+                return false;
+        }
+        if (at >= chunk + sizeof chunk - 2 * JSON_PLAIN_BYTES_MAX) {
             buffer_put(out, bytes_of(chunk, (size_t)(at - chunk)));
             at = chunk;
         }
     }
     *at++ = '"';
     buffer_put(out, bytes_of(chunk, (size_t)(at - chunk)));
-    return is_utf8;
+    return is_utf8 || !is_checked;
 }
 
 bool json_put_has_values(const struct buffer *out)
@@ -102,7 +84,7 @@ void json_put_name(struct buffer *out, const char *name)
     if (json_put_has_values(out))
         put_char(out, ',');
     if (name != NULL) {
-        put_string(out, bytes_of_str(name));
+        put_string(out, bytes_of_str(name), REPLACE_INVALID);
         put_char(out, ':');
     }
 }
@@ -121,7 +103,7 @@ void json_put_close(struct buffer *out, char bracket)
 void json_put_text(struct buffer *out, const char *name, struct bytes text)
 {
     json_put_name(out, name);
-    put_string(out, text);
+    put_string(out, text, REPLACE_INVALID);
 }
 
 bool json_put_if_utf8(struct buffer *out, const char *name, struct bytes text)
@@ -129,10 +111,18 @@ bool json_put_if_utf8(struct buffer *out, const char *name, struct bytes text)
     size_t len = out->len;
 
     json_put_name(out, name);
-    if (put_string(out, text))
+    if (put_string(out, text, STOP_AT_INVALID))
         return true;
     out->len = len;
     return false;
+}
+
+void json_put_base64(struct buffer *out, const char *name, struct bytes data)
+{
+    json_put_name(out, name);
+    put_char(out, '"');
+    base64_encode(data, out);
+    put_char(out, '"');
 }
 
 void json_put_str(struct buffer *out, const char *name, const char *text)
@@ -145,7 +135,7 @@ void json_put_exact(struct buffer *out, const char *name, const char *text)
     if (text == NULL)
         return;
     json_put_name(out, name);
-    if (!put_string(out, bytes_of_str(text)))
+    if (!put_string(out, bytes_of_str(text), STOP_AT_INVALID))
         out->has_failed = true;
 }
 

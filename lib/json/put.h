@@ -33,6 +33,9 @@ void json_put_str(struct buffer *out, const char *name, const char *text); /* NU
 /* Writes nothing and returns false if <text> is not UTF-8. */
 bool json_put_if_utf8(struct buffer *out, const char *name, struct bytes text);
 
+/* For payloads, and not for secrets: see lib/base/base64.h. */
+void json_put_base64(struct buffer *out, const char *name, struct bytes data);
+
 /* For identities and secrets, which must not change: the buffer fails if <text> is not UTF-8. Skips NULL. */
 void json_put_exact(struct buffer *out, const char *name, const char *text);
 

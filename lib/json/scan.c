@@ -1,11 +1,8 @@
 #include "lib/json/scan.h"
 
-#include "lib/json/read.h"
-
-#include <stdlib.h>
-
-#define ESCAPE_MAX 12            /* bytes of one character: \ud83d\ude00 */
-#define ESCAPED_BYTES_PER_BYTE 6 /* of a string for one of its text, at most: \u0041 */
+#include "lib/base/minmax.h"
+#include "lib/base/utf8.h"
+#include "lib/json/plain.h"
 
 static bool is_separator(char c)
 {
@@ -24,9 +21,25 @@ struct bytes json_scan_inside(struct bytes value, char bracket)
     return bytes_of(value.data + 1, value.len - 2);
 }
 
+/* Returns the offset of the quote that ends the string whose first quote is at <begin>, or text.len. */
+static size_t find_string_end(struct bytes text, size_t begin)
+{
+    const char *end = text.data + text.len;
+    const char *quote = text.data + begin;
+
+    while ((quote = memchr(quote + 1, '"', (size_t)(end - quote - 1))) != NULL) {
+        const char *before = quote - 1;
+
+        while (*before == '\\')
+            before--;
+        if ((quote - before) % 2 == 1)
+            return (size_t)(quote - text.data);
+    }
+    return text.len;
+}
+
 bool json_scan_next(struct bytes *rest, struct bytes *value)
 {
-    bool is_in_string = false;
     size_t depth = 0;
     size_t len = 0;
 
@@ -36,9 +49,7 @@ bool json_scan_next(struct bytes *rest, struct bytes *value)
         char c = rest->data[len];
 
         if (c == '"')
-            is_in_string = !is_in_string;
-        else if (is_in_string)
-            len += c == '\\';
+            len = find_string_end(*rest, len);
         else if (c == '{' || c == '[')
             depth++;
         else if (depth > 0)
@@ -46,7 +57,7 @@ bool json_scan_next(struct bytes *rest, struct bytes *value)
         else if (is_separator(c))
             break;
     }
-    if (len == 0 || is_in_string || depth > 0)
+    if (len == 0 || len > rest->len || depth > 0)
         return false;
     *value = bytes_of(rest->data, len);
     *rest = bytes_after(*rest, len);
@@ -74,35 +85,73 @@ void json_scan_members(struct bytes object, const char *const *names, struct byt
     }
 }
 
-/* Parses the string <value>, or about its first <len> bytes. NULL if it is invalid, or memory runs out. */
-static json_t *read_beginning(struct bytes value, size_t len)
+/* Writes what the escape at the front of *text stands for to <out>. Returns the end there, or NULL if it is invalid. */
+static char *copy_escape(struct bytes *text, char *out)
 {
-    const size_t flags = JSON_DECODE_ANY | JSON_ALLOW_NUL;
-    json_t *string = NULL;
-    char *copy;
+    static const char meanings[256] = {['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
+                                       ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t'};
+    uint32_t point;
+    size_t len;
 
-    if (value.len <= len)
-        return json_read_with(value, flags, NULL);
-    copy = bytes_dup(bytes_of(value.data, len));
-    /* The cut must not divide a character. */
-    for (size_t i = 0; copy != NULL && string == NULL && i < ESCAPE_MAX; i++) {
-        copy[len - i - 1] = '"';
-        string = json_read_with(bytes_of(copy, len - i), flags, NULL);
+    if (text->len >= 2 && meanings[(unsigned char)text->data[1]] != '\0') {
+        *out = meanings[(unsigned char)text->data[1]];
+        *text = bytes_after(*text, 2);
+        return out + 1;
     }
-    free(copy);
-    return string;
+    len = utf8_read_escape(*text, &point);
+    *text = bytes_after(*text, len);
+    return len == 0 ? NULL : out + utf8_write(point, out);
+}
+
+/* Like json_scan_string(), but may stop after <max> bytes. */
+static bool put_beginning(struct bytes value, size_t max, struct buffer *out)
+{
+    bool is_utf8 = false; /* the rest is checked once, at the first byte that is not ASCII */
+    struct bytes text;
+    char *room;
+    char *at;
+
+    if (!is_string(value))
+        return false;
+    text = bytes_of(value.data + 1, value.len - 2);
+    at = room = buffer_reserve(out, min_of(text.len, max) + 2 * JSON_PLAIN_BYTES_MAX);
+    if (room == NULL)
+        return true;
+    while (text.len > 0 && (size_t)(at - room) < max) {
+        if (!json_copy_plain(&text, is_utf8, &at))
+            continue;
+        if (text.data[0] == '\\') {
+            at = copy_escape(&text, at);
+            if (at == NULL)
+                return false;
+        } else if (text.data[0] == 0x7f) { /* JSON allows it without an escape */
+            *at++ = 0x7f;
+            text = bytes_after(text, 1);
+        } else if ((unsigned char)text.data[0] > 0x7f && utf8_is_valid(text)) {
+            is_utf8 = true;
+        } else {
+            return false;
+        }
+    }
+    buffer_commit(out, (size_t)(at - room));
+    return true;
+}
+
+bool json_scan_string(struct bytes value, struct buffer *out)
+{
+    return put_beginning(value, SIZE_MAX, out);
 }
 
 struct bytes json_scan_text(struct bytes value, char *out, size_t max)
 {
-    json_t *string = is_string(value)
-                         ? read_beginning(value, max * ESCAPED_BYTES_PER_BYTE + ESCAPE_MAX + 2)
-                         : NULL;
-    size_t len = json_is_string(string) ? strnlen(json_string_value(string), max) : 0;
+    struct buffer text = {.max = SIZE_MAX / 2};
+    size_t len = 0;
 
-    if (len > 0)
-        memcpy(out, json_string_value(string), len);
-    json_decref(string);
+    if (put_beginning(value, max, &text) && text.len > 0) {
+        len = strnlen(text.data, min_of(text.len, max));
+        memcpy(out, text.data, len);
+    }
+    buffer_fini(&text);
     return bytes_of(out, len);
 }
 

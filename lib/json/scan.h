@@ -8,7 +8,7 @@
 #ifndef NATTER_LIB_JSON_SCAN_H
 #define NATTER_LIB_JSON_SCAN_H
 
-#include "lib/base/bytes.h"
+#include "lib/base/buffer.h"
 
 /* Returns what is between the brackets of an object or array. <bracket> is '{' or '['. Empty if <value> is something
  * else. */
@@ -22,8 +22,12 @@ bool json_scan_next(struct bytes *rest, struct bytes *value);
  * escapes are not recognized. */
 void json_scan_members(struct bytes object, const char *const *names, struct bytes *values);
 
+/* Appends the text of a string, which may contain NUL. Appends nothing and returns false if <value> is no valid string.
+ * A lack of memory only marks <out> as failed. */
+bool json_scan_string(struct bytes value, struct buffer *out);
+
 /* Writes up to <max> bytes of a string to <out>, and returns them. It ends before \u0000. Empty if <value> is no valid
- * string, or memory runs out. Looks only at the beginning of a long string. */
+ * string, or memory runs out. Decodes only the beginning of a long string. */
 struct bytes json_scan_text(struct bytes value, char *out, size_t max);
 
 /* 0 if <value> is not a positive integer of up to 63 bits. */

@@ -1,7 +1,9 @@
 /* http_module: the option websocket.http, and the tables through which the broker calls this module. It also reports a
  * problem to monitoring while most requests are refused for their origin or a limit of connections. That usually means
  * a mistake in the configuration. */
+#include "lib/base/base64.h"
 #include "lib/settings/program.h"
+#include "lib/settings/settings.h"
 #include "node/protocols/http/http_client.h"
 
 #define PROBLEM_REFUSALS 20
@@ -24,6 +26,15 @@ static const struct option option_rows[] = {
 static bool is_served(const struct options *options)
 {
     return http_options(options)->is_served;
+}
+
+static void prepare_base64(struct reading *reading, struct options *options)
+{
+    const char *problem = is_served(options) ? base64_prepare() : nullptr;
+
+    if (problem != nullptr)
+        reading_report(reading, true, reading_place(reading, "websocket.http", nullptr), "%s",
+                       problem);
 }
 
 static size_t held_bytes(const struct client *c)
@@ -100,6 +111,7 @@ const struct module http_module = {
     .section = "HTTP clients",
     .options = option_rows,
     .options_bytes = sizeof(struct http_options),
+    .derive = prepare_base64,
     .state_bytes = sizeof(struct http_node),
     .problem = find_problem,
     .protocols = protocols,

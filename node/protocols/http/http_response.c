@@ -9,7 +9,6 @@
 #include "lib/net/http/render.h"
 #include "node/protocols/http/http_client.h"
 
-#include <sodium.h>
 #include <stdlib.h>
 
 /* EventSource waits this long before it reconnects, plus a random part of the spread, so that readers do not all return
@@ -240,21 +239,6 @@ static void send_event(struct http_client *h, const char *name, struct bytes id,
     send_text(h, &out);
 }
 
-static void put_base64(struct buffer *out, struct bytes payload)
-{
-    size_t size = sodium_base64_encoded_len(payload.len, sodium_base64_VARIANT_ORIGINAL);
-    char *room;
-
-    buffer_put_str(out, ",\"base64\":\"");
-    room = buffer_reserve(out, size);
-    if (room == NULL)
-        return;
-    sodium_bin2base64(room, size, (const unsigned char *)payload.data, payload.len,
-                      sodium_base64_VARIANT_ORIGINAL);
-    room[size - 1] = '"';
-    buffer_commit(out, size);
-}
-
 /* An object holds one value per name, so if a name is repeated, "header_list" follows with all pairs. It also follows if
  * there are too many names to compare each with each. */
 static void put_headers(struct bytes headers, struct buffer *out)
@@ -295,7 +279,7 @@ static void put_headers(struct bytes headers, struct buffer *out)
 static void put_content(const struct outgoing *m, struct buffer *out)
 {
     if (!json_put_if_utf8(out, "data", m->payload))
-        put_base64(out, m->payload);
+        json_put_base64(out, "base64", m->payload);
     put_headers(m->headers, out);
     json_put_text_if(out, "reply", m->reply);
 }
