@@ -118,7 +118,7 @@ struct api_reply {
     /* If set, there is no answer yet. Ask again with <has_blocked> after api_watch_has_changed(), or <wait_seconds>. */
     struct api_watch *watch;
     double wait_seconds;
-    /* If set, <body> is only the beginning. Call this with <part> for the rest; it returns false after the last part. */
+    /* If set, <body> is only the beginning. Call this with <part> for the rest, until it returns false. */
     bool (*put_part)(const struct registry *registry, unsigned *part, struct buffer *out);
     unsigned part;
     bool is_last;     /* close the connection afterwards */

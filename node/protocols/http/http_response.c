@@ -131,8 +131,8 @@ void http_respond(struct http_client *h)
     send_text(h, &out);
 }
 
-/* Gives the headers the prefix HTTP_MESSAGE_HEADER, so a responder cannot set cookies, the content type or anything else
- * that a browser acts on. Returns nullptr, or why the response cannot have them all. */
+/* Gives the headers the prefix HTTP_MESSAGE_HEADER, so a responder cannot set cookies, the content type or anything
+ * else that a browser acts on. Returns nullptr, or why the response cannot have them all. */
 static const char *put_reply_headers(struct http_exchange *x, struct bytes headers)
 {
     const char *separator = "Access-Control-Expose-Headers: ";
@@ -239,8 +239,8 @@ static void send_event(struct http_client *h, const char *name, struct bytes id,
     send_text(h, &out);
 }
 
-/* An object holds one value per name, so if a name is repeated, "header_list" follows with all pairs. It also follows if
- * there are too many names to compare each with each. */
+/* An object holds one value per name, so if a name is repeated, "header_list" follows with all pairs. It also follows
+ * if there are too many names to compare each with each. */
 static void put_headers(struct bytes headers, struct buffer *out)
 {
     constexpr size_t compared_max = 32;
