@@ -48,13 +48,37 @@ static bool has_nkey(const void *item, const void *key)
     return strcmp(((const struct user *)item)->nkey, key) == 0;
 }
 
+/* <accounts> moves when it grows, so the table has these instead of pointers into it. */
+struct account_name {
+    const char *name;
+    size_t index;
+};
+
+static bool has_account_name(const void *item, const void *key)
+{
+    return strcmp(((const struct account_name *)item)->name, key) == 0;
+}
+
 struct auth_account *auth_find_account(const struct auth *auth, const char *name)
 {
-    for (size_t i = 0; i < auth->account_count; i++) {
-        if (strcmp(auth->accounts[i].name, name) == 0)
-            return &auth->accounts[i];
-    }
-    return NULL;
+    const struct account_name *found =
+        table_find(&auth->account_names, bytes_hash(bytes_of_str(name)), has_account_name, name);
+
+    return found == nullptr ? nullptr : &auth->accounts[found->index];
+}
+
+bool auth_index_account(struct auth *auth, size_t index)
+{
+    const char *name = auth->accounts[index].name;
+    struct account_name *entry;
+
+    if (auth_find_account(auth, name) != nullptr)
+        return true;
+    entry = auth_add_memory(auth, sizeof *entry);
+    if (entry == nullptr)
+        return false;
+    *entry = (struct account_name){name, index};
+    return table_add(&auth->account_names, bytes_hash(bytes_of_str(name)), entry);
 }
 
 const struct user *auth_find_user(const struct auth *auth, const char *name)
@@ -154,6 +178,7 @@ static void free_unused(struct user_owner *owner)
     if (auth->authority != NULL)
         auth->authority->free(auth->of_authority);
     token_keys_free(auth->token_keys);
+    table_fini(&auth->account_names);
     table_fini(&auth->by_name);
     table_fini(&auth->by_nkey);
     table_fini(&auth->by_dn);

@@ -84,6 +84,7 @@ struct auth {
     const char *also_enters;
     struct auth_account *accounts;
     size_t account_count;
+    struct table account_names; /* for auth_find_account() */
     /* NULL: none. If only this account is configured, other clients may still connect without credentials. */
     const char *system_account;
     /* The node is in a cluster, and has a system account to reach its streams. */
@@ -174,8 +175,11 @@ static inline bool auth_has_nkeys(const struct auth *auth)
     return table_count(&auth->by_nkey) > 0;
 }
 
-/* Returns NULL if there is no such account. Compares all names. */
+/* Returns NULL if there is no such account. */
 struct auth_account *auth_find_account(const struct auth *auth, const char *name);
+
+/* Lets auth_find_account() find accounts[index], unless an earlier one has its name. False when out of memory. */
+bool auth_index_account(struct auth *auth, size_t index);
 
 /* Returns the account's entry in default_js_domain, or NULL. "": JetStream's subjects cross its leaf connections. */
 const char *auth_default_js_domain(const struct auth *auth, const char *name);

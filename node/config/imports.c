@@ -47,6 +47,13 @@ void admitted_accounts_unref(struct admitted_accounts *names)
     free(names);
 }
 
+bool admitted_accounts_have(const struct admitted_accounts *names, const char *name)
+{
+    return names != nullptr &&
+           bsearch((const void *)&name, (const void *)names->items, names->count,
+                   sizeof *names->items, compare_names) != nullptr;
+}
+
 static bool are_same_names(const struct admitted_accounts *a, const struct admitted_accounts *b)
 {
     bool is_same = a != nullptr && b != nullptr && a->count == b->count;
@@ -212,13 +219,9 @@ static bool closes_cycle(const struct import_walk *walk, struct bytes there)
 
 bool import_walk_is_admitted(const struct import_walk *walk, const struct import *import)
 {
-    const struct admitted_accounts *names = import->admitted;
-
-    if (walk->hops == 0 || !import->is_private || strcmp(walk->accounts[0], import->account) == 0)
-        return true;
-    return names != nullptr &&
-           bsearch((const void *)&walk->accounts[0], (const void *)names->items, names->count,
-                   sizeof *names->items, compare_names) != nullptr;
+    return walk->hops == 0 || !import->is_private ||
+           strcmp(walk->accounts[0], import->account) == 0 ||
+           admitted_accounts_have(import->admitted, walk->accounts[0]);
 }
 
 bool import_walk_enter(struct import_walk *walk, const struct imports *imports,

@@ -69,6 +69,9 @@ struct admitted_accounts {
 struct admitted_accounts *admitted_accounts_new(const struct conf_value *list);
 void admitted_accounts_unref(struct admitted_accounts *names); /* NULL is fine */
 
+/* <names> may be NULL. */
+bool admitted_accounts_have(const struct admitted_accounts *names, const char *name);
+
 struct import {
     char *account;                     /* the exporting account */
     struct subject_transform *outward; /* from the importing account's subjects to the exporter's */

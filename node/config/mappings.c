@@ -34,6 +34,7 @@ struct mappings {
     struct table literals;
     struct mapping **patterns; /* most specific first */
     size_t pattern_count;
+    struct table pattern_sources; /* the same by their source, to find a repeated one */
     enum transform_rules rules;
 };
 
@@ -67,6 +68,7 @@ void mappings_free(struct mappings *mappings)
     table_fini(&mappings->literals);
     for (size_t i = 0; i < mappings->pattern_count; i++)
         mapping_free(mappings->patterns[i]);
+    table_fini(&mappings->pattern_sources);
     free(mappings->patterns);
     free(mappings);
 }
@@ -236,22 +238,33 @@ static bool is_more_specific(struct bytes a, struct bytes b)
 
 static bool add_pattern(struct mappings *m, struct mapping *mapping)
 {
+    uint32_t hash = bytes_hash(mapping->source);
+    struct mapping *old = table_find(&m->pattern_sources, hash, is_source, &mapping->source);
     struct mapping **patterns;
     size_t at = 0;
 
-    for (size_t i = 0; i < m->pattern_count; i++) {
-        if (bytes_equal(m->patterns[i]->source, mapping->source)) {
-            mapping_free(m->patterns[i]);
-            m->patterns[i] = mapping;
-            return true;
-        }
+    if (old != NULL) {
+        while (m->patterns[at] != old)
+            at++;
+        m->patterns[at] = mapping;
+        table_replace(&m->pattern_sources, hash, old, mapping);
+        mapping_free(old);
+        return true;
     }
     patterns = realloc(m->patterns, (m->pattern_count + 1) * sizeof(struct mapping *));
     if (patterns == NULL)
         return false;
     m->patterns = patterns;
-    while (at < m->pattern_count && !is_more_specific(mapping->source, patterns[at]->source))
-        at++;
+    if (!table_add(&m->pattern_sources, hash, mapping))
+        return false;
+    for (size_t end = m->pattern_count; at < end;) {
+        size_t middle = at + (end - at) / 2;
+
+        if (is_more_specific(mapping->source, patterns[middle]->source))
+            end = middle;
+        else
+            at = middle + 1;
+    }
     memmove(patterns + at + 1, patterns + at, (m->pattern_count - at) * sizeof(struct mapping *));
     patterns[at] = mapping;
     m->pattern_count++;

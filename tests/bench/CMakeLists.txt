@@ -21,6 +21,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/last-values --count 20000 --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/growth LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/growth --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/configuration LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/configuration --quick --bin ${CMAKE_BINARY_DIR}/bin)
     natter_add_test(bench/callout LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/callout --clients 200 --timeout 45 --only natter --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/accounts LABELS bench slow

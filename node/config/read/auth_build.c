@@ -281,6 +281,7 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
         tokens_read(r, sources->pod_tokens, nullptr);
     if (authorization != NULL)
         auth_read_authorization(r, authorization);
+    tokens_read_end(r);
     auth_read_global(r, sources, limits);
     if (sources->accounts != NULL) {
         auth_read_accounts(r, sources->accounts);

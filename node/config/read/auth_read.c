@@ -8,6 +8,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 
 constexpr int64_t TIMEOUT_MAX_SECONDS = INT64_C(365) * 24 * 3600;
@@ -342,15 +343,11 @@ static void inherit(struct user *user, const struct user *defaults)
     user->slow_rules.of[SLOW_OF_ACCOUNT] = defaults->slow_rules.of[SLOW_OF_ACCOUNT];
 }
 
-/* Gives the <defaults> of an account to its issuers, and to its users, which start at index <first>. */
+/* Gives the <defaults> of an account to its users, which start at index <first>. */
 static void apply_defaults(struct auth_reading *r, size_t first, const struct user *defaults)
 {
     for (size_t i = first; i < r->auth->user_count; i++)
         inherit(&r->auth->users[i], defaults);
-    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
-        if (strcmp(issuer->user.account, defaults->account) == 0)
-            inherit(&issuer->user, defaults);
-    }
 }
 
 /* --- authorization --------------------------------------------------------------------------- */
@@ -416,6 +413,10 @@ void auth_read_authorization(struct auth_reading *r, const struct conf_value *bl
     auth_expect_map(r, block, "authorization", "a map");
     block_read(r, block, authorization_keys, r->auth);
     apply_defaults(r, 0, &r->auth->sole);
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next) {
+        if (strcmp(issuer->user.account, AUTH_GLOBAL_ACCOUNT) == 0)
+            inherit(&issuer->user, &r->auth->sole);
+    }
 }
 
 /* --- accounts -------------------------------------------------------------------------------- */
@@ -493,6 +494,8 @@ struct auth_account *auth_add_account(struct auth_reading *r, const char *name,
         return NULL;
     }
     auth->accounts[auth->account_count] = auth_account_without_limits(name);
+    if (!auth_index_account(auth, auth->account_count))
+        auth_report(r, place, "out of memory");
     return &auth->accounts[auth->account_count++];
 }
 
@@ -533,8 +536,9 @@ static void read_module_option(struct auth_reading *r, const struct conf_value *
                     option->key);
 }
 
+/* Also sets the account's element of <defaults>, which has one for each account. */
 static void read_account(struct auth_reading *r, const struct conf_value *block,
-                         const struct block_key *keys)
+                         const struct block_key *keys, struct user *defaults)
 {
     struct auth_account *account = add_named_account(r, block->key, block->key_place);
     const struct conf_value *queue_groups = conf_find(block, "queue_groups");
@@ -551,15 +555,22 @@ static void read_account(struct auth_reading *r, const struct conf_value *block,
     block_read(r, block, keys, &read);
     *account = read.account;
     apply_defaults(r, first, &read.defaults);
+    defaults[account - r->auth->accounts] = read.defaults;
 }
 
 void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
 {
     struct block_key keys[1 + FEATURES_MAX + 1] = {{.more = account_keys}};
     struct block_key *row = &keys[1];
+    struct user *defaults;
 
     if (block->kind != CONF_ARRAY && !auth_expect_map(r, block, "accounts", "a map"))
         return;
+    defaults = calloc(AUTH_ACCOUNTS_MAX, sizeof *defaults);
+    if (defaults == nullptr) {
+        auth_report(r, block->place, "out of memory");
+        return;
+    }
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {
         const struct module_option *option = &r->sources->of_modules[slot];
 
@@ -576,8 +587,15 @@ void auth_read_accounts(struct auth_reading *r, const struct conf_value *block)
             add_named_account(r, name, member->place);
         if (block->kind == CONF_MAP && !member->used_as_variable &&
             auth_expect_map(r, member, conf_shown_key(member), "a map"))
-            read_account(r, member, keys);
+            read_account(r, member, keys, defaults);
     }
+    for (struct token_issuer *issuer = r->auth->issuers; issuer != nullptr; issuer = issuer->next) {
+        const struct auth_account *account = auth_find_account(r->auth, issuer->user.account);
+
+        if (account != nullptr)
+            inherit(&issuer->user, &defaults[account - r->auth->accounts]);
+    }
+    free(defaults);
 }
 
 void auth_read_global(struct auth_reading *r, const struct auth_sources *sources,

@@ -18,6 +18,7 @@ struct auth_reading {
     const char *password;
     struct conf_place place;          /* of the single user, for error messages */
     const struct conf_value *callout; /* the block auth_callout, for the authority; or NULL */
+    struct earlier_issuers *earlier_issuers; /* of tokens_read(); or NULL */
     uint32_t user_cap;
     uint32_t account_cap;
     bool has_flags;    /* credentials on the command line replace those of "authorization" */
@@ -101,6 +102,9 @@ int64_t auth_duration_ns(const struct conf_value *value);
 
 /* Adds the entries of authorization.tokens to r->auth, or reports errors. Has no field. */
 block_read_fn tokens_read;
+
+/* Call it after the last tokens_read(). */
+void tokens_read_end(struct auth_reading *r);
 
 /* Sets r->auth->system_account to one of the configured accounts, or reports an error. */
 void auth_choose_system_account(struct auth_reading *r, const struct auth_sources *sources);

@@ -7,41 +7,27 @@
 #include "lib/nats/subject.h"
 #include "node/config/imports.h"
 #include "node/config/read/auth_read.h"
+#include "node/config/read/pattern_index.h"
 
 #include <stdlib.h>
 #include <strings.h>
 
 struct reading {
     struct auth_reading *r;
-    struct table accounts; /* struct auth_account by name */
     struct export *exports;
     uint32_t count;
     uint32_t cap;
+    /* By enum import_kind. The scopes are the accounts, and the numbers are positions in <exports>, or in an account's
+     * list of imports. */
+    struct pattern_index exported[2];
+    struct pattern_index imported[2];
 };
 
 /* --- accounts -------------------------------------------------------------------------------- */
 
-static bool has_name(const void *item, const void *key)
-{
-    return strcmp(((const struct auth_account *)item)->name, key) == 0;
-}
-
 static struct auth_account *find_account(const struct reading *reading, const char *name)
 {
-    return table_find(&reading->accounts, bytes_hash(bytes_of_str(name)), has_name, name);
-}
-
-static void index_accounts(struct reading *reading)
-{
-    struct auth *auth = reading->r->auth;
-
-    for (size_t i = 0; i < auth->account_count; i++) {
-        struct auth_account *account = &auth->accounts[i];
-
-        if (find_account(reading, account->name) == NULL &&
-            !table_add(&reading->accounts, bytes_hash(bytes_of_str(account->name)), account))
-            auth_report(reading->r, (struct conf_place){0}, "out of memory");
-    }
+    return auth_find_account(reading->r->auth, name);
 }
 
 /* The global and the system account always exist. They export nothing, but other accounts can name them. */
@@ -183,8 +169,11 @@ static void read_export(struct reading *reading, const char *account, const stru
     } else if (!array_grow(&reading->exports, &reading->cap, reading->count + 1, sizeof export)) {
         auth_report(reading->r, map->place, "out of memory");
     } else if (export.subject != NULL) {
-        if (export.restriction != nullptr && reading->r->errors == 0 &&
+        if (export.restriction != nullptr &&
             (export.admitted = admitted_accounts_new(export.restriction)) == nullptr)
+            auth_report(reading->r, map->place, "out of memory");
+        if (!pattern_index_add(&reading->exported[export.kind], find_account(reading, account),
+                               bytes_of_str(export.subject), reading->count))
             auth_report(reading->r, map->place, "out of memory");
         reading->exports[reading->count++] = export;
     }
@@ -254,13 +243,32 @@ static const char *find_contradiction(const struct wanted_import *entry)
 
 static bool lists_importer(const struct export *export, const void *name)
 {
-    const struct conf_value *names = export->restriction;
+    return admitted_accounts_have(export->admitted, name);
+}
 
-    for (const struct conf_value *value = names->first; value != NULL; value = value->next) {
-        if (value->text != NULL && strcmp(value->text, name) == 0)
-            return true;
+/* Returns false if no export allows the import. */
+static bool find_export(struct reading *reading, struct conf_place place,
+                        const struct wanted_import *entry, struct export *out)
+{
+    struct pattern_numbers numbers = {};
+    struct export *candidates = nullptr;
+    const struct export *found = nullptr;
+
+    if (pattern_index_find(&reading->exported[entry->kind], find_account(reading, entry->account),
+                           bytes_of_str(entry->subject), PATTERN_COVERS, &numbers))
+        candidates = calloc(numbers.count + 1, sizeof *candidates);
+    if (candidates == nullptr) {
+        auth_report(reading->r, place, "out of memory");
+    } else {
+        for (uint32_t i = 0; i < numbers.count; i++)
+            candidates[i] = reading->exports[numbers.items[i]];
+        found = exports_find(candidates, numbers.count, entry, lists_importer, entry->importer);
     }
-    return false;
+    if (found != nullptr)
+        *out = *found;
+    free(numbers.items);
+    free(candidates);
+    return found != nullptr;
 }
 
 /* The messages of an imported stream are delivered live, so the importer's rule would never store them. */
@@ -282,40 +290,51 @@ static void check_last_values(struct reading *reading, struct conf_place place,
     }
 }
 
-/* Returns <export> as the import needs it. No chain passes an importer that exports nothing. It gets no list of
- * admitted accounts, so a reload that changes this list does not rebuild its subscriptions. */
-static struct export export_for(const struct reading *reading, const struct wanted_import *entry,
-                                struct export export)
-{
-    for (uint32_t i = 0; export.admitted != nullptr && i < reading->count; i++) {
-        if (reading->exports[i].kind == entry->kind &&
-            strcmp(reading->exports[i].account, entry->importer) == 0)
-            return export;
-    }
-    export.admitted = nullptr;
-    return export;
-}
-
 static void add_import(struct reading *reading, struct conf_place place,
                        const struct wanted_import *entry, struct auth_account *account)
 {
-    const struct export *export =
-        exports_find(reading->exports, reading->count, entry, lists_importer, account->name);
     const char *kind = import_kind_name(entry->kind);
-    struct export used =
-        export == nullptr ? (struct export){} : export_for(reading, entry, *export);
+    const struct import_list *list;
     struct transform_error refusal;
+    struct export export;
 
-    if (export == NULL) {
+    if (!find_export(reading, place, entry, &export)) {
         auth_report(reading->r, place,
                     "Error adding %s import \"%.100s\": %s import not authorized", kind,
                     entry->subject, kind);
-    } else if (!imports_add(&account->imports, entry, &used, &refusal)) {
+        return;
+    }
+    /* No chain passes an importer that exports nothing. It gets no list of admitted accounts, so a reload that changes
+     * this list does not rebuild its subscriptions. */
+    if (!pattern_index_has_scope(&reading->exported[entry->kind], account))
+        export.admitted = nullptr;
+    if (!imports_add(&account->imports, entry, &export, &refusal)) {
         auth_report(reading->r, place, "Error adding %s import \"%.100s\": %s", kind,
                     entry->subject, refusal.text);
-    } else if (entry->kind == IMPORT_STREAM) {
-        check_last_values(reading, place, account);
+        return;
     }
+    list = &account->imports->of[entry->kind];
+    if (!pattern_index_add(&reading->imported[entry->kind], account,
+                           subject_transform_source(list->items[list->count - 1].outward),
+                           (uint32_t)list->count - 1))
+        auth_report(reading->r, place, "out of memory");
+    if (entry->kind == IMPORT_STREAM)
+        check_last_values(reading, place, account);
+}
+
+/* Each import begins a chain. imports_add() compares it with the account's others, so stop at the limit. */
+static bool has_too_many_imports(struct reading *reading, struct conf_place place,
+                                 const struct auth_account *account)
+{
+    for (enum import_kind kind = IMPORT_STREAM; kind <= IMPORT_SERVICE; kind++) {
+        if (account->imports != nullptr && account->imports->of[kind].count > IMPORT_CHAINS_MAX) {
+            auth_report(reading->r, place,
+                        "%s: there are more than %d %s imports; combine some with wildcards",
+                        account->name, IMPORT_CHAINS_MAX, import_kind_name(kind));
+            return true;
+        }
+    }
+    return false;
 }
 
 static void read_import(struct reading *reading, const struct conf_value *map,
@@ -346,12 +365,16 @@ static void follow_imports(const struct reading *reading, struct import_walk *wa
                            const struct import **closed)
 {
     const struct auth_account *account = find_account(reading, walk->accounts[walk->hops]);
-    size_t count = account == NULL ? 0 : import_walk_count(walk, account->imports, kind);
+    struct pattern_numbers numbers = {};
     char text[TRANSFORM_RESULT_MAX];
     struct bytes there;
 
-    for (size_t i = 0; i < count && !walk->is_cut; i++) {
-        const struct import *import = &account->imports->of[kind].items[i];
+    if (account == nullptr)
+        return;
+    if (!pattern_index_find(&reading->imported[kind], account, pattern, PATTERN_OVERLAPS, &numbers))
+        auth_report(reading->r, (struct conf_place){}, "out of memory");
+    for (uint32_t i = 0; i < numbers.count && !walk->is_cut; i++) {
+        const struct import *import = &account->imports->of[kind].items[numbers.items[i]];
 
         if (!import_reaches(import, pattern, text, &there))
             continue;
@@ -362,6 +385,7 @@ static void follow_imports(const struct reading *reading, struct import_walk *wa
             import_walk_leave(walk);
         }
     }
+    free(numbers.items);
 }
 
 static void check_import_chains(struct reading *reading, const char *account,
@@ -407,7 +431,6 @@ void imports_read(struct auth_reading *r, const struct conf_value *accounts)
 
     if (accounts->kind != CONF_MAP)
         return;
-    index_accounts(&reading);
     for (block = accounts->first; block != NULL; block = block->next) {
         const struct conf_value *map =
             block->used_as_variable ? NULL : first_entry(&reading, block, "exports");
@@ -419,12 +442,18 @@ void imports_read(struct auth_reading *r, const struct conf_value *accounts)
         struct auth_account *account = find_account(&reading, block->key);
         const struct conf_value *map = first_entry(&reading, block, "imports");
 
-        for (; account != NULL && map != NULL; map = map->next)
+        for (; account != NULL && map != NULL; map = map->next) {
             read_import(&reading, map, account);
+            if (has_too_many_imports(&reading, map->place, account))
+                break;
+        }
     }
     for (block = accounts->first; block != NULL && r->errors == 0; block = block->next)
         check_import_chains(&reading, block->key, block->key_place);
-    table_fini(&reading.accounts);
+    for (enum import_kind kind = IMPORT_STREAM; kind <= IMPORT_SERVICE; kind++) {
+        pattern_index_fini(&reading.exported[kind]);
+        pattern_index_fini(&reading.imported[kind]);
+    }
     for (uint32_t i = 0; i < reading.count; i++)
         admitted_accounts_unref(reading.exports[i].admitted);
     free(reading.exports);

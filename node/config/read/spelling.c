@@ -2,7 +2,8 @@
  *
  * A *rule* is any subject in the configuration, such as a permission. Almost any text is a valid subject, so
  * deny: "secret.a, secret.b" or deny: "secret/#" would silently protect nothing. Commas, apostrophes and letters of any
- * script also occur in real subjects, so only their position makes them an error. auth_read.h declares the functions. */
+ * script also occur in real subjects, so only their position makes them an error.
+ * auth_read.h declares the functions. */
 #include "lib/base/buffer.h"
 #include "lib/base/utf8.h"
 #include "lib/nats/subject.h"

@@ -11,8 +11,10 @@
 #include "node/auth/token_keys.h"
 #include "node/config/read/auth_read.h"
 
+#include <jansson.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #define LEAF_TYPES ((unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET))
 
@@ -92,6 +94,66 @@ static const struct block_key issuer_keys[] = {
     {.more = key_source_keys, .is_separate = true},
     {}};
 
+/* What the rules between entries need to know of the earlier ones, so that no entry is compared with all others. */
+struct earlier_issuers {
+    struct token_issuer *last;
+    struct table by_claims; /* see tokens_is_same_issuer() */
+    /* An object with "<revocable> <account>" and "<revocable> <account> <issuer>" of the entries with end users. */
+    json_t *revocability;
+    json_t *inbox_origins; /* by account: the origin that has the plain inboxes */
+};
+
+static uint32_t hash_claims(const struct token_issuer *issuer)
+{
+    uint64_t digest = bytes_digest(bytes_of_str(text_or_empty(issuer->issuer)), 0);
+
+    digest = bytes_digest(bytes_of_str(text_or_empty(issuer->audience)), digest);
+    for (const struct required_claim *claim = issuer->required; claim != nullptr;
+         claim = claim->next)
+        digest = bytes_digest(bytes_of_str(claim->value),
+                              bytes_digest(bytes_of_str(claim->name), digest));
+    return (uint32_t)digest;
+}
+
+static bool has_same_claims(const void *item, const void *key)
+{
+    return tokens_is_same_issuer(item, key);
+}
+
+/* An earlier entry takes all tokens of <issuer> if it requires the same claims, or none. */
+static void check_reachable(struct auth_reading *r, struct earlier_issuers *earlier,
+                            struct token_issuer *issuer)
+{
+    struct token_issuer wider = {.issuer = issuer->issuer, .audience = issuer->audience};
+
+    if (table_find(&earlier->by_claims, hash_claims(issuer), has_same_claims, issuer) != nullptr ||
+        table_find(&earlier->by_claims, hash_claims(&wider), has_same_claims, &wider) != nullptr)
+        auth_report(r, issuer->user.place, "tokens: an earlier entry already matches these tokens");
+    else if (!table_add(&earlier->by_claims, hash_claims(issuer), issuer))
+        auth_report(r, issuer->user.place, "out of memory");
+}
+
+/* Returns whether an earlier entry with this <issuer> has the opposite revocability of <entry>; with <records>, adds
+ * <entry>. <issuer> is "" for the entries without one, and NULL for all entries of the account. */
+static bool has_opposite(struct auth_reading *r, struct earlier_issuers *earlier,
+                         const struct token_issuer *entry, const char *issuer, bool records)
+{
+    char *key;
+    bool has;
+
+    if (asprintf(&key, "%d %s%s%s", !entry->is_revocable, entry->user.account,
+                 issuer == nullptr ? "" : " ", text_or_empty(issuer)) < 0) {
+        auth_report(r, entry->user.place, "out of memory");
+        return false;
+    }
+    has = json_object_get(earlier->revocability, key) != nullptr;
+    key[0] = entry->is_revocable ? '1' : '0';
+    if (records && json_object_set_new_nocheck(earlier->revocability, key, json_true()) != 0)
+        auth_report(r, entry->user.place, "out of memory");
+    free(key);
+    return has;
+}
+
 static bool has_end_users(const struct token_issuer *issuer)
 {
     unsigned types = issuer->user.connection_types;
@@ -99,24 +161,29 @@ static bool has_end_users(const struct token_issuer *issuer)
     return issuer->user.is_end_user && (types == 0 || (types & ~LEAF_TYPES) != 0);
 }
 
-static void check_revocable(struct auth_reading *r, const struct token_issuer *issuer)
+static void check_revocable(struct auth_reading *r, struct earlier_issuers *earlier,
+                            const struct token_issuer *issuer)
 {
     const struct user *user = &issuer->user;
+    bool in_account;
+    bool is_mixed;
 
     if (issuer->is_revocable && (!user->is_end_user || (user->connection_types & LEAF_TYPES) != 0))
         auth_report(r, user->place, "tokens: revocable does not work for backends or leaf nodes");
     if (issuer->is_revocable && r->sources->lacks_store)
         auth_report(r, user->place, "tokens: revocable needs a build with -DNATTER_WITH_VALUES=ON");
-    /* Otherwise a revocation would succeed, but spare the user's tokens of the other entry. */
-    for (const struct token_issuer *other = r->auth->issuers; other != NULL; other = other->next) {
-        if (other->is_revocable != issuer->is_revocable && has_end_users(other) &&
-            has_end_users(issuer) && text_equal(other->user.account, user->account) &&
-            (other->issuer == NULL || issuer->issuer == NULL ||
-             text_equal(other->issuer, issuer->issuer))) {
-            auth_report(r, user->place,
-                        "tokens: the end users of one issuer and account must all be revocable, or "
-                        "none of them");
-        }
+    if (!has_end_users(issuer))
+        return;
+    /* Otherwise a revocation would succeed, but spare the user's tokens of the other entry. An entry without an issuer
+     * accepts those of all issuers. */
+    in_account = has_opposite(r, earlier, issuer, nullptr, true);
+    is_mixed =
+        has_opposite(r, earlier, issuer, text_or_empty(issuer->issuer), true) ||
+        (issuer->issuer == nullptr ? in_account : has_opposite(r, earlier, issuer, "", false));
+    if (is_mixed) {
+        auth_report(r, user->place,
+                    "tokens: the end users of one issuer and account must all be revocable, or "
+                    "none of them");
     }
 }
 
@@ -164,20 +231,21 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
 
 /* Two issuers can both have a user "ann", and those must not share an inbox. So only the first origin in an account
  * gets "_INBOX._user.", and the others add a hash of theirs. Entries with allow_responses list their own inboxes. */
-static void choose_inboxes(struct auth_reading *r, struct token_issuer *issuer)
+static void choose_inboxes(struct auth_reading *r, struct earlier_issuers *earlier,
+                           struct token_issuer *issuer)
 {
     const struct user *user = &issuer->user;
-    const struct token_issuer *first = r->auth->issuers;
+    const char *first = json_string_value(json_object_get(earlier->inbox_origins, user->account));
     uint8_t hash[crypto_hash_sha256_BYTES];
     char text[32] = USER_INBOX ".";
 
     if (user->origin == NULL || (user->connection_types & ~LEAF_TYPES) == 0 ||
         (user->permissions != NULL && user->permissions->has_responses))
         return;
-    while (first != NULL &&
-           (first->inboxes == NULL || !text_equal(first->user.account, user->account)))
-        first = first->next;
-    if (first != NULL && !text_equal(first->user.origin, user->origin)) {
+    if (first == NULL && json_object_set_new_nocheck(earlier->inbox_origins, user->account,
+                                                     json_string_nocheck(user->origin)) != 0)
+        auth_report(r, user->place, "out of memory");
+    if (first != NULL && !text_equal(first, user->origin)) {
         crypto_hash_sha256(hash, (const uint8_t *)user->origin, strlen(user->origin));
         snprintf(text, sizeof text, USER_INBOX "-%02x%02x%02x%02x.", hash[0], hash[1], hash[2],
                  hash[3]);
@@ -185,9 +253,9 @@ static void choose_inboxes(struct auth_reading *r, struct token_issuer *issuer)
     issuer->inboxes = auth_keep(r, text);
 }
 
-static void read_issuer(struct auth_reading *r, const struct conf_value *map)
+static void read_issuer(struct auth_reading *r, struct earlier_issuers *earlier,
+                        const struct conf_value *map)
 {
-    struct token_issuer **end = &r->auth->issuers;
     struct token_issuer *issuer = auth_allocate(r, sizeof *issuer);
     char origin[1024];
 
@@ -218,27 +286,39 @@ static void read_issuer(struct auth_reading *r, const struct conf_value *map)
              text_or_empty(issuer->issuer), text_or_empty(issuer->audience));
     issuer->user.origin = auth_keep(r, origin);
     check_issuer(r, issuer);
-    check_revocable(r, issuer);
+    check_revocable(r, earlier, issuer);
     if (issuer->user.connection_types == 0)
         issuer->user.connection_types = ~LEAF_TYPES;
-    for (; *end != NULL; end = &(*end)->next) {
-        if (tokens_is_same_issuer(*end, issuer) ||
-            ((*end)->required == NULL && text_equal((*end)->issuer, issuer->issuer) &&
-             text_equal((*end)->audience, issuer->audience)))
-            auth_report(r, map->place, "tokens: an earlier entry already matches these tokens");
-        issuer->previous = *end;
-    }
-    choose_inboxes(r, issuer);
-    *end = issuer;
+    check_reachable(r, earlier, issuer);
+    choose_inboxes(r, earlier, issuer);
+    issuer->previous = earlier->last;
+    *(earlier->last == nullptr ? &r->auth->issuers : &earlier->last->next) = issuer;
+    earlier->last = issuer;
 }
 
 void tokens_read(struct auth_reading *r, const struct conf_value *list, void *)
 {
+    if (r->earlier_issuers == nullptr) {
+        r->earlier_issuers = auth_allocate(r, sizeof *r->earlier_issuers);
+        if (r->earlier_issuers == nullptr)
+            return;
+        r->earlier_issuers->revocability = json_object();
+        r->earlier_issuers->inbox_origins = json_object();
+    }
     r->is_in_tokens = true;
     for (const struct conf_value *map = auth_first_item(r, list, "tokens"); map != NULL;
          map = map->next) {
         if (auth_expect_map(r, map, "tokens", "a map for each issuer"))
-            read_issuer(r, map);
+            read_issuer(r, r->earlier_issuers, map);
     }
     r->is_in_tokens = false;
+}
+
+void tokens_read_end(struct auth_reading *r)
+{
+    if (r->earlier_issuers == nullptr)
+        return;
+    table_fini(&r->earlier_issuers->by_claims);
+    json_decref(r->earlier_issuers->revocability);
+    json_decref(r->earlier_issuers->inbox_origins);
 }

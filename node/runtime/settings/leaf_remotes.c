@@ -1,7 +1,9 @@
 #include "node/runtime/settings/leaf_remotes.h"
 
+#include "lib/base/buffer.h"
 #include "lib/base/conf.h"
 #include "lib/base/text.h"
+#include "lib/nats/leaf_connect.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/authorization.h"
 #include "lib/net/tls/context.h"
@@ -250,21 +252,32 @@ static bool is_pattern(const struct conf_value *value)
 static void read_subjects(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     char **subjects = field;
+    struct buffer text;
+    size_t count = 0;
 
+    buffer_init(&text, CONF_FILE_BYTES_MAX);
+    buffer_put_str(&text, text_or_empty(*subjects));
     CONF_EACH (item, value) {
-        char *longer;
-
+        if (++count > LEAF_PERMISSIONS_MAX) {
+            auth_report(r, item->place,
+                        "%s: there are more than %d subjects; combine some with wildcards",
+                        value->key, LEAF_PERMISSIONS_MAX);
+            break;
+        }
         if (conf_is_text(item) &&
             !auth_check_rule(r, item->place, bytes_of(item->text, item->text_len), RULE_DENIES))
-            return;
-        if (!is_pattern(item) ||
-            asprintf(&longer, "%s%s ", *subjects == NULL ? "" : *subjects, item->text) < 0) {
-            report(r, item, is_pattern(item) ? "out of memory" : "expected a subject");
-            return;
+            break;
+        if (!is_pattern(item)) {
+            report(r, item, "expected a subject");
+            break;
         }
-        free(*subjects);
-        *subjects = longer;
+        buffer_printf(&text, "%s ", item->text);
     }
+    free(*subjects);
+    *subjects = text.len == 0 ? NULL : bytes_dup(buffer_bytes(&text));
+    if (text.has_failed || (text.len > 0 && *subjects == NULL))
+        report(r, value, "out of memory");
+    buffer_fini(&text);
 }
 
 /* --- TLS -------------------------------------------------------------------------------------- */

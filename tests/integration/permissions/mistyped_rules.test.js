@@ -126,3 +126,19 @@ it("functions of mappings and blanks around a permission stay valid", () => {
     assert.equal(check('mappings { "a.*.*": "b.{{ partition(3, 1, 2) }}" }').status, 0);
     assert.equal(check(user('subscribe: " jobs.>  workers "')).status, 0);
 });
+
+it("a list beyond its limit is refused once, with the limit", () => {
+    const list = (count, item) => `[${Array.from({ length: count }, (_, i) => item(i))}]`;
+    const imports = (count) =>
+        `accounts { A { exports: [ { stream: ">" } ] }, B { imports: ${list(count, (i) => `{ stream { account: A, subject: s${i} } }`)} } }`;
+    const denied = (count) =>
+        remote("deny_exports").replace(
+            "@",
+            list(count, (i) => `s${i}`),
+        );
+
+    assert.equal(check(imports(1024)).status, 0);
+    assertRefused(imports(1100), /^[^\n]*B: there are more than 1024 stream imports[^\n]*\n$/);
+    assert.equal(check(denied(2000)).status, 0);
+    assertRefused(denied(2100), /^[^\n]*deny_exports: there are more than 2000 subjects[^\n]*\n$/);
+});

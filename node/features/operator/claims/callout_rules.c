@@ -175,15 +175,33 @@ static bool copy_list(struct permission_list *list)
     return shared.count == 0 || add_entries(list, shared.entries, shared.count);
 }
 
-/* Applies callout_deny() to a configured user that needs it. Several users may share one struct permissions, so this
- * user gets a copy. */
-static void deny_to_user(struct auth_reading *r, struct user *user)
+/* Permissions, which may be NULL, and their copy with callout_deny(). */
+struct denying_copy {
+    const struct permissions *original;
+    const struct permissions *copy;
+};
+
+static bool is_copy_of(const void *item, const void *original)
 {
+    return ((const struct denying_copy *)item)->original == original;
+}
+
+/* Applies callout_deny() to a configured user that needs it. Several users may share one struct permissions, so this
+ * user gets a copy. <copies> has those made so far, which are shared in the same way. */
+static void deny_to_user(struct auth_reading *r, struct table *copies, struct user *user)
+{
+    const struct permissions *original = user->permissions;
+    uint32_t hash = bytes_hash(bytes_of((const char *)&original, sizeof(void *)));
+    struct denying_copy *known = table_find(copies, hash, is_copy_of, original);
     struct permissions *p;
     int copied = 0;
 
     if (!callout_is_exposed(callout_of(r->auth), user))
         return;
+    if (known != NULL) {
+        user->permissions = known->copy;
+        return;
+    }
     p = calloc(1, sizeof *p);
     if (p != NULL) {
         *p = user->permissions == NULL ? *p : *user->permissions;
@@ -192,7 +210,11 @@ static void deny_to_user(struct auth_reading *r, struct user *user)
         p->next = r->auth->permissions;
         user->permissions = r->auth->permissions = p;
     }
-    if (copied < 4 || !callout_deny(p))
+    known = auth_allocate(r, sizeof *known);
+    if (known == NULL)
+        return;
+    *known = (struct denying_copy){original, p};
+    if (copied < 4 || !callout_deny(p) || !table_add(copies, hash, known))
         auth_report(r, user->place, "out of memory");
 }
 
@@ -216,6 +238,7 @@ static void check_service_user(struct auth_reading *r, struct conf_place place)
 void callout_read(struct auth_reading *r, const struct conf_value *block)
 {
     struct callout_rules *rules = auth_allocate(r, sizeof *rules);
+    struct table copies = {};
 
     if (rules == NULL || !auth_expect_map(r, block, block->key, "a map"))
         return;
@@ -231,8 +254,9 @@ void callout_read(struct auth_reading *r, const struct conf_value *block)
     if (r->errors == 0)
         check_service_user(r, block->key_place);
     for (size_t i = 0; i < r->auth->user_count; i++)
-        deny_to_user(r, &r->auth->users[i]);
-    deny_to_user(r, &r->auth->sole);
+        deny_to_user(r, &copies, &r->auth->users[i]);
+    deny_to_user(r, &copies, &r->auth->sole);
     for (struct token_issuer *issuer = r->auth->issuers; issuer != NULL; issuer = issuer->next)
-        deny_to_user(r, &issuer->user);
+        deny_to_user(r, &copies, &issuer->user);
+    table_fini(&copies);
 }
