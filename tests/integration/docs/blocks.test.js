@@ -77,6 +77,7 @@ const TABLES = {
     jetstream: ["jetstream_keys"],
     "http.users of natter-lookupd": ["http_user_keys"],
 };
+const KEYS_PER_RUN = 60;
 const ACCOUNT_KEYS_OF_MODULES = ["work_queues"];
 
 // Each section's <keys>, and its <names>: the keys without aliases and unsupported ones.
@@ -118,6 +119,11 @@ function unknownKeys(title, configuration, keys) {
     const isDaemon = title.includes("lookupd");
     const unknown = new Map();
 
+    // -t prints only its first hundred errors.
+    if (keys.length > KEYS_PER_RUN) {
+        const parts = [keys.slice(0, KEYS_PER_RUN), keys.slice(KEYS_PER_RUN)];
+        return new Map(parts.flatMap((part) => [...unknownKeys(title, configuration, part)]));
+    }
     fs.writeFileSync(file, configuration.replace("@", keys.map((key) => `\n${key}: "1s"`).join("") + "\n"));
     const { stderr, error } = spawnSync(isDaemon ? programs.daemon : programs.node, ["-t", "-c", file]);
     assert.ifError(error);
