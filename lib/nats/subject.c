@@ -70,18 +70,36 @@ size_t subject_token_count(struct bytes subject)
     return count;
 }
 
+/* Whether the texts differ before either has a character that could be a wildcard. Nearly all rules of a list differ
+ * from a subject in this way, which shows without splitting them into tokens. */
+static bool differ_early(struct bytes a, struct bytes b)
+{
+    for (size_t i = 0; i < a.len && i < b.len; i++) {
+        char one = a.data[i];
+        char other = b.data[i];
+
+        if (one == '*' || one == '>')
+            return false;
+        if (one != other)
+            return other != '*' && other != '>';
+    }
+    return false;
+}
+
 bool subject_matches(struct bytes pattern, struct bytes literal)
 {
     struct bytes pattern_token;
     struct bytes token;
 
-    if (!subject_is_matchable(literal))
+    if (differ_early(pattern, literal))
         return false;
     while (subject_next_token(&pattern, &pattern_token)) {
         if (!subject_next_token(&literal, &token))
             return false;
+        if (token.len == 0)
+            return false;
         if (subject_is_tail(pattern_token) && pattern.data == NULL)
-            return true;
+            return literal.data == NULL || subject_is_matchable(literal);
         if (!subject_is_star(pattern_token) && !bytes_equal(pattern_token, token))
             return false;
     }
@@ -93,6 +111,8 @@ bool subject_covers(struct bytes wide, struct bytes narrow)
     struct bytes pattern_token;
     struct bytes token;
 
+    if (differ_early(wide, narrow))
+        return false;
     while (subject_next_token(&wide, &pattern_token)) {
         if (!subject_next_token(&narrow, &token))
             return false;
@@ -106,25 +126,13 @@ bool subject_covers(struct bytes wide, struct bytes narrow)
     return narrow.data == NULL;
 }
 
-static bool is_wildcard_byte(char byte)
-{
-    return byte == '*' || byte == '>';
-}
-
 bool subject_overlap(struct bytes a, struct bytes b)
 {
     struct bytes one;
     struct bytes other;
 
-    /* Callers compare a subject with long lists of rules. Nearly all of these differ from it in a literal token, which
-     * shows without splitting them. */
-    for (size_t i = 0; i < a.len && i < b.len && !is_wildcard_byte(a.data[i]); i++) {
-        if (a.data[i] == b.data[i])
-            continue;
-        if (!is_wildcard_byte(b.data[i]))
-            return false;
-        break;
-    }
+    if (differ_early(a, b))
+        return false;
     while (subject_next_token(&a, &one)) {
         if (!subject_next_token(&b, &other))
             return false;

@@ -155,6 +155,25 @@ void *auth_add_memory(struct auth *auth, size_t size)
     return memory->data;
 }
 
+struct auth_index {
+    struct auth_index *next;
+    struct subject_index *index;
+};
+
+struct subject_index *auth_add_index(struct auth *auth, const void *list, uint32_t count,
+                                     subject_index_pattern_fn *pattern_at)
+{
+    struct auth_index *owned =
+        count > SUBJECT_INDEX_SHORT_LIST ? auth_add_memory(auth, sizeof *owned) : nullptr;
+
+    if (owned == nullptr)
+        return nullptr;
+    owned->next = auth->indexes;
+    auth->indexes = owned;
+    subject_index_update(&owned->index, list, count, pattern_at);
+    return owned->index;
+}
+
 static void free_unused(struct user_owner *owner)
 {
     struct auth *auth = (struct auth *)owner;
@@ -173,6 +192,8 @@ static void free_unused(struct user_owner *owner)
             free(auth->accounts[i].of_modules[slot]);
         imports_free(auth->accounts[i].imports);
     }
+    for (const struct auth_index *owned = auth->indexes; owned != nullptr; owned = owned->next)
+        subject_index_free(owned->index);
     json_decref(auth->default_js_domains);
     tokens_free(auth->issuers);
     if (auth->authority != NULL)

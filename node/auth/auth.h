@@ -57,6 +57,7 @@ struct auth_account {
 /* Returns an account that has nothing but its name. */
 struct auth_account auth_account_without_limits(const char *name);
 
+struct auth_index;
 struct auth_memory;
 struct authority;
 
@@ -72,6 +73,7 @@ struct port_user {
 struct auth {
     struct user_owner owner;    /* first; counts the references to all its users */
     struct auth_memory *memory; /* see auth_add_memory() */
+    struct auth_index *indexes; /* see auth_add_index() */
     enum auth_kind kind;
     const char *token;  /* AUTH_TOKEN: plain text or a bcrypt hash */
     struct user sole;   /* the user of every client, unless <kind> is AUTH_USERS */
@@ -111,6 +113,10 @@ struct auth *auth_new(void);
 
 /* Returns zeroed memory that <auth> owns, and wipes when it is freed. NULL when out of memory. */
 void *auth_add_memory(struct auth *auth, size_t size);
+
+/* Returns an index of a complete list, which <auth> owns; or NULL. See subject_index.h. */
+struct subject_index *auth_add_index(struct auth *auth, const void *list, uint32_t count,
+                                     subject_index_pattern_fn *pattern_at);
 
 /* Frees it once nobody refers to one of its users. Accepts NULL. */
 void auth_free(struct auth *auth);

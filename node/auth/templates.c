@@ -1,6 +1,7 @@
 #include "node/auth/templates.h"
 
 #include "lib/nats/subject.h"
+#include "node/auth/auth.h"
 #include "node/config/permissions.h"
 
 #include <ctype.h>
@@ -77,6 +78,54 @@ const struct permission_entry *templates_find_invalid(const struct permissions *
         }
     }
     return NULL;
+}
+
+struct template_list {
+    const struct permission_entry *entries;
+    char *room; /* ENTRY_BYTES_MAX */
+};
+
+/* Returns a pattern that covers each entry of a template, such as "team.*.>" for "team.t-{{teams}}.>". */
+static struct bytes widen_template(const void *list, uint32_t at)
+{
+    const struct template_list *templates = list;
+    struct bytes subject = templates->entries[at].subject;
+    size_t len = 0;
+    size_t token_at = 0;
+    bool is_in_claim = false; /* whose name may have dots */
+    bool has_claim = false;
+
+    if (subject.len > ENTRY_BYTES_MAX)
+        return bytes_of_str(">");
+    for (size_t i = 0; i < subject.len; i++) {
+        char c = subject.data[i];
+
+        if (c == '{' || c == '}') {
+            is_in_claim = c == '{';
+            has_claim = true;
+            templates->room[token_at] = '*';
+            len = token_at + 1;
+        } else if (c == '.' && !is_in_claim) {
+            templates->room[len++] = c;
+            token_at = len;
+            has_claim = false;
+        } else if (!has_claim) {
+            templates->room[len++] = c;
+        }
+    }
+    return bytes_of(templates->room, len);
+}
+
+void templates_index(struct auth *auth, struct token_issuer *issuer)
+{
+    char room[ENTRY_BYTES_MAX];
+
+    for (int index = 0; issuer->user.permissions != nullptr && index < TEMPLATES_LISTS; index++) {
+        const struct permission_list *list = list_at(issuer->user.permissions, index);
+
+        issuer->indexes[index] = auth_add_index(auth, &(struct template_list){list->entries, room},
+                                                list->count, widen_template);
+    }
 }
 
 /* --- claims ---------------------------------------------------------------------------------- */
@@ -247,6 +296,7 @@ void templates_expand(const struct token_issuer *issuer, struct expansion *e)
             struct buffer entry = buffer_over(memory, sizeof memory);
 
             expand(e, index, &entry, text_of(&list_at(templates, index)->entries[i]));
+            e->is_shifted[index] |= e->counts[index] != i + 1;
         }
         add_claimed(e, index, claimed);
         if (index == SUBSCRIBE_ALLOW && e->is_client && issuer->inboxes != NULL)

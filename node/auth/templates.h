@@ -28,6 +28,8 @@ struct expansion {
     json_t *used; /* an object; gets each claim that was needed, or null, under its whole name */
     struct buffer text; /* the entries of one list after the other, each ended by NUL */
     uint32_t counts[TEMPLATES_LISTS];
+    /* A template has given no entry or several, so the entries are not at the places of their templates. */
+    bool is_shifted[TEMPLATES_LISTS];
     uint32_t steps;
     bool is_client;    /* not a leaf node, so it gets its own inbox prefix */
     const char *error; /* why the token must be refused; or NULL */
@@ -37,6 +39,10 @@ struct expansion {
  * would be the same for ("x-y", "z") and ("x", "y-z"). Only "{{a}}_{{b}}" is allowed, because '_' is escaped in its
  * first claim. */
 const struct permission_entry *templates_find_invalid(const struct permissions *templates);
+
+/* Sets issuer->indexes, which <auth> owns, when the templates are final. They have "*" for each token with a claim, so
+ * all users of the issuer can share them, except for a list that <is_shifted>. */
+void templates_index(struct auth *auth, struct token_issuer *issuer);
 
 /* Fills <e>, of which the caller has set <claims>, <used>, <text> and <is_client>. A later call can take <used> as its
  * claims. */

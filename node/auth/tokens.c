@@ -225,6 +225,15 @@ uint32_t tokens_other_subscriptions(const struct user *user)
 
 /* --- users ----------------------------------------------------------------------------------- */
 
+static struct permission_list *list_of(struct token_user *t, int index)
+{
+    struct permissions *p = &t->permissions;
+    struct permission_list *lists[] = {&p->publish_allow, &p->publish_deny, &p->subscribe_allow,
+                                       &p->subscribe_deny};
+
+    return lists[index];
+}
+
 static void free_user(struct user_owner *owner)
 {
     struct token_user *t = (struct token_user *)owner;
@@ -233,6 +242,10 @@ static void free_user(struct user_owner *owner)
     tokens_count_backlog(&t->user, 0);
     if (t->end_user != NULL)
         atomic_fetch_sub(&t->end_user->usage.connections, 1);
+    for (int index = 0; index < TEMPLATES_LISTS; index++) {
+        if (list_of(t, index)->index != t->issuer->indexes[index])
+            subject_index_free(list_of(t, index)->index);
+    }
     user_unref(&t->issuer->user);
     json_decref(t->pod);
     free(t->revocation_subject);
@@ -242,13 +255,10 @@ static void free_user(struct user_owner *owner)
 /* Points the lists to the entries in <text>. */
 static void fill_lists(struct token_user *t, const struct expansion *e, const char *text)
 {
-    struct permissions *p = &t->permissions;
-    struct permission_list *lists[] = {&p->publish_allow, &p->publish_deny, &p->subscribe_allow,
-                                       &p->subscribe_deny};
     struct permission_entry *entry = t->entries;
 
     for (int index = 0; index < TEMPLATES_LISTS; index++) {
-        *lists[index] = (struct permission_list){.entries = entry, .count = e->counts[index]};
+        *list_of(t, index) = (struct permission_list){.entries = entry, .count = e->counts[index]};
         for (uint32_t i = 0; i < e->counts[index]; i++, entry++, text += strlen(text) + 1) {
             struct bytes rest = bytes_of_str(text);
 
@@ -288,6 +298,20 @@ static void set_limits(struct user *user, const struct token_limits *limits)
         limit_for(user, limits->deliveries_per_second, END_USER_DELIVERIES_PER_SECOND);
     user->has_default_rate &= user->is_end_user;
     user->has_default_byte_rate &= user->is_end_user;
+}
+
+/* Long lists use the index of their templates if it fits. An index of its own would take more memory than the list, and slow down
+ * the login, so only a backend or a leaf node gets one. End users are many, and each publishes little. */
+static void index_lists(struct token_user *t, const struct expansion *e)
+{
+    for (int index = 0; index < TEMPLATES_LISTS; index++) {
+        struct permission_list *list = list_of(t, index);
+
+        if (list->count > SUBJECT_INDEX_SHORT_LIST && !e->is_shifted[index])
+            list->index = t->issuer->indexes[index];
+        if (list->index == nullptr && !t->user.is_end_user)
+            permission_list_index(list);
+    }
 }
 
 /* True if sender_header can carry the name unchanged. Client libraries strip the blanks around a header's value,
@@ -336,6 +360,7 @@ static struct token_user *new_user(const struct token_login *login, struct expan
     t->user.name = memcpy(text + e->text.len, name, name_size);
     t->user.permissions = &t->permissions;
     set_limits(&t->user, &login->issuer->limits);
+    index_lists(t, e);
     return t;
 }
 

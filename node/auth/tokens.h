@@ -17,6 +17,7 @@
 #include "node/auth/user.h"
 
 struct auth;
+struct subject_index;
 
 struct end_users {
     struct table by_name;
@@ -61,7 +62,8 @@ struct token_issuer {
     struct token_keys *keys; /* token_keys.h */
     /* The account and limits of each end user. Its permissions, which may be NULL, are templates. */
     struct user user;
-    const char *permissions_claim; /* NULL: tokens cannot bring permissions */
+    const char *permissions_claim;    /* NULL: tokens cannot bring permissions */
+    struct subject_index *indexes[4]; /* of the lists of templates: see templates_index() */
     struct token_limits limits;
     bool checks_only_at_login; /* connections outlast their tokens */
     bool is_revocable;         /* see node/broker/client/revocation.h */

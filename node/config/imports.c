@@ -153,6 +153,11 @@ static void free_import(struct import *import)
     subject_transform_free(import->inward);
 }
 
+static struct bytes subject_here(const void *items, uint32_t at)
+{
+    return subject_transform_source(((const struct import *)items)[at].outward);
+}
+
 bool imports_add(struct imports **imports, const struct wanted_import *wanted,
                  const struct export *export, struct transform_error *refusal)
 {
@@ -185,6 +190,7 @@ bool imports_add(struct imports **imports, const struct wanted_import *wanted,
         atomic_fetch_add(&import.admitted->refs, 1);
     list->items = items;
     items[list->count++] = import;
+    subject_index_update(&list->index, items, (uint32_t)list->count, subject_here);
     return true;
 }
 
@@ -269,6 +275,7 @@ static void free_list(struct import_list *list)
         return;
     for (size_t i = 0; i < list->count; i++)
         free_import(&list->items[i]);
+    subject_index_free(list->index);
     free(list->items);
     free(list->sharers);
 }

@@ -22,6 +22,7 @@
 #define NATTER_NODE_CONFIG_IMPORTS_H
 
 #include "lib/base/clock.h"
+#include "lib/nats/subject_index.h"
 #include "lib/nats/subject_transform.h"
 
 #include <stdbool.h>
@@ -91,7 +92,8 @@ struct import {
 struct import_list {
     struct import *items;
     size_t count;
-    _Atomic unsigned *sharers; /* configurations that have <items>; NULL: only this one */
+    struct subject_index *index; /* of their subjects in the importing account; may be NULL */
+    _Atomic unsigned *sharers;   /* configurations that have <items>; NULL: only this one */
 };
 
 /* All imports of one account, indexed by enum import_kind. */
@@ -177,6 +179,14 @@ static inline struct import_walk import_walk_from(const char *account)
 /* Returns how many of the current account's <imports> the caller may look at. They may be NULL. */
 size_t import_walk_count(struct import_walk *walk, const struct imports *imports,
                          enum import_kind kind);
+
+/* Begins a search among the first <count> of these imports, for those that may concern <subject> here. */
+static inline void imports_search(struct subject_search *search, const struct imports *imports,
+                                  enum import_kind kind, size_t count, struct bytes subject)
+{
+    subject_search_begin(search, imports == nullptr ? nullptr : imports->of[kind].index,
+                         (uint32_t)count, subject);
+}
 
 /* Whether the export behind <import>, an import of the current account, admits the account where the walk began. */
 bool import_walk_is_admitted(const struct import_walk *walk, const struct import *import);

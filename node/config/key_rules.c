@@ -5,10 +5,14 @@
 const struct key_rule *key_rules_find(const struct key_rules *rules, struct bytes subject,
                                       struct bytes group)
 {
-    for (uint32_t i = 0; rules != NULL && i < rules->count; i++) {
-        if (subject_overlap(rules->items[i].pattern, subject) &&
-            bytes_equal(rules->items[i].group, group))
-            return &rules->items[i];
+    struct subject_search s;
+
+    if (rules == NULL)
+        return NULL;
+    for (subject_search_begin(&s, rules->index, rules->count, subject); subject_search_next(&s);) {
+        if (subject_overlap(rules->items[s.at].pattern, subject) &&
+            bytes_equal(rules->items[s.at].group, group))
+            return &rules->items[s.at];
     }
     return NULL;
 }

@@ -15,6 +15,7 @@
 #define NATTER_NODE_CONFIG_KEY_RULES_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/subject_index.h"
 
 #define KEY_RULES_MAX 256  /* of one account */
 #define KEY_HEADER_MAX 128 /* bytes in the name of a header */
@@ -30,6 +31,7 @@ struct key_rule {
 
 struct key_rules {
     uint32_t count;
+    const struct subject_index *index; /* may be NULL */
     struct key_rule items[];
 };
 

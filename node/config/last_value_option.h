@@ -37,6 +37,7 @@ struct last_value_option {
     struct last_value_rule *rules; /* the first one that matches a subject applies */
     uint32_t rule_count;
     uint32_t rule_cap;
+    const struct subject_index *index; /* of <rules>; may be NULL */
     int64_t max_count;
     int64_t max_bytes;
     int64_t max_age_ns;

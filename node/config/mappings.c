@@ -4,6 +4,7 @@
 #include "lib/base/text.h"
 #include "lib/json/doc.h"
 #include "lib/nats/subject.h"
+#include "lib/nats/subject_index.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,8 +33,9 @@ struct mapping {
 
 struct mappings {
     struct table literals;
-    struct mapping **patterns; /* most specific first */
-    size_t pattern_count;
+    struct mapping **patterns;
+    uint32_t pattern_count;
+    struct subject_index *index;  /* of <patterns> */
     struct table pattern_sources; /* the same by their source, to find a repeated one */
     enum transform_rules rules;
 };
@@ -70,6 +72,7 @@ void mappings_free(struct mappings *mappings)
         mapping_free(mappings->patterns[i]);
     table_fini(&mappings->pattern_sources);
     free(mappings->patterns);
+    subject_index_free(mappings->index);
     free(mappings);
 }
 
@@ -236,6 +239,11 @@ static bool is_more_specific(struct bytes a, struct bytes b)
     return a_generality < b_generality;
 }
 
+static struct bytes source_at(const void *patterns, uint32_t at)
+{
+    return ((const struct mapping *const *)patterns)[at]->source;
+}
+
 static bool add_pattern(struct mappings *m, struct mapping *mapping)
 {
     uint32_t hash = bytes_hash(mapping->source);
@@ -257,17 +265,8 @@ static bool add_pattern(struct mappings *m, struct mapping *mapping)
     m->patterns = patterns;
     if (!table_add(&m->pattern_sources, hash, mapping))
         return false;
-    for (size_t end = m->pattern_count; at < end;) {
-        size_t middle = at + (end - at) / 2;
-
-        if (is_more_specific(mapping->source, patterns[middle]->source))
-            end = middle;
-        else
-            at = middle + 1;
-    }
-    memmove(patterns + at + 1, patterns + at, (m->pattern_count - at) * sizeof(struct mapping *));
-    patterns[at] = mapping;
-    m->pattern_count++;
+    patterns[m->pattern_count++] = mapping;
+    subject_index_update(&m->index, (const void *)patterns, m->pattern_count, source_at);
     return true;
 }
 
@@ -357,6 +356,22 @@ static struct mapped apply_mapping(const struct mapping *mapping,
                            .has_failed = mapping->drops_all};
 }
 
+/* Returns the most specific source with wildcards that matches, or NULL. */
+static const struct mapping *find_pattern(const struct mappings *m, struct bytes subject)
+{
+    const struct mapping *best = NULL;
+    struct subject_search s;
+
+    for (subject_search_begin(&s, m->index, m->pattern_count, subject); subject_search_next(&s);) {
+        const struct mapping *pattern = m->patterns[s.at];
+
+        if (subject_matches(pattern->source, subject) &&
+            (best == NULL || is_more_specific(pattern->source, best->source)))
+            best = pattern;
+    }
+    return best;
+}
+
 struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,
                              char out[TRANSFORM_RESULT_MAX])
 {
@@ -365,13 +380,8 @@ struct mapped mappings_apply(const struct mappings *mappings, const struct mappi
 
     if (table_count(&mappings->literals) > 0)
         mapping = table_find(&mappings->literals, bytes_hash(subject), is_source, &subject);
-    for (size_t i = 0; mapping == NULL && i < mappings->pattern_count; i++) {
-        const struct mapping *pattern = mappings->patterns[i];
-
-        /* The first check is the faster one. The second knows that a subject has no wildcards. */
-        if (subject_overlap(pattern->source, subject) && subject_matches(pattern->source, subject))
-            mapping = pattern;
-    }
+    if (mapping == NULL)
+        mapping = find_pattern(mappings, subject);
     if (mapping == NULL)
         return (struct mapped){.outcome = MAPPING_UNCHANGED, .is_steady = true};
     return apply_mapping(mapping, request, out);

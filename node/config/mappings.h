@@ -18,7 +18,7 @@
  * Ownership  Owns copies of its strings.
  * Threads    Constant once filled; any thread may read. Only filling it allocates.
  * Limits     MAPPINGS_MAX sources, MAPPINGS_DESTINATIONS_MAX destinations for each.
- * Cost       One table lookup for all literal sources, and one comparison for each source with wildcards. */
+ * Cost       One table lookup for all literal sources, and a search of subject_index.h for the others. */
 #ifndef NATTER_NODE_CONFIG_MAPPINGS_H
 #define NATTER_NODE_CONFIG_MAPPINGS_H
 

@@ -32,6 +32,12 @@ bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject
            !subject_has_wildcard(subject);
 }
 
+static void begin_search(struct subject_search *search, const struct permission_list *list,
+                         struct bytes subject)
+{
+    subject_search_begin(search, list->index, list->count, subject);
+}
+
 /* Whether an entry of "allow" counts for <subject>. */
 static bool may_apply(const struct permissions *p, const struct permission_entry *entry,
                       struct bytes subject)
@@ -42,22 +48,26 @@ static bool may_apply(const struct permissions *p, const struct permission_entry
 const struct permission_entry *permissions_find_publish_denial(const struct permissions *p,
                                                                struct bytes subject)
 {
-    for (size_t i = 0; i < p->publish_deny.count; i++) {
-        if (subject_matches(p->publish_deny.entries[i].subject, subject))
-            return &p->publish_deny.entries[i];
+    struct subject_search s;
+
+    for (begin_search(&s, &p->publish_deny, subject); subject_search_next(&s);) {
+        if (subject_matches(p->publish_deny.entries[s.at].subject, subject))
+            return &p->publish_deny.entries[s.at];
     }
     return NULL;
 }
 
 bool permissions_may_publish(const struct permissions *p, struct bytes subject)
 {
+    struct subject_search s;
+
     subject = subject_without_gateway(subject);
     if (permissions_find_publish_denial(p, subject) != NULL)
         return false;
     if (p->answers_only)
         return false;
-    for (size_t i = 0; i < p->publish_allow.count; i++) {
-        const struct permission_entry *entry = &p->publish_allow.entries[i];
+    for (begin_search(&s, &p->publish_allow, subject); subject_search_next(&s);) {
+        const struct permission_entry *entry = &p->publish_allow.entries[s.at];
 
         if (subject_matches(entry->subject, subject) && may_apply(p, entry, subject))
             return true;
@@ -67,9 +77,11 @@ bool permissions_may_publish(const struct permissions *p, struct bytes subject)
 
 bool permissions_deny_by_name(const struct permissions *p, struct bytes subject)
 {
+    struct subject_search s;
+
     subject = subject_without_gateway(subject);
-    for (size_t i = 0; i < p->publish_deny.count; i++) {
-        struct bytes denied = p->publish_deny.entries[i].subject;
+    for (begin_search(&s, &p->publish_deny, subject); subject_search_next(&s);) {
+        struct bytes denied = p->publish_deny.entries[s.at].subject;
 
         if (!bytes_equal_str(denied, ">") && subject_matches(denied, subject))
             return true;
@@ -109,9 +121,10 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
     const struct permission_list *list = &p->subscribe_allow;
     bool has_plain = false;
     bool has_queue = false;
+    struct subject_search s;
 
-    for (size_t i = 0; i < list->count; i++) {
-        const struct permission_entry *entry = &list->entries[i];
+    for (begin_search(&s, list, pattern); subject_search_next(&s);) {
+        const struct permission_entry *entry = &list->entries[s.at];
 
         if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
             continue;
@@ -131,9 +144,12 @@ static bool names_other_groups(const struct permissions *p, struct bytes pattern
                                struct bytes queue)
 {
     bool has_other = false;
+    struct subject_search s;
 
-    for (size_t i = 0; queue.len > 0 && i < p->subscribe_allow.count; i++) {
-        const struct permission_entry *entry = &p->subscribe_allow.entries[i];
+    if (queue.len == 0)
+        return false;
+    for (begin_search(&s, &p->subscribe_allow, pattern); subject_search_next(&s);) {
+        const struct permission_entry *entry = &p->subscribe_allow.entries[s.at];
 
         if (entry->queue.len == 0 || !subject_overlap(entry->subject, pattern))
             continue;
@@ -156,9 +172,10 @@ static enum subscribe_verdict check_denied(const struct permission_list *list, s
                                            struct bytes queue)
 {
     enum subscribe_verdict verdict = SUBSCRIBE_ALLOWED;
+    struct subject_search s;
 
-    for (size_t i = 0; i < list->count; i++) {
-        const struct permission_entry *entry = &list->entries[i];
+    for (begin_search(&s, list, pattern); subject_search_next(&s);) {
+        const struct permission_entry *entry = &list->entries[s.at];
 
         if (!denial_applies_to(entry, queue))
             continue;
@@ -226,8 +243,10 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
                                                                struct bytes subject,
                                                                struct bytes queue)
 {
-    for (size_t i = 0; i < p->subscribe_deny.count; i++) {
-        const struct permission_entry *entry = &p->subscribe_deny.entries[i];
+    struct subject_search s;
+
+    for (begin_search(&s, &p->subscribe_deny, subject); subject_search_next(&s);) {
+        const struct permission_entry *entry = &p->subscribe_deny.entries[s.at];
 
         if (denial_applies_to(entry, queue) && subject_matches(entry->subject, subject))
             return entry;
@@ -305,15 +324,31 @@ size_t permissions_bytes(const struct permissions *p)
            list_bytes(&p->subscribe_allow) + list_bytes(&p->subscribe_deny);
 }
 
+static void free_list(struct permission_list *list)
+{
+    subject_index_free(list->index);
+    free(list->entries);
+}
+
 void permissions_free(struct permissions *p)
 {
     if (p == NULL)
         return;
-    free(p->publish_allow.entries);
-    free(p->publish_deny.entries);
-    free(p->subscribe_allow.entries);
-    free(p->subscribe_deny.entries);
+    free_list(&p->publish_allow);
+    free_list(&p->publish_deny);
+    free_list(&p->subscribe_allow);
+    free_list(&p->subscribe_deny);
     free(p);
+}
+
+static struct bytes subject_at(const void *entries, uint32_t at)
+{
+    return ((const struct permission_entry *)entries)[at].subject;
+}
+
+void permission_list_index(struct permission_list *list)
+{
+    subject_index_update(&list->index, list->entries, list->count, subject_at);
 }
 
 bool permission_list_add(struct permission_list *list, const struct permission_entry *entry)
@@ -321,6 +356,7 @@ bool permission_list_add(struct permission_list *list, const struct permission_e
     if (!array_grow(&list->entries, &list->cap, list->count + 1, sizeof *list->entries))
         return false;
     list->entries[list->count++] = *entry;
+    permission_list_index(list);
     return true;
 }
 

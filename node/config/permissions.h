@@ -21,11 +21,12 @@
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
- * Cost       One comparison for each entry, so callers cache the answers (permission_cache.h). */
+ * Cost       Long lists have an index (subject_index.h), so only a pattern with wildcards is compared with each entry. */
 #ifndef NATTER_NODE_CONFIG_PERMISSIONS_H
 #define NATTER_NODE_CONFIG_PERMISSIONS_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/subject_index.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -43,6 +44,7 @@ struct permission_list {
     struct permission_entry *entries;
     uint32_t count;
     uint32_t cap;
+    struct subject_index *index; /* may be NULL */
 };
 
 struct permissions {
@@ -149,6 +151,9 @@ bool permission_entry_parse(struct permission_entry *entry, struct bytes text, b
 
 /* False when out of memory. The caller observes PERMISSION_ENTRIES_MAX. */
 bool permission_list_add(struct permission_list *list, const struct permission_entry *entry);
+
+/* For a list that was filled without permission_list_add(). The caller frees list->index. */
+void permission_list_index(struct permission_list *list);
 
 /* Call it when the lists are complete: without "allow", the user may then publish only responses. 0 selects the
  * defaults, one response in two minutes. Negative numbers mean no limit. */

@@ -17,11 +17,19 @@ static const struct slow_rule *rule_at(const struct slow_rules *rules, size_t at
 
 const struct slow_rule *slow_rules_find(const struct slow_rules *rules, struct bytes subject)
 {
-    const struct slow_rule *rule;
+    for (size_t level = 0; level < SLOW_LEVELS; level++) {
+        const struct slow_rule_list *list = rules->of[level];
+        struct subject_search s;
 
-    for (size_t i = 0; (rule = rule_at(rules, i)) != NULL; i++) {
-        if (subject_matches(rule->subject, subject))
-            return rule->action == SLOW_DISCONNECT ? NULL : rule;
+        if (list == NULL)
+            continue;
+        for (subject_search_begin(&s, list->index, (uint32_t)list->count, subject);
+             subject_search_next(&s);) {
+            const struct slow_rule *rule = &list->rules[s.at];
+
+            if (subject_matches(rule->subject, subject))
+                return rule->action == SLOW_DISCONNECT ? NULL : rule;
+        }
     }
     return NULL;
 }

@@ -14,6 +14,7 @@
 #define NATTER_NODE_CONFIG_SLOW_RULES_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/subject_index.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -36,6 +37,7 @@ struct slow_rule {
 
 struct slow_rule_list {
     size_t count;
+    const struct subject_index *index; /* may be NULL */
     struct slow_rule rules[];
 };
 

@@ -163,9 +163,11 @@ static enum status add_imports_of(const struct chain_step *step)
     const struct imports *imports = atomic_load(&step->account->imports);
     size_t count = import_walk_count(step->walk, imports, IMPORT_STREAM);
     enum status st = STATUS_OK;
+    struct subject_search s;
 
-    for (size_t i = 0; i < count && st == STATUS_OK; i++) {
-        const struct import *import = &imports->of[IMPORT_STREAM].items[i];
+    imports_search(&s, imports, IMPORT_STREAM, count, step->pattern);
+    while (st == STATUS_OK && subject_search_next(&s)) {
+        const struct import *import = &imports->of[IMPORT_STREAM].items[s.at];
         char text[TRANSFORM_RESULT_MAX];
         struct chain_step next = *step;
         struct account *account;

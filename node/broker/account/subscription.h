@@ -30,8 +30,11 @@ struct subscription {
         uint32_t deliver_max; /* client: maximum set by UNSUB; 0: no limit */
         uint32_t weight;      /* route or leaf node: members of the queue group there */
     };
-    bool is_counted_silent; /* see account_count_silent(); under the account's lock */
-    char text[];            /* the pattern, the sid, the queue group, and the <extra_bytes> */
+    /* Both under the account's lock. */
+    bool is_counted_silent : 1; /* see account_count_silent() */
+    bool is_unfiltered
+        : 1; /* client: its permissions certainly allow every subject that the pattern matches */
+    char text[]; /* the pattern, the sid, the queue group, and the <extra_bytes> */
 };
 
 static inline struct subscription *subscription_of(struct interest_entry *entry)

@@ -261,6 +261,10 @@ static inline bool client_echoes(const struct peer *p, const struct subscription
                        p->kind->format->echoes(sub));
 }
 
+/* Sets <is_unfiltered> of its subscriptions. Other shards build plans meanwhile, so call it without <is_known> before
+ * the client's permissions change, and with it afterwards. */
+void client_mark_unfiltered(struct client *c, bool is_known);
+
 /* Invalidates the plans that contain the subscription. */
 void client_touch_subscription(struct client *c, const struct subscription *sub);
 

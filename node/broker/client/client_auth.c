@@ -71,8 +71,14 @@ static enum status drop_denied_subscriptions(struct client *c)
 static void set_user(struct client *c, const struct user *user, bool is_unchanged)
 {
     bool was_in_plans = c->login.permissions != NULL || c->may_wait;
+    bool changes_filters = !is_unchanged && (c->login.permissions != NULL ||
+                                             (user != NULL && user->permissions != NULL));
 
+    if (changes_filters)
+        client_mark_unfiltered(c, false);
     login_set_user(&c->peer, user);
+    if (changes_filters)
+        client_mark_unfiltered(c, true);
     revocation_follow(c);
     tokens_count_subscriptions(user, client_subscription_count(c));
     c->peer.allows_responses = c->login.permissions != NULL && c->login.permissions->has_responses;

@@ -100,6 +100,27 @@ static void remove_from_account(struct client *c, struct subscription *sub)
     log_member(c, sub, -1);
 }
 
+static bool is_unfiltered(const struct client *c, const struct subscription *sub)
+{
+    return permissions_deliver_all(c->login.permissions, subscription_pattern(sub),
+                                   subscription_queue(sub));
+}
+
+void client_mark_unfiltered(struct client *c, bool is_known)
+{
+    struct subscription *sub;
+
+    for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != nullptr;) {
+        bool value = is_known && is_unfiltered(c, sub);
+
+        if (value == sub->is_unfiltered)
+            continue;
+        account_write(c->account);
+        sub->is_unfiltered = value;
+        account_write_end(c->account);
+    }
+}
+
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     struct importer importer = importer_of(c);
@@ -183,6 +204,7 @@ enum status client_add_subscription(struct client *c, const struct subscription_
     sub = subscription_new(&c->peer, request);
     if (sub == NULL)
         return STATUS_OUT_OF_MEMORY;
+    sub->is_unfiltered = is_unfiltered(c, sub);
     silent_member_end(c);
     /* The client's own table comes first, because other shards can see the subscription once the account has it. */
     if (!table_add(&c->subs, bytes_hash(request->sid), sub)) {

@@ -8,19 +8,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* The cached result for one subject. */
-struct verdict {
-    uint16_t len;
-    bool is_allowed;
-    char subject[PERMISSION_CACHE_SUBJECT_MAX];
-};
-
-struct verdicts {
-    uint32_t hashes[PERMISSION_CACHE_VERDICTS]; /* hashes of the subjects in <verdicts> */
-    struct verdict verdicts[PERMISSION_CACHE_VERDICTS];
-    struct verdict inboxes; /* for a prefix such as "_INBOX.x7Kq.", with any last token */
-};
-
 /* A reply subject that the client may publish to. */
 struct allowed_reply {
     struct allowed_reply *older;
@@ -46,9 +33,6 @@ struct permission_cache {
     struct reply_queue answered;   /* by the time of the last response */
     uint32_t answered_count;
     bool sends_parts; /* it has responded more than once to a request */
-    uint32_t verdict_count;
-    uint32_t last;          /* the one used last */
-    struct verdicts *known; /* NULL until the client publishes: most readers never do */
 };
 
 struct permission_cache *permission_cache_new(const struct permissions *permissions)
@@ -62,7 +46,7 @@ struct permission_cache *permission_cache_new(const struct permissions *permissi
 
 size_t permission_cache_bytes(const struct permission_cache *cache)
 {
-    return sizeof *cache + (cache->known == NULL ? 0 : sizeof *cache->known) + cache->reply_bytes +
+    return sizeof *cache + cache->reply_bytes +
            table_count(&cache->replies) * (sizeof(struct allowed_reply) + 2 * sizeof(void *));
 }
 
@@ -183,10 +167,9 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
         p->responses_expires_ns < 0 ? UINT64_MAX : now_ns + (uint64_t)p->responses_expires_ns;
     struct allowed_reply *allowed;
 
-    assert(table_count(&cache->replies) == 0 && cache->known == NULL);
+    assert(table_count(&cache->replies) == 0);
     if (!p->has_responses)
         return;
-    permission_cache_shrink(before);
     *cache = *before;
     cache->permissions = p;
     *before = (struct permission_cache){.permissions = before->permissions};
@@ -236,106 +219,18 @@ static bool use_reply(struct permission_cache *cache, struct bytes subject, uint
     return true;
 }
 
-/* --- cached results -------------------------------------------------------------------------- */
-
-static bool is_verdict_on(const struct verdict *v, struct bytes subject)
-{
-    return bytes_equal(bytes_of(v->subject, v->len), subject);
-}
-
-static uint32_t index_after_last(const struct permission_cache *cache)
-{
-    return cache->last + 1 < cache->verdict_count ? cache->last + 1 : 0;
-}
-
-/* Returns whether the subject is cached, and sets <last>. */
-static bool find_verdict(struct permission_cache *cache, struct bytes subject, uint32_t hash)
-{
-    for (uint32_t i = 0; i < cache->verdict_count; i++) {
-        if (cache->known->hashes[i] == hash && is_verdict_on(&cache->known->verdicts[i], subject)) {
-            cache->last = i;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Replaces the entry after the last used one. So a subject used once does not evict subjects in frequent use. */
-static void add_verdict(struct permission_cache *cache, struct bytes subject, uint32_t hash)
-{
-    bool has_room = cache->verdict_count < PERMISSION_CACHE_VERDICTS;
-    uint32_t at = has_room ? cache->verdict_count++ : index_after_last(cache);
-    struct verdict *v = &cache->known->verdicts[at];
-
-    cache->last = at;
-    cache->known->hashes[at] = hash;
-    v->len = (uint16_t)subject.len;
-    v->is_allowed = permissions_may_publish(cache->permissions, subject);
-    memcpy(v->subject, subject.data, subject.len);
-}
-
-/* Clients that alternate between a few subjects usually keep their order, so try the entry after
- * the last used one first. */
-static bool check_publish(struct permission_cache *cache, struct bytes subject)
-{
-    uint32_t next = index_after_last(cache);
-    uint32_t hash;
-
-    if (subject.len == 0 || subject.len > PERMISSION_CACHE_SUBJECT_MAX ||
-        (cache->known == NULL && (cache->known = calloc(1, sizeof *cache->known)) == NULL))
-        return permissions_may_publish(cache->permissions, subject);
-    if (is_verdict_on(&cache->known->verdicts[next], subject)) {
-        cache->last = next;
-    } else {
-        hash = bytes_hash(subject);
-        if (!find_verdict(cache, subject, hash))
-            add_verdict(cache, subject, hash);
-    }
-    return cache->known->verdicts[cache->last].is_allowed;
-}
-
 bool permission_cache_may_publish(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns)
 {
-    return check_publish(cache, subject) || use_reply(cache, subject, now_ns);
+    return permissions_may_publish(cache->permissions, subject) ||
+           use_reply(cache, subject, now_ns);
 }
 
 bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns)
 {
-    return check_publish(cache, subject) || find_valid_reply(cache, subject, now_ns) != NULL;
-}
-
-static enum subscribe_verdict may_subscribe(const struct permission_cache *cache,
-                                            struct bytes pattern)
-{
-    return permissions_may_subscribe(cache->permissions, pattern, bytes_of("", 0));
-}
-
-/* Whether the client may subscribe to <prefix> with any last token. False if that is not known. */
-static bool may_read_all_of(struct permission_cache *cache, struct bytes prefix)
-{
-    struct verdict *v = cache->known == NULL ? NULL : &cache->known->inboxes;
-
-    if (v == NULL || prefix.len >= sizeof v->subject)
-        return false;
-    if (!is_verdict_on(v, prefix)) {
-        memcpy(v->subject, prefix.data, prefix.len);
-        v->subject[prefix.len] = '*';
-        v->len = (uint16_t)prefix.len;
-        v->is_allowed =
-            may_subscribe(cache, bytes_of(v->subject, prefix.len + 1)) == SUBSCRIBE_ALLOWED;
-    }
-    return v->is_allowed;
-}
-
-bool permission_cache_may_read_inbox(struct permission_cache *cache, struct bytes inbox)
-{
-    const char *dot = memrchr(inbox.data, '.', inbox.len);
-
-    return (dot != NULL &&
-            may_read_all_of(cache, bytes_of(inbox.data, (size_t)(dot + 1 - inbox.data)))) ||
-           may_subscribe(cache, inbox) != SUBSCRIBE_DENIED;
+    return permissions_may_publish(cache->permissions, subject) ||
+           find_valid_reply(cache, subject, now_ns) != NULL;
 }
 
 bool permission_cache_is_steady(const struct permission_cache *cache)
@@ -345,20 +240,12 @@ bool permission_cache_is_steady(const struct permission_cache *cache)
 
 /* --- removal --------------------------------------------------------------------------------- */
 
-void permission_cache_shrink(struct permission_cache *cache)
-{
-    free(cache->known);
-    cache->known = NULL;
-    cache->verdict_count = cache->last = 0;
-}
-
 void permission_cache_free(struct permission_cache *cache)
 {
     if (cache == NULL)
         return;
     evict_replies(cache, 0);
     table_fini(&cache->replies);
-    free(cache->known);
     free(cache);
 }
 

@@ -2,6 +2,7 @@
 #include "lib/base/text.h"
 #include "lib/nats/trace_headers.h"
 #include "node/broker/cluster/key_sharing.h"
+#include "node/broker/cluster/route_permissions.h"
 
 #include "lib/base/log.h"
 #include "node/auth/auth.h"
@@ -361,6 +362,7 @@ static bool imports_differ(const struct server_info *a, const struct server_info
 void gossip_receive(struct cluster *cluster, struct route *route, struct server_info *info)
 {
     struct server_info before;
+    bool has_new_imports;
 
     if (info->server_id == NULL)
         return;
@@ -380,7 +382,10 @@ void gossip_receive(struct cluster *cluster, struct route *route, struct server_
     before = route->info;
     route->info = *info;
     *info = before;
-    link_unlock(&route->link, imports_differ(&route->info, &before));
+    has_new_imports = imports_differ(&route->info, &before);
+    if (has_new_imports)
+        route_permissions_index(route);
+    link_unlock(&route->link, has_new_imports);
 }
 
 /* --- URLs for clients ------------------------------------------------------------------------- */

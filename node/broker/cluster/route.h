@@ -17,6 +17,7 @@
 #define NATTER_NODE_BROKER_CLUSTER_ROUTE_H
 
 #include "lib/nats/server_info.h"
+#include "lib/nats/subject_index.h"
 #include "node/broker/account/local_interest.h"
 #include "node/broker/cluster/route_proof.h"
 #include "node/broker/cluster/route_queue.h"
@@ -79,6 +80,9 @@ struct route {
     uint32_t *connections;
     uint32_t connections_cap;
     bool has_left; /* the other node has announced that it stops, so its clients do not count */
+    /* Of info.import_allow and info.import_deny: see route_permissions_index(). */
+    struct subject_index *allow_index;
+    struct subject_index *deny_index;
     uint32_t info_number; /* cluster->info_number when it received this node's INFO */
     bool was_sent_keys;   /* see key_sharing.h */
     /* The other node has token keys from a source from which this node has none. */

@@ -50,16 +50,43 @@ bool route_permissions_export(const struct shard *shard, const struct account *a
 }
 
 /* <list> contains patterns. INFO uses struct server_urls for these lists of strings, too. */
-static bool list_matches(const struct server_urls *list, struct bytes subject)
+static struct bytes pattern_at(const void *list, uint32_t at)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        struct bytes rest = bytes_of_str(list->items[i]);
-        struct bytes pattern;
+    struct bytes rest = bytes_of_str(((const struct server_urls *)list)->items[at]);
+    struct bytes pattern;
 
-        if (bytes_take_word(&rest, &pattern) && subject_matches(pattern, subject))
+    return bytes_take_word(&rest, &pattern) ? pattern : bytes_of("", 0);
+}
+
+static bool list_matches(const struct server_urls *list, const struct subject_index *index,
+                         struct bytes subject)
+{
+    struct subject_search s;
+
+    for (subject_search_begin(&s, index, (uint32_t)list->count, subject);
+         subject_search_next(&s);) {
+        if (subject_matches(pattern_at(list, s.at), subject))
             return true;
     }
     return false;
+}
+
+void route_permissions_fini(struct route *route)
+{
+    subject_index_free(route->allow_index);
+    subject_index_free(route->deny_index);
+    route->allow_index = route->deny_index = nullptr;
+}
+
+void route_permissions_index(struct route *route)
+{
+    const struct server_info *info = &route->info;
+
+    route_permissions_fini(route);
+    subject_index_update(&route->allow_index, &info->import_allow,
+                         (uint32_t)info->import_allow.count, pattern_at);
+    subject_index_update(&route->deny_index, &info->import_deny, (uint32_t)info->import_deny.count,
+                         pattern_at);
 }
 
 bool route_permissions_concern(const struct shard *shard, const struct route *route)
@@ -76,6 +103,7 @@ bool route_permissions_other_imports(const struct route *route, const struct acc
     if (info->import_allow.count + info->import_deny.count == 0 ||
         account == &route->peer.shard->broker->system)
         return true;
-    return !list_matches(&info->import_deny, subject) &&
-           (info->import_allow.count == 0 || list_matches(&info->import_allow, subject));
+    return !list_matches(&info->import_deny, route->deny_index, subject) &&
+           (info->import_allow.count == 0 ||
+            list_matches(&info->import_allow, route->allow_index, subject));
 }

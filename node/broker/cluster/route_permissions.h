@@ -38,4 +38,8 @@ bool route_permissions_concern(const struct shard *shard, const struct route *ro
 bool route_permissions_other_imports(const struct route *route, const struct account *account,
                                      struct bytes subject);
 
+/* Call the first whenever the lists in route->info have changed, under the same lock. The second frees its result. */
+void route_permissions_index(struct route *route);
+void route_permissions_fini(struct route *route);
+
 #endif

@@ -232,8 +232,7 @@ static bool is_for_one_subject(const struct builder *builder, const struct subsc
     if (bytes_equal(subscription_pattern(sub), subject))
         return true;
     if (sub->peer->type == PEER_CLIENT)
-        return !permissions_deliver_all(client_of(sub->peer)->login.permissions,
-                                        subscription_pattern(sub), subscription_queue(sub));
+        return !sub->is_unfiltered;
     if (sub->peer->type == PEER_ROUTE)
         return route_permissions_concern(builder->shard, route_of(sub->peer));
     return sub->stream_import != NULL || subject.data[0] == '$' ||

@@ -37,9 +37,13 @@ static bool is_for_service(const struct import *import, struct bytes subject)
 bool service_import_matches(const struct account *account, struct bytes subject)
 {
     const struct imports *imports = atomic_load(&account->imports);
+    struct subject_search s;
 
-    for (size_t i = 0; imports != NULL && i < imports->of[IMPORT_SERVICE].count; i++) {
-        if (is_for_service(&imports->of[IMPORT_SERVICE].items[i], subject))
+    if (imports == NULL)
+        return false;
+    for (imports_search(&s, imports, IMPORT_SERVICE, imports->of[IMPORT_SERVICE].count, subject);
+         subject_search_next(&s);) {
+        if (is_for_service(&imports->of[IMPORT_SERVICE].items[s.at], subject))
             return true;
     }
     return false;
@@ -382,11 +386,12 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
     const struct client *c = from->peer == NULL ? NULL : client_of(from->peer);
     char text[TRANSFORM_RESULT_MAX];
     uint32_t reached = 0;
+    struct subject_search s;
 
     if (imports != NULL && count < imports->of[IMPORT_SERVICE].count)
         lose(shard, LOSS_IMPORT_FAILED, from, e);
-    for (size_t i = 0; i < count; i++) {
-        const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
+    for (imports_search(&s, imports, IMPORT_SERVICE, count, e->subject); subject_search_next(&s);) {
+        const struct import *import = &imports->of[IMPORT_SERVICE].items[s.at];
         struct source asking = *from;
         struct service_target target = {0};
         uint32_t reached_there;

@@ -26,6 +26,7 @@ static bool add_entry(struct permission_list *list, struct bytes subject, struct
         memcpy(text + subject.len, queue.data, queue.len);
     list->entries[list->count++] = (struct permission_entry){
         .subject = bytes_of(text, subject.len), .queue = bytes_of(text + subject.len, queue.len)};
+    permission_list_index(list);
     return true;
 }
 
@@ -96,6 +97,7 @@ static void free_list(struct permission_list *list)
     for (uint32_t i = 0; i < list->count; i++)
         free((void *)(uintptr_t)list->entries[i].subject.data);
     free(list->entries);
+    subject_index_free(list->index);
 }
 
 void leaf_rules_fini(struct leaf_rules *rules)

@@ -1,16 +1,21 @@
 #include "node/broker/session/history_order.h"
 
 #include "lib/nats/subject.h"
+#include "lib/nats/subject_index.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/config/last_value_option.h"
 
 static bool is_history(const struct account *account, const struct event *e)
 {
     const struct last_value_option *option = atomic_load(&account->history_rules);
+    struct subject_search s;
 
-    for (uint32_t i = 0; option != NULL && e->reply.len == 0 && i < option->rule_count; i++) {
-        if (subject_matches(bytes_of_str(option->rules[i].pattern), e->subject))
-            return option->rules[i].history_max > 1;
+    if (option == NULL || e->reply.len > 0)
+        return false;
+    for (subject_search_begin(&s, option->index, option->rule_count, e->subject);
+         subject_search_next(&s);) {
+        if (subject_matches(bytes_of_str(option->rules[s.at].pattern), e->subject))
+            return option->rules[s.at].history_max > 1;
     }
     return false;
 }

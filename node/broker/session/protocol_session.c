@@ -1,7 +1,6 @@
 #include "node/broker/session/protocol_session.h"
 
 #include "node/auth/tokens.h"
-#include "node/broker/client/permission_cache.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/client_session.h"
@@ -194,8 +193,6 @@ size_t client_linger(struct client *c)
     c->is_lingering = true;
     tokens_count_subscriptions(user, 0);
     count_lingering(c, 1);
-    if (c->permission_cache != NULL)
-        permission_cache_shrink(c->permission_cache);
     if (user != NULL && user->is_issued)
         user_bytes = sizeof *user + strlen(user->name) + permissions_bytes(user->permissions);
     return client_memory_bytes(c) + client_waiting_bytes(c) + user_bytes;

@@ -83,6 +83,7 @@ static enum status on_route_info(struct route *route, const struct route_event *
     }
     server_info_fini(&route->info);
     route->info = info;
+    route_permissions_index(route);
     st = membership_register(route->cluster, route);
     if (st == STATUS_MORE)
         return STATUS_OK;
@@ -359,6 +360,7 @@ static void route_session_free(struct peer *p)
     LIST_REMOVE(route);
     route->cluster->route_count--;
     server_info_fini(&route->info);
+    route_permissions_fini(route);
     free(route->connections);
     for (size_t i = 0; i < sizeof route->tls_names / sizeof route->tls_names[0]; i++)
         free(route->tls_names[i]);
@@ -475,6 +477,7 @@ static void lane_session_free(struct peer *p)
         free(route->lane->announced);
     free(route->lane);
     server_info_fini(&route->info);
+    route_permissions_fini(route);
     link_fini(&route->link);
     free(route);
 }

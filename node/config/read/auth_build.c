@@ -5,6 +5,7 @@
 #include "lib/login/password.h"
 #include "lib/nats/subject.h"
 #include "node/auth/authority.h"
+#include "node/auth/templates.h"
 #include "node/config/read/auth_read.h"
 
 #define TIMEOUT_DEFAULT_NS ((int64_t)(2 * CLOCK_NS_PER_SEC))
@@ -345,6 +346,8 @@ struct auth *auth_build(const struct auth_sources *sources, const struct auth_li
         .mapped_types = sources->mapped_types,
         .sole = {.name = "", .password = "", .nkey = "", .account = AUTH_GLOBAL_ACCOUNT}};
     read_sources(&r, sources);
+    for (struct token_issuer *issuer = r.auth->issuers; issuer != NULL; issuer = issuer->next)
+        templates_index(r.auth, issuer);
     return finish_reading(&r);
 }
 

@@ -70,6 +70,11 @@ static const char *find_error(const struct key_rule *rule)
     return NULL;
 }
 
+static struct bytes pattern_at(const void *rules, uint32_t at)
+{
+    return ((const struct key_rule *)rules)[at].pattern;
+}
+
 void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out)
 {
     struct key_rules *rules;
@@ -94,4 +99,5 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
         if (r->errors == errors)
             rules->items[rules->count++] = rule;
     }
+    rules->index = auth_add_index(r->auth, rules->items, rules->count, pattern_at);
 }

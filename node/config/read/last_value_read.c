@@ -101,6 +101,11 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         auth_report(r, entry->place, "out of memory");
 }
 
+static struct bytes pattern_at(const void *rules, uint32_t at)
+{
+    return bytes_of_str(((const struct last_value_rule *)rules)[at].pattern);
+}
+
 void last_value_read(struct auth_reading *r, const struct conf_value *list, void *field)
 {
     struct last_value_option *option = field;
@@ -119,4 +124,6 @@ void last_value_read(struct auth_reading *r, const struct conf_value *list, void
         }
         read_rule(r, entry, option);
     }
+    if (r->errors == 0)
+        option->index = auth_add_index(r->auth, option->rules, option->rule_count, pattern_at);
 }

@@ -126,6 +126,11 @@ static void read_rule(struct auth_reading *r, const struct conf_value *map, stru
     }
 }
 
+static struct bytes subject_at(const void *rules, uint32_t at)
+{
+    return ((const struct slow_rule *)rules)[at].subject;
+}
+
 void slow_rules_read(struct auth_reading *r, const struct conf_value *value, void *field)
 {
     struct slow_rule_list *list;
@@ -144,5 +149,7 @@ void slow_rules_read(struct auth_reading *r, const struct conf_value *value, voi
         return;
     CONF_EACH (map, value)
         read_rule(r, map, &list->rules[list->count++]);
+    if (r->errors == 0)
+        list->index = auth_add_index(r->auth, list->rules, (uint32_t)count, subject_at);
     *(const struct slow_rule_list **)field = list;
 }

@@ -1,6 +1,5 @@
 #include "node/features/operator/claims/callout_rules.h"
 
-#include "lib/base/array.h"
 #include "node/config/read/auth_read.h"
 #include "node/features/operator/claims/nats_jwt.h"
 #include "node/features/operator/claims/operator.h"
@@ -53,10 +52,10 @@ bool callout_is_exposed(const struct callout_rules *rules, const struct user *us
 static bool add_entries(struct permission_list *list, const struct permission_entry *entries,
                         uint32_t count)
 {
-    if (!array_grow(&list->entries, &list->cap, list->count + count, sizeof *entries))
-        return false;
-    for (uint32_t i = 0; i < count; i++)
-        list->entries[list->count++] = entries[i];
+    for (uint32_t i = 0; i < count; i++) {
+        if (!permission_list_add(list, &entries[i]))
+            return false;
+    }
     return true;
 }
 

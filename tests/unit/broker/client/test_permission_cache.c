@@ -49,9 +49,9 @@ static void allow_response(const char *reply)
 
 Test(cache, results_match_the_permissions)
 {
-    char longer[PERMISSION_CACHE_SUBJECT_MAX + 10] = "foo.";
+    char longer[80] = "foo.";
 
-    memset(longer + 4, 'x', PERMISSION_CACHE_SUBJECT_MAX);
+    memset(longer + 4, 'x', 64);
     for (int round = 0; round < 3; round++) {
         for (int i = 0; i < 100; i++) {
             char subject[32];
@@ -64,21 +64,6 @@ Test(cache, results_match_the_permissions)
         cr_expect(may_publish(longer));
         cr_expect_not(may_publish(""));
     }
-}
-
-/* Changes the permissions without telling the cache: cached subjects must keep their results. */
-Test(cache, results_for_recent_subjects_are_cached)
-{
-    for (int round = 0; round < 3; round++) {
-        for (int i = 0; i < PERMISSION_CACHE_VERDICTS; i++) {
-            char subject[32];
-
-            snprintf(subject, sizeof subject, "foo.%d", i);
-            cr_expect(may_publish(subject), "%s", subject);
-        }
-        permissions.answers_only = true;
-    }
-    cr_expect_not(may_publish("foo.more"));
 }
 
 Test(cache, response_is_allowed_once)
