@@ -150,6 +150,8 @@ static char *make_url(const char *base, const struct daemon_request *q)
     buffer_printf(&url, "%s%s%s", base, q->path, q->item != NULL ? "/" : "");
     if (q->item != NULL)
         daemon_url_put_escaped(&url, bytes_of_str(q->item));
+    if (q->part != nullptr)
+        buffer_printf(&url, "/%s", q->part);
     if (q->action != NULL)
         buffer_printf(&url, "/%s", q->action);
     if (*q->query != '\0') {
@@ -247,6 +249,7 @@ static const char *find_advice(const char *message)
                            "them in the address: --lookupd http://USER:PASSWORD@HOST"},
         {"WRONG_CREDENTIALS", "does not accept this user, password or token"},
         {"TOO_MANY_FAILED_LOGINS", "has seen too many failed logins; try again in a minute"},
+        {"NODE_IS_STOPPING", "cannot undrain the node, because it is shutting down"},
         {"NOT_AN_OPERATOR",
          "gives this user read-only access; log in as a user with role: operator"},
         {"LIMITED_TO_ACCOUNTS",

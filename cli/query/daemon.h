@@ -91,6 +91,7 @@ struct daemon_request {
     const char *item;
     const char *action;                         /* makes it a POST */
     const char *filters[DAEMON_FILTERS_MAX][2]; /* a name, and a value or NULL */
+    const char *part;                           /* of the item, such as "config" */
     const char *account;
     const char *cluster;
     char query[80]; /* further arguments, already escaped; filters count only with them */

@@ -298,6 +298,10 @@ static void put_condition(struct doc *doc, const struct monitor_facts *facts)
     MODULES_WITH (entry, problem)
         doc_str_if(doc, entry->name, &(const char *){entry->module->problem(facts->home)});
     doc_close(doc, '}');
+    doc_open(doc, "lost_on_stop", '{');
+    MODULES_WITH (entry, count_lost_on_stop)
+        doc_number(doc, entry->name, entry->module->count_lost_on_stop(facts->home));
+    doc_close(doc, '}');
     MODULES_WITH (entry, endpoint)
         entry->module->endpoint->put_extract(facts->home, doc);
     doc_number(doc, "memory_used", facts->memory_used_bytes);

@@ -30,7 +30,8 @@ const struct command command_drain = {
                "the node, or return it to service with 'natter undrain'.\n"
                "\n"
                "A nats-server does not support this: only the daemon that you ask stops sending\n"
-               "clients to it. Prints the node's new state.\n",
+               "clients to it. Prints the node's new state, and warns if stopping the node would\n"
+               "lose jobs or stored messages.\n",
     .examples = "  natter drain n1\n"
                 "  natter drain n1 --json | jq -r .state\n",
     .groups = {&daemon_group},
@@ -51,7 +52,8 @@ const struct command command_undrain = {
     .name = "undrain",
     .peer = COMMAND_OF_LOOKUPD,
     .summary = "send clients to a drained node again",
-    .details = "Reverses `natter drain`, and prints the node's new state.\n",
+    .details = "Reverses `natter drain`, and prints the node's new state. Fails if the node is\n"
+               "shutting down.\n",
     .examples = "  natter undrain n1\n",
     .groups = {&daemon_group},
     .operands = {{"NODE", true, offsetof(struct action_options, node), NODE_HELP}},

@@ -102,7 +102,7 @@ static enum command_status search_node(const struct daemon_options *options,
 }
 
 /* After an undrain request, the node reports itself when it is up again. Waits for that and
- * replaces *node. A node that is shutting down keeps draining. */
+ * replaces *node. */
 static enum command_status wait_for_undrain(struct daemon *d, json_t **node)
 {
     uint64_t deadline_ns = clock_now_ns() + UNDRAIN_WAIT_MS * CLOCK_NS_PER_MS;
@@ -117,6 +117,29 @@ static enum command_status wait_for_undrain(struct daemon *d, json_t **node)
         status = daemon_fetch(d, &q, node);
     }
     return status;
+}
+
+/* Asks a drained node what it would lose by stopping. The drain has succeeded, even if the node does not answer. */
+static void warn_of_loss(struct daemon *d, const json_t *node)
+{
+    static const char *const nouns[][2] = {{"work_queues", "job"}, {"values", "stored message"}};
+    struct daemon_request q = {"/nodes", json_read_text(node, "id"), .part = "config",
+                               .unknown = JUST_LEFT};
+    json_auto_t *varz = nullptr;
+    const json_t *counts;
+
+    if (!json_is_object(json_object_get(node, "load")) ||
+        daemon_fetch(d, &q, &varz) != COMMAND_DONE)
+        return;
+    counts = json_object_get(json_object_get(varz, "natter"), "lost_on_stop");
+    for (size_t i = 0; i < sizeof nouns / sizeof nouns[0]; i++) {
+        unsigned long long count = json_read_number(counts, nouns[i][0]);
+
+        if (count > 0)
+            report_notice("stopping this node would lose %llu %s%s that no other node has; first "
+                          "start another node with the same rules",
+                          count, nouns[i][1], REPORT_PLURAL(count));
+    }
 }
 
 enum command_status node_view_run(const struct daemon_options *options, const char *node,
@@ -140,5 +163,7 @@ enum command_status node_view_run(const struct daemon_options *options, const ch
 
         table_print(&node_view_columns, rows);
     }
+    if (status == COMMAND_DONE && text_equal(action, "drain"))
+        warn_of_loss(options->opened, document);
     return status;
 }

@@ -186,6 +186,12 @@ static void run_command(struct api_call *call, void (*act)(struct registry *, st
 
     if (m == NULL)
         return;
+    if (act == registry_undrain && (m->is_shutting_down || (m->is_lame_duck && !m->info.drained))) {
+        call_explain(call, 409, "NODE_IS_STOPPING",
+                     "The node is shutting down, which cannot be undone. Start it again when it "
+                     "has stopped.");
+        return;
+    }
     if (act != registry_tombstone)
         incident_watch_command(m, call->caller->name);
     act(call->registry, m);

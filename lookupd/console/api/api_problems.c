@@ -127,10 +127,14 @@ static void check_state(struct problems *problems, const struct member *m)
     uint64_t since_ns = m->state_since_wall_ns != 0 ? m->state_since_wall_ns : m->since_wall_ns;
 
     if (member_state(problems->registry, m) == MEMBER_DRAINING) {
-        problems_add(problems, node_problem(m, "node_draining", since_ns), "The node is draining%s",
+        problems_add(problems, node_problem(m, "node_draining", since_ns),
+                     "The node is draining%s%s",
                      m->is_drained && !choice_has_room_elsewhere(problems->registry, m)
                          ? ", but keeps its clients, because the other nodes have no room for them."
-                         : ": no new clients are sent to it.");
+                         : ": no new clients are sent to it.",
+                     m->condition.lost_on_stop > 0
+                         ? " Stopping it would lose jobs or stored messages that no other node has."
+                         : "");
     }
     if (member_lacks_load(m)) {
         problems_add(problems, node_problem(m, "no_load", m->since_wall_ns),

@@ -47,11 +47,16 @@ static void add_part(struct queues *queues, json_t *row, const json_t *part, con
 {
     uint64_t oldest_ms = json_read_number(part, "oldest_ms");
     json_t *reasons = json_object_get(part, "lost_by_reason");
+    json_t *last_lost = json_object_get(part, "last_lost_ms");
 
     if (json_is_true(json_object_get(part, "is_owner")))
         set(queues, row, "owner", json_string(node));
     if (oldest_ms >= json_read_number(row, "oldest_ms"))
         set(queues, row, "oldest_ms", json_integer((json_int_t)oldest_ms));
+    if (json_is_integer(last_lost) &&
+        (json_object_get(row, "last_lost_ms") == nullptr ||
+         json_read_number(part, "last_lost_ms") < json_read_number(row, "last_lost_ms")))
+        set(queues, row, "last_lost_ms", json_incref(last_lost));
     for (size_t i = 0; i < sizeof sums / sizeof sums[0]; i++)
         add_number(queues, row, sums[i], json_read_number(part, sums[i]));
     for (void *at = json_object_iter(reasons); at != NULL; at = json_object_iter_next(reasons, at))

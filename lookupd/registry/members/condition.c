@@ -80,6 +80,7 @@ void condition_read(struct condition *condition, const json_t *varz, uint64_t no
 {
     const json_t *own = json_object_get(varz, "natter");
     json_t *problems = json_object_get(own, "problems");
+    const json_t *lost_on_stop = json_object_get(own, "lost_on_stop");
     uint64_t limit = json_read_number(own, "memory_limit");
     uint64_t used = json_read_number(own, "memory_used");
 
@@ -88,6 +89,8 @@ void condition_read(struct condition *condition, const json_t *varz, uint64_t no
         condition->requires_tls = json_is_true(json_object_get(varz, "tls_required"));
         condition->max_connections = json_read_number(varz, "max_connections");
         condition->unreachable = json_read_number(own, "members_unreachable");
+        condition->lost_on_stop = json_read_number(lost_on_stop, "work_queues") +
+                                  json_read_number(lost_on_stop, "values");
         condition->memory_percent = limit == 0 ? 0 : (unsigned)((double)used / (double)limit * 100);
         condition->is_memory_full = json_is_true(json_object_get(own, "memory_full"));
         condition->is_full =

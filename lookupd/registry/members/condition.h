@@ -42,6 +42,7 @@ struct condition {
     unsigned memory_percent; /* of its limit */
     uint64_t unreachable;    /* other nodes of the cluster */
     uint64_t hubs_down;      /* in leafnodes.remotes */
+    uint64_t lost_on_stop;   /* jobs and stored messages that no other node has */
     struct reported_problem problems[CONDITION_PROBLEMS_MAX];
 
     uint64_t losses_read_ns;          /* wall clock; they are compared once a minute */

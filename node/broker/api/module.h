@@ -158,6 +158,9 @@ struct module {
      * the module's name in /varz, in the metric natter_problem, and in /problems of the lookup daemons. Name what
      * is affected, and say what to do, in at most 383 bytes. Give the kind an alert in deploy/monitoring. */
     const char *(*problem)(const struct shard *home);
+    /* Counts the messages that no other node has or would take, so that stopping this node now would lose them. /varz
+     * shows the number under the module's name in "lost_on_stop". */
+    uint64_t (*count_lost_on_stop)(const struct shard *home);
     /* Appends to /metrics: see lib/base/metrics.h. */
     void (*put_metrics)(const struct shard *home, struct buffer *out);
     /* The same for metrics that have samples for each account. Appends those of the metric <index> for one <account>,

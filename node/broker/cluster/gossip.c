@@ -124,7 +124,9 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         .ldm = broker_is_leaving(broker),
         .unready = !is_ready,
         .stopping = cluster->is_stopping,
-        .drained = leads_to_lookupd(route) && atomic_load(&broker->is_drained),
+        /* Without it, "ldm" tells a lookup daemon that the node shuts down, which nobody can undo. */
+        .drained = leads_to_lookupd(route) && atomic_load(&broker->is_drained) &&
+                   !atomic_load(&broker->is_lame_duck),
         .ready_nodes = admission_count_ready(route),
         .lnoc = true,
         .lnocu = true,

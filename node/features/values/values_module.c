@@ -280,6 +280,34 @@ static const char *find_problem(const struct shard *home)
     return NULL;
 }
 
+/* Whether another node stores the same subjects, and is not still fetching them from this one. */
+static bool has_replica(const struct store *store)
+{
+    for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
+        if (exchange_is_equal(x) && !link_view(x->partner->link).info->unready)
+            return true;
+    }
+    return false;
+}
+
+/* Presence values end with their clients anyway, and a node that lacks revocations refuses all older tokens. */
+static uint64_t count_lost_on_stop(const struct shard *home)
+{
+    const struct values *node = module_state(home, values_slot);
+    uint64_t count = 0;
+
+    for (struct store *store = node->stores; store != nullptr; store = store->next) {
+        account_lock_read(&store->lock);
+        for (const struct rule *rule = has_replica(store) ? nullptr : store->rules; rule != nullptr;
+             rule = rule->next) {
+            if (!rule_has_presence(rule) && !rule->is_revocation)
+                count += rule->sets[MESSAGES].used.count;
+        }
+        account_lock_read_end(&store->lock);
+    }
+    return count;
+}
+
 #define FIGURE(field, name, type, help)                                                            \
     {                                                                                              \
         #field,                                                                                    \
@@ -452,6 +480,7 @@ const struct module values_module = {
     .unready = find_unreadiness,
     .drain = hand_over,
     .problem = find_problem,
+    .count_lost_on_stop = count_lost_on_stop,
     .put_metrics = put_metrics,
     .put_account_metric = put_account_metric,
 };

@@ -45,6 +45,7 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
         .reason = reason, .count = 1, .account = q->intake.account, .subject = subject};
 
     q->stats.lost[reason]++;
+    q->last_loss_ns = queue_now_ns(q);
     lost_count(q->intake.home, &lost);
     return lost;
 }

@@ -163,6 +163,7 @@ struct work_queue {
     _Atomic bool is_dirty;
     uint64_t due_ns;
     struct work_queue_stats stats;
+    uint64_t last_loss_ns;
     uint64_t doubt_until_ns; /* until then, stats.perhaps_lost is a problem */
 
     struct job_list waiting;

@@ -570,6 +570,27 @@ static const char *find_problem(const struct shard *home)
     return count > 0 ? work->problem : NULL;
 }
 
+static bool has_successor(const struct work_queue *q)
+{
+    for (const struct queue_node *node = q->nodes; node != nullptr; node = node->next) {
+        if (node->rank != RANK_STOPPING)
+            return true;
+    }
+    return false;
+}
+
+static uint64_t count_lost_on_stop(const struct shard *home)
+{
+    const struct work_node *work = module_state(home, work_queues_slot);
+    uint64_t count = 0;
+
+    for (const struct work_account *all = work->first; all != nullptr; all = all->next) {
+        for (const struct work_queue *q = all->queues; q != nullptr; q = q->next)
+            count += has_successor(q) ? 0 : q->stats.depth;
+    }
+    return count;
+}
+
 void work_queues_list_account(struct account *account, work_queue_visit_fn *visit, void *arg)
 {
     const struct work_account *all = work_account_of(account);
@@ -582,6 +603,7 @@ void work_queues_list_account(struct account *account, work_queue_visit_fn *visi
             stats.arriving++;
         stats.depth += stats.arriving;
         stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
+        stats.loss_age_ns = queue_now_ns(q) - q->last_loss_ns;
         if (!q->is_removed)
             visit(&stats, arg);
     }
@@ -643,6 +665,7 @@ const struct module work_queues_module = {
     .unready = find_unreadiness,
     .drain = drain_queues,
     .problem = find_problem,
+    .count_lost_on_stop = count_lost_on_stop,
     .put_account_metric = queuez_put_metric,
     .endpoint = &endpoint,
 };

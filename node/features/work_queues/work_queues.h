@@ -34,6 +34,7 @@ struct work_queue_stats {
     uint64_t timed_out;    /* no response within max_work, or before this node moved the worker */
     uint64_t perhaps_lost; /* sent to a node that was lost before it had confirmed them */
     uint64_t lost[LOSS_COUNT];
+    uint64_t loss_age_ns; /* the time since the last of these, if there is one */
 };
 
 /* Calls <visit> for each queue, account by account. The stats are valid during the call. */
