@@ -53,7 +53,7 @@ bool websocket_stream_connect(struct stream *stream, const char *url);
 /* Whether the client's request named the path for leaf nodes. */
 bool websocket_stream_is_leafnode(const struct stream *stream);
 
-/* Why the request was refused, for the log. A constant string. */
+/* Why the request was refused, for the log. A constant string; NULL if it was a health check. */
 const char *websocket_stream_refusal(const struct stream *stream);
 
 bool websocket_stream_is(const struct stream *stream);

@@ -87,6 +87,12 @@ bool websocket_upgrade_is_plain_http(const struct http_request *request)
             bytes_skip(&path, "/request/"));
 }
 
+bool websocket_upgrade_is_health_check(const struct http_request *request)
+{
+    return request->method == HTTP_GET && bytes_equal_str(request->path, "/") &&
+           !header_has(request, "Upgrade", "websocket") && key_of(request).len == 0;
+}
+
 /* Returns the line of the response that agrees to the sub-protocol, or "". Clients of MQTT 3.1 have another name. */
 static const char *mqtt_header(const struct http_request *request)
 {
@@ -125,6 +131,8 @@ static struct refusal check_request(const struct http_request *request,
     bool has_body =
         request->body.len > 0 || http_request_header(request, "Transfer-Encoding", &coding);
 
+    if (websocket_upgrade_is_health_check(request))
+        return (struct refusal){.status = 200};
     if (websocket_upgrade_is_plain_http(request))
         return (struct refusal){.status = 400,
                                 .why = "this port serves only WebSocket; set http: true in the "

@@ -2,6 +2,7 @@
  *
  *     GET / ... Sec-WebSocket-Key --> 101 Switching Protocols, then frames (lib/websocket/websocket.h)
  *                                 --> 400, 403, 405 ..., and the connection closes
+ *     GET / without such headers  --> 200 for a load balancer's health check, and the connection closes
  *
  * Accepts any path; leaf nodes use /leafnode. The only sub-protocol is that of MQTT. A policy says from which
  * pages browsers may connect (origin.h).
@@ -20,10 +21,11 @@
 struct websocket_upgrade {
     struct http_parse *parse;
     struct origin_policy policy;
-    char *allowed;           /* owns policy.allowed */
-    size_t bytes;            /* received so far */
-    const char *refusal;     /* why the request was rejected, for the log; a constant */
-    bool is_leafnode;        /* the path is that for leaf nodes */
+    char *allowed; /* owns policy.allowed */
+    size_t bytes;  /* received so far */
+    const char
+        *refusal;     /* why the request was rejected, for the log; a constant, or NULL after 200 */
+    bool is_leafnode; /* the path is that for leaf nodes */
     bool allows_compression; /* the caller may set it before the request arrives */
     /* The same, if the request is that of an MQTT client; otherwise it gets 404. */
     bool allows_mqtt;
@@ -47,6 +49,10 @@ enum websocket_upgrade_result websocket_upgrade_input(struct websocket_upgrade *
 
 /* Whether <request> is no upgrade, and has a path of the node's HTTP API. Its rejection names the option http. */
 bool websocket_upgrade_is_plain_http(const struct http_request *request);
+
+/* Whether <request> is a plain GET of "/". Cloud load balancers send it by default, and require the status 200. A
+ * WebSocket request whose Upgrade header a proxy has removed still has its key, and is no health check. */
+bool websocket_upgrade_is_health_check(const struct http_request *request);
 
 /* Whether <request> has a path that ends in /mqtt, or offers the sub-protocol of MQTT [MQTT-6.0.0-3]. */
 bool websocket_upgrade_is_mqtt(const struct http_request *request);

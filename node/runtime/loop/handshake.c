@@ -181,8 +181,12 @@ static bool continue_upgrade(struct connection *conn)
     if (result == 0)
         return finish_handshake(conn);
     if (result == STREAM_FAILED && conn->stream.error == EPROTO &&
-        websocket_stream_is(&conn->stream))
-        return fail_handshake(conn, websocket_stream_refusal(&conn->stream));
+        websocket_stream_is(&conn->stream)) {
+        const char *refusal = websocket_stream_refusal(&conn->stream);
+
+        return refusal != nullptr ? fail_handshake(conn, refusal)
+                                  : close_peer(conn, STATUS_PEER_CLOSED);
+    }
     return close_peer(conn, result == STREAM_CLOSED ? STATUS_PEER_CLOSED : STATUS_READ_ERROR);
 }
 

@@ -180,9 +180,22 @@ describe("the WebSocket port", () => {
         await server.stop();
     });
 
+    it("answers a load balancer's health check without a login or a log line", { skip: isReference }, async () => {
+        for (const hasHttp of [false, true]) {
+            const server = await websocketNode(`no_tls: true, http: ${hasHttp}`, "authorization { token: secret }");
+            const ask = (headers) =>
+                tcpResponse(server.websocketPort, `GET / HTTP/1.1\r\nHost: 10.0.0.7\r\n${headers}\r\n`);
+            assert.match(await ask("User-Agent: GoogleHC/1.0\r\n"), /^HTTP\/1.1 200 /);
+            assert.doesNotMatch(server.log, /handshake_failed/);
+            // A proxy has removed the header Upgrade.
+            assert.match(await ask("Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"), /^HTTP\/1.1 40[04] /);
+            await server.stop();
+        }
+    });
+
     it("refuses other protocols and other origins", async () => {
         const server = await websocketNode('no_tls: true, allowed_origins: ["https://app.example"]');
-        assert.match(await tcpResponse(server.websocketPort, "GET / HTTP/1.1\r\nHost: a\r\n\r\n"), /^HTTP\/1.1 400 /);
+        assert.match(await tcpResponse(server.websocketPort, "GET /a HTTP/1.1\r\nHost: a\r\n\r\n"), /^HTTP\/1.1 400 /);
         assert.match(await tcpResponse(server.websocketPort, "CONNECT {}\r\n\r\n"), /^HTTP\/1.1 400 /);
         await assert.rejects(
             conversation(server.websocketPort, () => {}, { origin: "https://evil.example" }),

@@ -201,7 +201,7 @@ Test(websocket_stream, request_without_upgrade_is_refused)
     char answer[512];
 
     cr_assert(websocket_stream_begin(&server, NULL));
-    send_bytes("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 27);
+    send_bytes("GET /a HTTP/1.1\r\nHost: a\r\n\r\n", 28);
     cr_expect_eq(websocket_stream_accept(&server), STREAM_FAILED);
     cr_expect_eq(server.error, EPROTO);
     cr_expect_str_eq(websocket_stream_refusal(&server), "no Upgrade: websocket header");
