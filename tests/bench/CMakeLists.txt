@@ -15,6 +15,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
     natter_add_test(bench/quick LABELS bench slow COMMAND ${quick} --only "!(*neighbour*)")
     natter_add_test(bench/discovery LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/discovery --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/syncer LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/syncer --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/browsers LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/browsers --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/last-values LABELS bench slow
