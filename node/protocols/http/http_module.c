@@ -4,6 +4,7 @@
 #include "lib/base/base64.h"
 #include "lib/settings/program.h"
 #include "lib/settings/settings.h"
+#include "lib/websocket/websocket_upgrade.h"
 #include "node/protocols/http/http_client.h"
 
 #define PROBLEM_REFUSALS 20
@@ -83,6 +84,12 @@ static const char *find_problem(const struct shard *home)
            "list it in websocket.allowed_origins.";
 }
 
+/* The WebSocket port answers a health check itself, with and without this module. */
+static bool claims_first_request(const struct http_request *request)
+{
+    return http_claims(request) && !websocket_upgrade_is_health_check(request);
+}
+
 static const struct protocol protocols[] = {
     {.name = "http",
      .label = "http",
@@ -90,7 +97,7 @@ static const struct protocol protocols[] = {
      .tls_scheme = "https",
      .connection_type = CONNECTION_HTTP,
      .is_served = is_served,
-     .claims = http_claims,
+     .claims = claims_first_request,
      .is_http = true,
      .confirms_publishes = true,
      .logs_in_first = true,

@@ -189,7 +189,7 @@ Test(websocket_upgrade, rejects_data_before_the_response)
 
 Test(websocket_upgrade, rejection_names_the_supported_version)
 {
-    cr_expect_str_eq(respond(GET HOST "\r\n"),
+    cr_expect_str_eq(respond(GET HOST KEY "\r\n"),
                      "HTTP/1.1 400 Bad Request\r\nSec-Websocket-Version: 13\r\n"
                      "Content-Type: text/plain; charset=utf-8\r\nContent-Length: 12\r\n"
                      "Connection: close\r\n\r\nBad Request\n");
