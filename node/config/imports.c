@@ -128,18 +128,20 @@ static bool make_transforms(const struct wanted_import *wanted, struct import *i
     return import->outward != NULL;
 }
 
+static struct bytes identifying_subject(const struct import *import, enum import_kind kind)
+{
+    return subject_transform_source(kind == IMPORT_STREAM ? import->inward : import->outward);
+}
+
 /* A second import with the same subjects would deliver everything twice. */
 static bool is_duplicate(const struct import_list *list, const struct import *import,
                          enum import_kind kind)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct import *other = &list->items[i];
-        struct bytes a =
-            subject_transform_source(kind == IMPORT_STREAM ? other->inward : other->outward);
-        struct bytes b =
-            subject_transform_source(kind == IMPORT_STREAM ? import->inward : import->outward);
 
-        if (bytes_equal(a, b) && strcmp(other->account, import->account) == 0)
+        if (other->hash == import->hash && strcmp(other->account, import->account) == 0 &&
+            bytes_equal(identifying_subject(other, kind), identifying_subject(import, kind)))
             return true;
     }
     return false;
@@ -175,6 +177,8 @@ bool imports_add(struct imports **imports, const struct wanted_import *wanted,
         return false;
     list = &(*imports)->of[wanted->kind];
     if (make_transforms(wanted, &import, refusal)) {
+        import.hash = bytes_hash(identifying_subject(&import, wanted->kind)) ^
+                      bytes_hash(bytes_of_str(import.account));
         if (!is_duplicate(list, &import, wanted->kind))
             items = realloc(list->items, (list->count + 1) * sizeof *items);
         else

@@ -86,6 +86,7 @@ struct import {
     /* Not every account may import the export. Chains pass this import only if they begin at one of <admitted>, which
      * may be NULL. The export of a token has no such list, since only a direct importer shows an activation token. */
     bool is_private;
+    uint32_t hash; /* equal for duplicates */
     struct admitted_accounts *admitted;
 };
 
