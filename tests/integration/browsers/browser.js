@@ -170,7 +170,8 @@ async function openBrowser({ hasScrollbars = true, throttlesHiddenTabs = false }
         const look = new Look(page, []);
         look.expectErrors(expected);
         looks.push(look);
-        const isNotKnown = (text) => /status of 503.*\/queues\?/.test(text); // a node has answered late
+        // A node has answered late, or a drained one has stopped since the page read the list of nodes.
+        const isNotKnown = (text) => /status of 503.*\/queues\?|status of 404.*\/nodes\/\w+\/config/.test(text);
         const note = (text) => {
             if (!isFromOutside(text) && !isNotKnown(text) && !look.expected?.test(text)) look.errors.push(text);
         };

@@ -140,7 +140,7 @@ test("typed subject opens in the account that receives it, with the names of its
     await page.keys("Enter");
     await page.sees(/orders\.\*\.paid\s+queue group invoices: invoices-1/, ".interest");
     await page.sees(/orders\.eu\.>\s+subscribers: audit/, ".interest");
-    assert.equal(await address(), "#/subjects/orders.eu.paid?account=SHOP");
+    assert.equal(await address(), "#/subjects/orders.eu.paid?account=SHOP&search=orders.eu.paid");
     await page.press("audit", "link");
     await page.sees("orders.eu.>", ".subscriptions");
     await page.goTo("subjects?account=SHOP");

@@ -319,7 +319,7 @@ test("the web UI says when the daemon is gone, and reconnects", async () => {
     assert.equal(await page.text(".connection"), "no connection");
     assert.deepEqual(await accessibilityFaults(page), []);
     await other.start();
-    await page.sees("The lookup daemon has restarted. This page is connected again.", ".banner");
+    await page.sees("The lookup daemon has restarted, so its lists and charts start afresh.", ".banner");
     assert.equal(await page.text(".connection"), "live");
 });
 

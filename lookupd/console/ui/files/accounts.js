@@ -1,10 +1,11 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
-import { cluster, redraw } from "./cluster.js";
+import { addressOf, parameter, setParameters } from "./address.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { compareNames, plural, whole } from "./format.js";
 import { accountText } from "./names.js";
-import { addressOf, selectField } from "./parts.js";
+import { selectField } from "./parts.js";
 import { watchedEvery } from "./poll.js";
 
 export const GLOBAL_ACCOUNT = "$G";
@@ -18,10 +19,12 @@ const COUNTS = {
     services: (account) => account.service_instances,
 };
 
-let search = ""; // for accounts
-
 const watch = watchedEvery(POLL_MS, { isSmooth: true });
-const readAccounts = () => watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, ...(search && { search }) })}`);
+
+function readAccounts() {
+    const search = parameter("accounts").trim();
+    return watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, ...(search && { search }) })}`);
+}
 
 // The accounts with subscriptions. If there are too many: some of those that match the search.
 export const knownAccounts = () => readAccounts().answer?.accounts ?? [];
@@ -41,13 +44,7 @@ export function accountOf(route) {
         if (some.length === 0) return cluster.me?.accounts?.[0] ?? GLOBAL_ACCOUNT;
         const { name } = some.find((account) => account.name === last) ?? some[0];
         route.query.set("account", name);
-        // The address may have changed already, before its event.
-        if (location.hash === route.hash)
-            history.replaceState(
-                null,
-                "",
-                location.href.split("#")[0] + addressOf(route.view, route.name, { account: name }),
-            );
+        setParameters({ account: name });
     }
     last = route.query.get("account");
     return last;
@@ -57,6 +54,7 @@ export const byAccountText = (a, b) => compareNames(accountText(a), accountText(
 
 // Narrows the list of accounts beside it, if that is long.
 export function accountSearch() {
+    const search = parameter("accounts");
     const total = readAccounts().answer?.total ?? 0;
     return (
         (total >= SEARCHED_MIN || search !== "") &&
@@ -72,10 +70,7 @@ export function accountSearch() {
                 autocomplete: "off",
                 spellcheck: "false",
                 maxlength: 60,
-                oninput: (event) => {
-                    search = event.target.value;
-                    redraw();
-                },
+                oninput: (event) => setParameters({ accounts: event.target.value }),
             }),
         )
     );
@@ -101,7 +96,10 @@ export function accountField(route, account) {
                 value: account,
                 options,
                 onchange: (name) => {
-                    location.hash = addressOf(route.view, route.name, { account: name });
+                    location.hash = addressOf(route.view, route.name, {
+                        ...Object.fromEntries(route.query),
+                        account: name,
+                    });
                 },
             }),
     ];

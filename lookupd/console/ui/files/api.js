@@ -94,9 +94,23 @@ const TEXTS = {
     NODE_NOT_FOUND: "This node is no longer registered.",
     NODE_DID_NOT_ANSWER: "The node did not respond in time.",
     TOO_MANY_REQUESTS: "The lookup daemon has too many pending requests. Try again in a moment.",
+    TOO_MANY_CONNECTIONS: "The lookup daemon has too many connections. Try again in a moment.",
+    TOO_MANY_READERS: "The lookup daemon has too many listeners. Try again in a moment.",
+    OUT_OF_MEMORY: "The lookup daemon is out of memory.",
+    NO_NODES: "No node accepts clients.",
+    SUBJECT_NOT_FOUND: "Nobody subscribes to this subject.",
+    ANSWER_TOO_LARGE: "The answer is too large. Narrow the search.",
+    BODY_TOO_LARGE: "The message is too large for the web UI. Send it with “natter pub”.",
+    HEAD_TOO_LARGE: "The address or the search is too long.",
 };
 
-export function explain(error) {
-    if (error.status === 0) return "The lookup daemon does not respond.";
-    return TEXTS[error.message] ?? error.text ?? error.message;
+// Returns a sentence, also for a code that this page does not know, and for the error page of a proxy.
+export function explain({ status, message, text }) {
+    if (status === 0) return "The lookup daemon does not respond.";
+    if (TEXTS[message] ?? text) return TEXTS[message] ?? text;
+    const words = message.toLowerCase().replaceAll("_", " ");
+    const [, fault, name] = /^(invalid|missing) arg (.+)/.exec(words) ?? [];
+    if (fault) return `The value for “${name}” is ${fault}. Check the search and the address.`;
+    if (/^[A-Z_]+$/.test(message)) return `The lookup daemon has refused the request: ${words}.`;
+    return status === undefined ? message : `The request has failed with the HTTP status ${status}.`;
 }

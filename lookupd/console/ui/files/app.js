@@ -1,9 +1,9 @@
 // app: the frame around the views: navigation, state of the connection, theme.
 //
-// The address says what is shown: #/nodes/n1?a=b is the view "nodes" with the name "n1" and a query. A view exports
-// title and view(route), and may export enter(), leave() and titleOf(name). view() describes the whole page; dom.js
-// changes what differs.
+// The address says what is shown (address.js). A view exports title and view(route), and may export leave() and
+// titleOf(name). view() describes the whole page; dom.js changes what differs.
 
+import { parameters } from "./address.js";
 import * as clients from "./clients.js";
 import { cluster, isLimited, onChange, redraw, refresh, start } from "./cluster.js";
 import { h, update } from "./dom.js";
@@ -23,10 +23,10 @@ const NOTICE_MS = 15_000;
 
 // --- the address
 
-let route = { view: "overview", name: "", query: new URLSearchParams() };
+let route = readAddress();
 
 function readAddress() {
-    const [path, ...query] = location.hash.replace(/^#\/?/, "").split("?");
+    const [path] = location.hash.replace(/^#\/?/, "").split("?");
     const [view, ...rest] = path.split("/");
     let name = rest.join("/");
     try {
@@ -34,18 +34,13 @@ function readAddress() {
     } catch {
         /* typed by hand: take it as it is */
     }
-    return {
-        view: Object.hasOwn(views, view) ? view : "overview",
-        name,
-        query: new URLSearchParams(query.join("?")),
-        hash: location.hash,
-    };
+    return { view: Object.hasOwn(views, view) ? view : "overview", name, query: parameters() };
 }
 
 const titleOfRoute = () =>
     route.name === "" ? views[route.view].title : (views[route.view].titleOf?.(route.name) ?? route.name);
 
-function onAddress() {
+function followAddress() {
     const last = route;
     route = readAddress();
     const isMoved = route.view !== last.view || (route.name !== last.name && route.view !== "subjects");
@@ -53,7 +48,6 @@ function onAddress() {
         window.scrollTo(0, 0);
         announce(titleOfRoute());
     }
-    redraw();
 }
 
 // --- the theme
@@ -186,21 +180,18 @@ function content() {
     return views[route.view].view(route);
 }
 
-let entered = null; // the view that reads what it needs
+let shown = null; // the view that may be reading or listening
 
-// Views read only after the page is connected, so that the browser asks for a password once.
-function enterView() {
-    const next =
-        cluster.info === null || cluster.connection === "refused" || !isOffered(route.view) ? null : route.view;
-    if (next === entered) return;
-    views[entered]?.leave?.();
-    entered = next;
-    views[entered]?.enter?.();
+function leaveView() {
+    const next = cluster.connection === "refused" || !isOffered(route.view) ? null : route.view;
+    if (next !== shown) views[shown]?.leave?.();
+    shown = next;
 }
 
 function draw() {
+    followAddress();
     if (isLimited() && route.view === "overview") location.replace(`${location.href.split("#")[0]}#/services`);
-    enterView();
+    leaveView();
     document.title = `${titleOfRoute()} – natter`;
     update(
         document.getElementById("app"),
@@ -231,8 +222,7 @@ function onKey(event) {
 
 onChange(draw);
 document.documentElement.dataset.theme = theme;
-window.addEventListener("hashchange", onAddress);
+window.addEventListener("hashchange", redraw);
 window.addEventListener("keydown", onKey);
-route = readAddress();
 draw();
 start();

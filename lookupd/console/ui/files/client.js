@@ -1,11 +1,12 @@
 // client: the detail view of one client, open or closed: #/clients/NODE_ID/CID
 
+import { addressOf } from "./address.js";
 import { get } from "./api.js";
 import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, duration, milliseconds, plural, short, size, whole } from "./format.js";
 import { isKey, showAccount } from "./names.js";
-import { addressOf, backLink, facts, icon, linkTo, linkToNode, note, state } from "./parts.js";
+import { backLink, facts, icon, linkTo, linkToNode, note, state } from "./parts.js";
 import { watched, watchedEvery } from "./poll.js";
 import { sortBy, sorted, table } from "./table.js";
 

@@ -1,15 +1,15 @@
 // clients: the connections of all nodes. The daemon asks the nodes; slow clients come first.
 //
-// The address has the filters: #/clients?node=ID&account=SHOP&state=closed&subject=orders.paid&type=mqtt&sort=sent
+// The address has the filters: #/clients?node=n1&account=SHOP&state=closed&subject=orders.paid&type=mqtt&sort=sent
 
 import { accountSearch, byAccountText, GLOBAL_ACCOUNT, knownAccounts } from "./accounts.js";
+import { addressOf, nodeFilter, pageOffset, parameters, searchText } from "./address.js";
 import * as client from "./client.js";
-import { cluster, fullName, redraw } from "./cluster.js";
+import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, milliseconds, plural, short, size, whole } from "./format.js";
 import { accountText } from "./names.js";
 import {
-    addressOf,
     cardLinks,
     caution,
     linkTo,
@@ -51,15 +51,6 @@ const SORTED_COLUMNS = {
     connected: "since",
     closed: "reason",
 };
-
-let search = "";
-let offset = 0;
-let shownQuery = ""; // the filters that <offset> belongs to
-
-export function leave() {
-    search = "";
-    offset = 0;
-}
 
 const watch = watchedEvery(POLL_MS, { isSmooth: true });
 const watchNode = watchedEvery(POLL_MS);
@@ -128,6 +119,9 @@ const columns = [
     { key: "since", title: "Connected", isLess: true, show: (c) => ago(c.connected) },
 ];
 
+// The address of the first page with other filters.
+const changed = (filters) => addressOf("clients", "", { ...Object.fromEntries(parameters()), ...filters, offset: 0 });
+
 // With <filters>, a click on a heading chooses the order.
 function clientTable(rows, { hidden = [], filters }) {
     hidden.push(...(rows.some((c) => c.closed) ? ["rtt", "library"] : ["reason"]));
@@ -143,7 +137,7 @@ function clientTable(rows, { hidden = [], filters }) {
                 onchoose:
                     sort &&
                     (() => {
-                        location.hash = addressOf("clients", "", { ...filters, sort });
+                        location.hash = changed({ ...filters, sort });
                     }),
             };
         });
@@ -166,8 +160,11 @@ export const missingNodes = (answer) => [
 
 // --- the clients of one node, for its detail view
 
-export function clientsCard(node) {
-    const { answer, problem, warning } = watchNode(`clients?${new URLSearchParams({ node, limit: CARD_LIMIT })}`);
+export function clientsCard(shown) {
+    const node = nodeFilter(shown);
+    const { answer, problem, warning } = watchNode(
+        `clients?${new URLSearchParams({ node: shown.id, limit: CARD_LIMIT })}`,
+    );
     const link = (text, state) => [text, addressOf("clients", "", { node, state })];
     return h(
         "section",
@@ -209,11 +206,10 @@ const sortsOf = (state) =>
     state === "closed" ? [["closed", "Last closed"], ...SORTS.filter(([key]) => key !== "pending")] : SORTS;
 
 function readFilters(query) {
-    const [node, account, subject, state, sort, type] = ["node", "account", "subject", "state", "sort", "type"].map(
-        (name) => query.get(name) ?? "",
-    );
+    const { node = "", account = "", subject = "", state, sort, type = "" } = Object.fromEntries(query);
+    const chosen = cluster.nodes.find(({ id }) => id === node);
     return {
-        node,
+        node: chosen ? nodeFilter(chosen) : node,
         account,
         type,
         subject: account && subject,
@@ -232,7 +228,7 @@ function filterFields(filters, rows) {
             value,
             options: options.some(([key]) => key === value) ? options : [...options, [value, value]],
             onchange: (chosen) => {
-                location.hash = addressOf("clients", "", { ...filters, [name]: chosen });
+                location.hash = changed({ ...filters, [name]: chosen });
             },
         });
     const accounts = [...new Set([...knownAccounts().map(({ name }) => name), ...rows.map((c) => c.account)])].sort(
@@ -243,7 +239,7 @@ function filterFields(filters, rows) {
         { key: "filters", class: "filters" },
         field("state", "State", STATES),
         field("type", "Protocol", [["", "All"], ...Object.entries(client.TYPES)]),
-        field("node", "Node", [["", "All"], ...cluster.nodes.map((node) => [node.id, fullName(node)])]),
+        field("node", "Node", [["", "All"], ...cluster.nodes.map((node) => [nodeFilter(node), fullName(node)])]),
         accountSearch(),
         field("account", "Account", [["", "All"], ...accounts.map((name) => [name, accountText(name)])]),
         field("sort", "Sort by", sortsOf(filters.state), sortOf(filters)),
@@ -254,7 +250,7 @@ function filterFields(filters, rows) {
                 "Only those that receive ",
                 linkTo("subjects", filters.subject, { account: filters.account }),
                 " · ",
-                h("a", { href: addressOf("clients", "", { ...filters, subject: "" }) }, "Show all"),
+                h("a", { href: changed({ ...filters, subject: "" }) }, "Show all"),
             ),
     );
 }
@@ -267,18 +263,13 @@ const pages = (answer) =>
         limit: LIMIT,
         total: answer.total,
         offsetMax: OFFSET_MAX,
-        onturn: (to) => {
-            offset = to;
-            redraw();
-        },
     });
 
 function list(query) {
-    if (String(query) !== shownQuery) offset = 0;
-    shownQuery = String(query);
+    const search = searchText();
     const filters = readFilters(query);
     const { answer, problem, warning } = watch(
-        `clients?${new URLSearchParams({ ...filters, sort: sortOf(filters), search, limit: LIMIT, offset })}`,
+        `clients?${new URLSearchParams({ ...filters, sort: sortOf(filters), search, limit: LIMIT, offset: pageOffset() })}`,
     );
     const isPartial = answer?.missing_nodes.length > 0;
     const count =
@@ -292,7 +283,7 @@ function list(query) {
         ? "It is unknown which clients these nodes have."
         : search !== ""
           ? "No client matches this search."
-          : shownQuery !== ""
+          : Object.values(filters).some(Boolean)
             ? "No client matches these filters."
             : "No client is connected.";
     return [
@@ -304,12 +295,6 @@ function list(query) {
             searchField({
                 label: "Search clients",
                 placeholder: "Name, user or address",
-                value: search,
-                oninput: (text) => {
-                    search = text;
-                    offset = 0;
-                    redraw();
-                },
             }),
         ),
         filterFields(filters, answer?.clients ?? []),

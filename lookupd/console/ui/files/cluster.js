@@ -1,5 +1,6 @@
 // cluster: the state of the cluster, kept up to date.
 //
+//     /info every 2 s             --> a notice after a restart
 //     /nodes, /problems every 2 s --> nodes, rates, problems --> redraw()
 //     /incidents every 2 s        --> events
 //     /history at the start       --> the first rates
@@ -46,7 +47,7 @@ export const isLimited = () => cluster.me?.accounts !== undefined;
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
 // Names of nodes are unique only within a cluster. The nodes of the other one may all be gone.
-const needsCluster = (node) =>
+export const needsCluster = (node) =>
     [cluster.nodes, cluster.tombstones].some((list) => list.some((other) => other.cluster !== node.cluster));
 
 export const fullName = (node) =>
@@ -153,11 +154,13 @@ function say(text) {
     cluster.notice = { text, at: Date.now() };
 }
 
-// A new connection, perhaps to another process than before.
+// A daemon can restart between two polls, so each of them asks for the time of its start.
 async function connect() {
-    const info = await get("info", LOGIN_MS);
+    const isLive = cluster.connection === "live";
+    const info = await get("info", isLive ? undefined : LOGIN_MS);
     const isRestarted = cluster.info !== null && cluster.info.started !== info.started;
-    if (isRestarted) say("The lookup daemon has restarted. This page is connected again.");
+    if (isLive && !isRestarted) return;
+    if (isRestarted) say("The lookup daemon has restarted, so its lists and charts start afresh.");
     else if (cluster.connection === "lost") say("The lookup daemon is reachable again.");
     cluster.me = await get("whoami");
     cluster.info = info;
@@ -173,9 +176,9 @@ async function readCluster() {
 }
 
 async function readAll() {
-    if (cluster.connection !== "live") await connect();
+    await connect();
     if (isLimited())
-        cluster.me = await get("whoami"); // to notice a lost connection
+        cluster.me = await get("whoami"); // a reload may change the user's accounts
     else await readCluster();
     cluster.connection = "live";
     cluster.lostAt = null;

@@ -1,17 +1,22 @@
 // drain: the button that drains or undrains a node, and how far a drain has come.
 
-import { explain, getAll, post } from "./api.js";
+import { addressOf, nodeFilter } from "./address.js";
+import { explain, get, getAll, post } from "./api.js";
 import { cluster, fullName, redraw, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { LINKS_MAX } from "./links.js";
-import { addressOf, announce, confirm, errorLine, icon } from "./parts.js";
+import { announce, confirm, errorLine, icon } from "./parts.js";
 import { watched } from "./poll.js";
 
 // --- progress
 
 const clientsLeft = (node) =>
-    h("a", { href: addressOf("clients", "", { node: node.id }) }, `${plural(node.load.connections, "client")} left`);
+    h(
+        "a",
+        { href: addressOf("clients", "", { node: nodeFilter(node) }) },
+        `${plural(node.load.connections, "client")} left`,
+    );
 
 const POLL_MS = 2000;
 
@@ -32,43 +37,68 @@ const watchLeafNodes = watched(
     { pauseMs: () => POLL_MS },
 );
 
+const idsOf = (isWanted) =>
+    cluster.nodes
+        .filter(isWanted)
+        .map(({ id }) => id)
+        .join(" ");
+
 const hasNoClients = (node) => node.state === "draining" && node.load?.connections === 0;
 
 // Of a draining node without clients. Leaf nodes stay if no other node can take them. Undefined: not known.
 const leafNodesLeft = (node) =>
-    hasNoClients(node)
-        ? watchLeafNodes(
-              cluster.nodes
-                  .filter(hasNoClients)
-                  .map(({ id }) => id)
-                  .join(" "),
-          ).answer?.get(node.id)
-        : undefined;
+    hasNoClients(node) ? watchLeafNodes(idsOf(hasNoClients)).answer?.get(node.id) : undefined;
+
+// --- what stopping would lose
+
+const NOUNS = { work_queues: "job", values: "stored message" };
+
+// Returns words such as "3 jobs", or "" if nothing would be lost. Undefined if the node does not say, as a nats-server.
+async function readLoss(id) {
+    const counts = (await get(`nodes/${encodeURIComponent(id)}/config`).catch(() => null))?.natter?.lost_on_stop;
+    if (counts === undefined) return undefined;
+    const parts = Object.entries(NOUNS)
+        .filter(([name]) => counts[name] > 0)
+        .map(([name, noun]) => plural(counts[name], noun));
+    return parts.join(" and ");
+}
+
+const watchLosses = watched(
+    async (ids) => {
+        const losses = new Map();
+        for (const id of ids.split(" ")) losses.set(id, await readLoss(id));
+        return losses;
+    },
+    { pauseMs: () => POLL_MS },
+);
+
+const lossOf = (node) => watchLosses(idsOf(({ state }) => state === "draining")).answer?.get(node.id);
+
+const lossWarning = (loss) =>
+    `Stopping it would lose ${loss} that no other node has. First start another node with the same rules.`;
 
 export function drainState(node) {
     const leafs = leafNodesLeft(node);
-    if (leafs === 0) return h("span", { class: "state ok drain" }, icon("ok"), h("span", {}, "empty: safe to stop"));
-    return h(
-        "span",
-        { class: "state draining drain" },
-        icon("draining"),
-        h(
-            "span",
-            {},
-            "draining",
-            leafs > 0
-                ? `, ${plural(leafs, "leaf node")} left`
-                : node.load?.connections > 0 && [", ", clientsLeft(node)],
-        ),
+    const loss = lossOf(node);
+    const show = (shape, ...text) => h("span", { class: `state ${shape} drain` }, icon(shape), h("span", {}, text));
+    if (leafs === 0 && loss === "") return show("ok", "empty: safe to stop");
+    return show(
+        loss ? "warning" : "draining",
+        "draining",
+        leafs === 0 && !loss && ", no clients left",
+        leafs > 0 ? `, ${plural(leafs, "leaf node")} left` : node.load?.connections > 0 && [", ", clientsLeft(node)],
+        loss && `: stopping it would lose ${loss}`,
     );
 }
 
-// Describes the problem "node_draining" with the clients and leaf nodes that are left, which the API does not include.
+// Describes the problem "node_draining" with what is left on the node, which the API does not count.
 export function drainProblem({ kind, text, node_id: id }) {
     const node = kind === "node_draining" && cluster.nodes.find((one) => one.id === id);
     if (!node?.load) return null;
     const leafs = leafNodesLeft(node);
-    if (leafs === 0) return { severity: "ok", text: "The node is empty and safe to stop." };
+    const loss = lossOf(node);
+    if (loss) return { text: `The node is draining. ${lossWarning(loss)}` };
+    if (leafs === 0 && loss === "") return { severity: "ok", text: "The node is empty and safe to stop." };
     if (leafs > 0)
         return {
             text: `The node is draining, but is still the hub of ${plural(leafs, "leaf node")}. Stopping it would disconnect ${leafs === 1 ? "that one" : "them"}.`,

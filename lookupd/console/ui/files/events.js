@@ -1,6 +1,7 @@
 // events: what has happened to nodes and clients in the last days. The whole list, and its beginning for other views.
 
-import { cluster, fullName, redraw } from "./cluster.js";
+import { pageOffset, parameter, searchText, setParameters } from "./address.js";
+import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, plural, timeOfDay } from "./format.js";
 import { readEvents } from "./incidents.js";
@@ -17,12 +18,11 @@ import {
     searchField,
     selectField,
 } from "./parts.js";
-import { poll } from "./poll.js";
+import { watched } from "./poll.js";
 
 export const title = "Events";
 
 const POLL_MS = 3000;
-const TYPING_MS = 200;
 const PAGE = 100;
 const LATEST = 8;
 const LATEST_CLIENTS = 4; // of these, if nodes have events too
@@ -55,7 +55,7 @@ function sentence({ node, client, service, what }) {
             h("strong", {}, linkTo("services", service.name, { account: service.account })),
             ` ${what}`,
         );
-    const nodeLink = linkToNode(node.id, fullName(node));
+    const nodeLink = linkToNode(node.id, fullName(node), node);
     return h(
         "span",
         { class: "what" },
@@ -109,31 +109,7 @@ export function latestEvents(nodeId) {
 
 // --- the view
 
-const query = { kind: "", since: "", search: "", offset: 0, limit: PAGE };
-let list = null; // { events, total }
-let problem = null;
-
-const polling = poll(
-    () => readEvents(query),
-    (answer, text) => {
-        list = answer ?? list;
-        problem = text;
-        return POLL_MS;
-    },
-);
-
-export const enter = () => polling.start();
-
-export function leave() {
-    polling.stop();
-    if (query.search !== "") [query.search, query.offset, list] = ["", 0, null];
-}
-
-function ask(changes, delayMs) {
-    Object.assign(query, { offset: 0 }, changes);
-    polling.start(delayMs);
-    redraw();
-}
+const watch = watched((query) => readEvents(query), { pauseMs: () => POLL_MS, isSmooth: true });
 
 const row = (event) =>
     h(
@@ -150,53 +126,53 @@ const row = (event) =>
         h("span", { class: "ago" }, ago(event.at)),
     );
 
-const days = () =>
+const days = (list) =>
     [...Map.groupBy(list.events, (event) => day.format(new Date(event.at)))].map(([name, events]) =>
         h("section", { key: name, class: "card" }, h("h2", {}, name), h("ol", {}, events.map(row))),
     );
 
-function content() {
+function content(list, problem, query) {
     if (list === null) return problem === null && note("Loading events…");
     if (list.total === 0)
         return note(query.kind || query.since || query.search ? "No event matches." : "Nothing has happened yet.");
     return [
-        days(),
+        days(list),
         pager({
             label: "Pages of events",
             offset: query.offset,
             count: list.events.length,
             limit: PAGE,
             total: list.total,
-            onturn: (offset) => ask({ offset }),
         }),
     ];
 }
 
-export const view = () => [
-    h(
-        "div",
-        { class: "heading" },
-        h("h1", {}, "Events"),
-        h("p", {}, list !== null && plural(list.total, "event")),
-        searchField({
-            label: "Search events",
-            placeholder: "Node, client, account, reason",
-            value: query.search,
-            oninput: (search) => ask({ search }, TYPING_MS),
-        }),
-    ),
-    h(
-        "div",
-        { class: "filters" },
-        selectField({ label: "Show", value: query.kind, options: KINDS, onchange: (kind) => ask({ kind }) }),
-        selectField({ label: "Time", value: query.since, options: TIMES, onchange: (since) => ask({ since }) }),
-    ),
-    problem !== null && errorLine(problem),
-    content(),
-    h(
-        "p",
-        { key: "about", class: "about" },
-        `Times are in your time zone, ${day.resolvedOptions().timeZone}.`,
-        " The lookup daemon forgets events when it restarts.",
-    ),
-];
+export function view() {
+    const query = { kind: parameter("kind"), since: parameter("since"), search: searchText(), offset: pageOffset() };
+    const { answer: list, problem } = watch(String(new URLSearchParams({ ...query, limit: PAGE })));
+    const field = (name, label, options) =>
+        selectField({
+            label,
+            value: query[name],
+            options,
+            onchange: (value) => setParameters({ [name]: value, offset: 0 }),
+        });
+    return [
+        h(
+            "div",
+            { class: "heading" },
+            h("h1", {}, "Events"),
+            h("p", {}, list !== null && plural(list.total, "event")),
+            searchField({ label: "Search events", placeholder: "Node, client, account, reason" }),
+        ),
+        h("div", { class: "filters" }, field("kind", "Show", KINDS), field("since", "Time", TIMES)),
+        problem !== null && errorLine(problem),
+        content(list, problem, query),
+        h(
+            "p",
+            { key: "about", class: "about" },
+            `Times are in your time zone, ${day.resolvedOptions().timeZone}.`,
+            " The lookup daemon forgets events when it restarts.",
+        ),
+    ];
+}

@@ -69,6 +69,20 @@ export function ago(time) {
 export const version = (text) => text.replace(/^.*-natter\./, "");
 
 // Like <bdi>, for names inside a plain text: one that runs from right to left does not move its neighbours.
+const LOSSES = {
+    job_expired: "expired before a worker was free",
+    work_queue_full: "did not fit into the full queue",
+    requester_gone: "had no requester any more",
+    worker_gone: "had a worker that disconnected",
+    no_queue_member: "found no worker that may take it",
+    out_of_memory: "found no free memory",
+    route_denied: "may not pass to another node",
+    shutdown: "could not leave a stopping node",
+};
+
+// What happened to a lost job, by the reason of the node: "The job ...".
+export const lossText = (reason) => LOSSES[reason] ?? `got lost (${reason.replaceAll("_", " ")})`;
+
 export const isolate = (text) =>
     /[\u0590-\u08ff\u200f\u202a-\u202e\u2066-\u2069\ufb1d-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u.test(text)
         ? `\u2068${text}\u2069`

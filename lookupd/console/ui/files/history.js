@@ -1,7 +1,7 @@
 // history: the samples for the charts, of one node or the sum of all. The lookup daemon keeps them.
 
+import { parameter, setParameters } from "./address.js";
 import { get } from "./api.js";
-import { redraw } from "./cluster.js";
 import { watched } from "./poll.js";
 
 export const SAMPLES = 120;
@@ -11,13 +11,9 @@ export const SPANS = [
 ];
 const KEPT_MAX = 20; // answers
 
-let span = SPANS[0];
 const kept = new Map(); // path -> { end, series }
 
-export function chooseSpan(chosen) {
-    span = chosen;
-    redraw();
-}
+export const chooseSpan = (chosen) => setParameters({ span: chosen === SPANS[1] && "hour" });
 
 const watch = watched(
     async (path) => {
@@ -42,6 +38,7 @@ const watch = watched(
 // Reads the history while a view calls this, and returns what is known: the <span>, the time of the last sample, and
 // valuesOf(name), which has SAMPLES numbers or null.
 export function historyOf(nodeId) {
+    const span = SPANS[parameter("span") === "hour" ? 1 : 0];
     const path = `history?${nodeId === undefined ? "sum=1" : `node=${encodeURIComponent(nodeId)}`}${span.query}`;
     const { warning } = watch(path);
     const { end = Date.now(), series } = kept.get(path) ?? {};

@@ -30,7 +30,7 @@ export function allPeers() {
 }
 
 const KINDS = { hub: "hub", leaf: "leaf node" };
-const sorting = sortBy("name");
+const sorting = sortBy("name", false, "leafnodes");
 
 const columns = [
     {

@@ -1,5 +1,6 @@
 // lost: nodes that are gone, and how an operator dismisses them.
 
+import { parameter } from "./address.js";
 import { explain, post } from "./api.js";
 import { cluster, fullName, redraw, refresh } from "./cluster.js";
 import { h } from "./dom.js";
@@ -68,10 +69,26 @@ export const goneNodes = (isMissing) =>
             .map((gone) => ({ ...problemOf(gone), node: { id: gone.id, name: fullName(gone) } })),
     );
 
+// Those of <nodes> that the address means by <name>, which may also be an id.
+export const named = (nodes, name) =>
+    nodes.filter(
+        (node) => node.id === name || (node.name === name && ["", node.cluster].includes(parameter("cluster"))),
+    );
+
+// The last node that had this name.
+export const lastNamed = (name) =>
+    named(
+        [
+            ...cluster.tombstones.toSorted((a, b) => Date.parse(b.since) - Date.parse(a.since)),
+            ...cluster.events.map(({ node }) => node),
+        ],
+        name,
+    )[0];
+
 // The page of a node that is not registered. <name> is its id or name.
 export function formerNode(name, title) {
-    const gone = cluster.tombstones.find((node) => node.id === name || node.name === name);
-    const id = gone?.id ?? name;
+    const id = lastNamed(name)?.id ?? name;
+    const gone = cluster.tombstones.find((node) => node.id === id);
     return [
         h(
             "div",

@@ -2,12 +2,13 @@
 // Credentials stay in the memory of this page.
 
 import { GLOBAL_ACCOUNT } from "./accounts.js";
-import { explain, get } from "./api.js";
+import { addressOf } from "./address.js";
+import { ApiError, explain, get } from "./api.js";
 import { cluster, redraw } from "./cluster.js";
 import { h } from "./dom.js";
-import { plural, size, timeOfDay, whole } from "./format.js";
-import { showAccount } from "./names.js";
-import { addressOf, errorLine, icon, note } from "./parts.js";
+import { lossText, plural, size, timeOfDay, whole } from "./format.js";
+import { accountText, showAccount } from "./names.js";
+import { caution, confirm, errorLine, icon, note, once } from "./parts.js";
 import { connectOperation, publishOperation, relay } from "./relay.js";
 
 const SHOWN_MAX = 200;
@@ -32,53 +33,73 @@ const field = (label, value, oninput, properties = {}) =>
         }),
     );
 
-const isRefusedLogin = (error) => /^(User )?(Authorization|Authentication)/.test(error.message);
+const isRefusedLogin = (error) => /^(User )?(Authorization|Authentication)/.test(error.refusal);
+const isRefusal = (error) =>
+    isRefusedLogin(error) || /^Permissions/.test(error.refusal) || (error.status >= 400 && error.status < 500);
 
 function explainFailure(error) {
     needsLogin ||= isRefusedLogin(error);
     if (isRefusedLogin(error))
-        return `The node rejected the credentials (${error.message}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
-    return explain(error).replace(/^./, (first) => first.toUpperCase());
+        return `The node rejected the credentials (${error.refusal}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
+    if (/^Permissions/.test(error.refusal)) return `These credentials do not allow it. ${error.message}`;
+    if (error instanceof ApiError) return explain(error);
+    return error instanceof TypeError ? "The connection to the lookup daemon broke." : error.message;
 }
+
+// The credentials decide about the account, and only the node knows how. Undefined if it does not answer.
+const readAccount = async ({ node, cid }) =>
+    (await get(`clients?${new URLSearchParams({ node, cid })}`).catch(() => null))?.clients[0]?.account;
 
 // --- listening
 
-let listening = null; // { subject, node, account, messages, count, dropped, error, isOver, abort }
+const RETRY_MS = 1000;
 
-// The credentials decide about the account, and only the node knows how.
-async function findAccount(mine, node, cid) {
-    const answer = await get(`clients?${new URLSearchParams({ node, cid })}`).catch(() => null);
-    mine.account = answer?.clients[0]?.account;
-    if (mine.account === undefined && !mine.isOver) setTimeout(findAccount, 3000, mine, node, cid);
+// { subject, node, account, rows, count, dropped, error, gap, isOver, abort }. A row is a message, or a gap: the time
+// { from, to } without a connection.
+let listening = null;
+
+function addRow(mine, row) {
+    mine.rows = [row, ...mine.rows].slice(0, SHOWN_MAX);
+}
+
+async function findAccount(mine, client) {
+    mine.account ??= await readAccount(client);
+    if (mine.account === undefined && !mine.isOver) setTimeout(findAccount, 3000, mine, client);
     redraw();
 }
 
+// Throws when the connection ends.
+async function receive(mine, login) {
+    let client;
+    for await (const event of relay(login, { listen: mine.subject, signal: mine.abort.signal })) {
+        client ??= event;
+        if (event.line === "PONG") {
+            if (mine.gap) mine.gap.to = new Date();
+            Object.assign(mine, { node: client.node, gap: null, error: null });
+            findAccount(mine, client);
+        }
+        if (event.message) addRow(mine, { ...event.message, number: ++mine.count });
+        mine.dropped += event.dropped ?? 0;
+        redraw();
+    }
+}
+
+// Once it has been connected, it reconnects until the user stops it, or it is refused.
 async function listen(subject) {
     stopListening();
-    const mine = { subject, messages: [], count: 0, dropped: 0, error: null, abort: new AbortController() };
+    const mine = { subject, rows: [], count: 0, dropped: 0, error: null, gap: null, abort: new AbortController() };
+    const login = connectOperation(credentials);
     listening = mine;
     redraw();
-    try {
-        let client;
-        for await (const event of relay(connectOperation(credentials), {
-            listen: subject,
-            signal: mine.abort.signal,
-        })) {
-            client ??= event;
-            if (event.line === "PONG") {
-                mine.node = nameOf(client.node);
-                findAccount(mine, client.node, client.cid);
-            }
-            if (event.message)
-                mine.messages = [{ ...event.message, number: ++mine.count }, ...mine.messages].slice(0, SHOWN_MAX);
-            mine.dropped += event.dropped ?? 0;
-            redraw();
-        }
-    } catch (error) {
-        if (!mine.abort.signal.aborted) mine.error = explainFailure(error);
+    while (!mine.isOver) {
+        const error = await receive(mine, login).catch((failure) => failure);
+        if (mine.isOver) return;
+        mine.error = explainFailure(error);
+        mine.isOver = mine.node === undefined || isRefusal(error);
+        if (!mine.isOver && mine.gap === null) addRow(mine, (mine.gap = { from: new Date() }));
+        redraw();
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
-    mine.isOver = true;
-    redraw();
 }
 
 // Stops, unless it listens to the subject <kept>.
@@ -117,6 +138,15 @@ function messageRow(message) {
     );
 }
 
+const gapRow = ({ from, to }) =>
+    h(
+        "li",
+        { key: `gap ${from.getTime()}`, class: "gap" },
+        caution(
+            `Interrupted ${to ? `from ${timeOfDay(from)} to ${timeOfDay(to)}` : `since ${timeOfDay(from)}`}. Messages of that time are missing.`,
+        ),
+    );
+
 const otherAccount = (mine, account) =>
     h(
         "p",
@@ -145,13 +175,16 @@ function listenPanel(subject, account) {
             "Listen",
             h(
                 "button",
-                { type: "button", onclick: () => (isOn ? (stopListening(), redraw()) : listen(subject)) },
+                { type: "button", onclick: once(() => (isOn ? (stopListening(), redraw()) : listen(subject))) },
                 isOn ? "Stop" : "Start",
             ),
         ),
-        mine?.error && errorLine(mine.error),
+        mine?.error && errorLine(isOn ? `${mine.error} Reconnecting…` : mine.error),
         isOn && mine.account !== undefined && mine.account !== account && otherAccount(mine, account),
-        isOn && mine.count === 0 && note(mine.node ? `Waiting for messages at ${mine.node}…` : "Connecting to a node…"),
+        isOn &&
+            mine.count === 0 &&
+            !mine.gap &&
+            note(mine.node ? `Waiting for messages at ${nameOf(mine.node)}…` : "Connecting to a node…"),
         mine?.count > 0 &&
             h(
                 "p",
@@ -159,15 +192,19 @@ function listenPanel(subject, account) {
                 plural(mine.count, "message"),
                 mine.dropped > 0 && `, and at least ${whole(mine.dropped)} more that came too fast to show`,
             ),
-        mine?.count > 0 &&
-            h("ol", { class: "messages", "aria-label": "Messages", tabindex: "0" }, mine.messages.map(messageRow)),
+        mine?.rows.length > 0 &&
+            h(
+                "ol",
+                { class: "messages", "aria-label": "Messages", tabindex: "0" },
+                mine.rows.map((row) => (row.from ? gapRow(row) : messageRow(row))),
+            ),
     );
 }
 
 // --- publishing and requests
 
 const draft = { subject: "", payload: "", headers: "", chosen: null };
-let result = null; // { text, error, reply }, each optional
+let result = null; // { text, error, reply, isPending }, each optional
 
 // "Name: value" in each line. Null if a line is something else.
 function readHeaders(text) {
@@ -178,61 +215,107 @@ function readHeaders(text) {
     return pairs.includes(null) ? null : pairs.map(([, name, value]) => [name, value.trim()]);
 }
 
-const draftOperation = (reply) => publishOperation(draft.subject, readHeaders(draft.headers), draft.payload, reply);
-
-async function publish() {
-    let node;
-    for await (const event of relay(connectOperation(credentials) + draftOperation())) {
-        node ??= event.node;
-        if (event.line === "PONG") return { text: `Published at ${nameOf(node)}.` };
+// Logs in without sending anything, to learn which account would get the message.
+async function findTarget(login) {
+    let client;
+    for await (const event of relay(login)) {
+        client ??= event;
+        if (event.line === "PONG") return await readAccount(client);
     }
 }
 
-function describeReply(reply, node) {
+const inAccount = (account) => (account === undefined ? "" : ` in the account ${accountText(account)}`);
+
+async function publish(login, operation, account) {
+    let node;
+    for await (const event of relay(login + operation())) {
+        node ??= event.node;
+        if (event.line === "PONG") return { text: `Published at ${nameOf(node)}${inAccount(account)}.` };
+    }
+}
+
+function describeReply(reply, node, account) {
+    const loss = headerOf(reply, "Nats-Job-Lost");
+    if (reply.status === "503" && loss !== undefined)
+        return { error: `A work queue${inAccount(account)} has dropped the request: it ${lossText(loss)}.` };
     if (reply.status === "503")
-        return { error: "No responders: nobody subscribes to this subject in the account of your credentials." };
+        return { error: `No responders: nobody subscribes to this subject${inAccount(account)}.` };
     const [code, text] = [headerOf(reply, "Nats-Service-Error-Code"), headerOf(reply, "Nats-Service-Error")];
     const error =
         code === undefined && text === undefined
             ? undefined
             : `The service reports an error: ${[code, text].filter(Boolean).join(" ")}`;
-    return { text: `The reply arrived at ${nameOf(node)}.`, error, reply: { ...reply, subject: "Reply" } };
+    return {
+        text: `The reply arrived at ${nameOf(node)}${inAccount(account)}.`,
+        error,
+        reply: { ...reply, subject: "Reply" },
+    };
 }
 
-async function request() {
+async function request(login, operation, account) {
     const inbox = `_INBOX.${crypto.getRandomValues(new Uint32Array(4)).join("")}.1`;
     const timeout = new AbortController();
     let node;
     try {
-        for await (const event of relay(`${connectOperation(credentials)}SUB ${inbox} 1\r\n${draftOperation(inbox)}`, {
-            signal: timeout.signal,
-        })) {
+        for await (const event of relay(`${login}SUB ${inbox} 1\r\n${operation(inbox)}`, { signal: timeout.signal })) {
             node ??= event.node;
             if (event.line === "PONG") setTimeout(() => timeout.abort(), TIMEOUT_S * 1000);
-            if (event.message) return describeReply(event.message, node);
+            if (event.message) return describeReply(event.message, node, account);
         }
     } catch (error) {
         if (!timeout.signal.aborted) throw error;
     }
-    return { error: `Timeout: no reply within ${TIMEOUT_S} s, although the subject has subscribers.` };
+    return {
+        error: `Timeout: no reply within ${TIMEOUT_S} s, although a subscriber or a work queue${inAccount(account)} has the request.`,
+    };
 }
 
-// <action> is publish or request.
-async function send(action) {
-    const mine = { text: action === request ? "Waiting for the reply…" : "Sending…" };
+const confirmTarget = (target, shown) =>
+    confirm({
+        title: target === undefined ? "Send to an unknown account?" : `Send to the account ${accountText(target)}?`,
+        text: "The credentials decide which account gets the message.",
+        warning:
+            target === undefined
+                ? `The node does not say whether they belong to ${accountText(shown)}.`
+                : `They belong to ${accountText(target)}, but you are looking at ${accountText(shown)}.`,
+        action: "Send",
+    });
+
+// <action> is publish or request. <shown> is the account that the user is looking at.
+async function send(action, shown) {
+    if (whyNotSend()) return;
+    const mine = { text: action === request ? "Waiting for the reply…" : "Sending…", isPending: true };
+    const { subject, headers, payload: body } = draft;
+    const operation = (reply) => publishOperation(subject.trim(), readHeaders(headers), body, reply);
+    const login = connectOperation(credentials);
     result = mine;
     redraw();
     try {
-        Object.assign(mine, await action());
+        const target = await findTarget(login);
+        if (target === shown || (await confirmTarget(target, shown)))
+            Object.assign(mine, await action(login, operation, target));
+        else mine.text = "Nothing was sent.";
     } catch (error) {
         mine.error = explainFailure(error);
     }
+    mine.isPending = false;
     redraw();
 }
 
 const hasWildcard = (subject) => /(^|\.)(\*|>)(\.|$)/.test(subject);
 
-function publishPanel(subject) {
+// The reason why the buttons are disabled, or null.
+function whyNotSend() {
+    const subject = draft.subject.trim();
+    if (result?.isPending) return result.text;
+    if (subject === "") return "Enter a subject.";
+    if (/\s/.test(subject)) return "A subject cannot contain spaces.";
+    if (hasWildcard(subject)) return "Replace the wildcards: a message needs a full subject.";
+    if (subject.split(".").includes("")) return "Complete the subject: it needs a word on both sides of each dot.";
+    return readHeaders(draft.headers) === null ? "Write each header as “Name: value”, on its own line." : null;
+}
+
+function publishPanel(subject, account) {
     if (draft.chosen !== subject) {
         Object.assign(draft, {
             chosen: subject,
@@ -240,19 +323,16 @@ function publishPanel(subject) {
         });
         result = null;
     }
-    const hasWrongHeaders = readHeaders(draft.headers) === null;
-    const isWrong =
-        draft.subject.split(".").includes("") ||
-        /\s/.test(draft.subject) ||
-        hasWildcard(draft.subject) ||
-        hasWrongHeaders;
+    const whyNot = whyNotSend();
+    const button = (properties, text) =>
+        h("button", { ...properties, "aria-disabled": whyNot && "true", "aria-describedby": "sending" }, text);
     return h(
         "form",
         {
             class: "card publish",
             onsubmit: (event) => {
                 event.preventDefault();
-                send(publish);
+                send(publish, account);
             },
         },
         h("h2", {}, "Send a message"),
@@ -267,7 +347,7 @@ function publishPanel(subject) {
                 draft.headers = value;
                 redraw();
             },
-            { rows: 1, placeholder: "Name: value", "aria-invalid": String(hasWrongHeaders) },
+            { rows: 1, placeholder: "Name: value", "aria-invalid": String(readHeaders(draft.headers) === null) },
         ),
         field(
             "Payload",
@@ -280,12 +360,12 @@ function publishPanel(subject) {
         h(
             "div",
             { class: "buttons" },
-            h("button", { type: "submit", class: "primary", disabled: isWrong }, "Publish"),
-            h("button", { type: "button", disabled: isWrong, onclick: () => send(request) }, "Request"),
+            button({ type: "submit", class: "primary", onclick: once() }, "Publish"),
+            button({ type: "button", onclick: once(() => send(request, account)) }, "Request"),
             h(
                 "p",
-                { class: result?.error ? "error" : "muted", role: "status" },
-                h("bdi", {}, result?.error ?? result?.text),
+                { id: "sending", class: result?.error && !whyNot ? "error" : "muted", role: "status" },
+                h("bdi", {}, whyNot ?? result?.error ?? result?.text),
             ),
         ),
         result?.reply && h("ol", { class: "messages", "aria-label": "Reply", tabindex: "0" }, messageRow(result.reply)),
@@ -347,5 +427,5 @@ const credentialsPanel = (subject, account) =>
 export const messagePanels = (subject, account) => [
     credentialsPanel(subject, account),
     listenPanel(subject, account),
-    publishPanel(subject),
+    publishPanel(subject, account),
 ];

@@ -1,5 +1,6 @@
 // nodes: all nodes in a table, and a page for each, where an operator can drain it.
 
+import { searchWords } from "./address.js";
 import { explain, get } from "./api.js";
 import { clientsCard } from "./clients.js";
 import { cluster, fullName, hasSeveralClusters, nodeCount, problemsOf, redraw } from "./cluster.js";
@@ -9,7 +10,7 @@ import { latestEvents } from "./events.js";
 import { busiest, charts } from "./figures.js";
 import { ago, duration, isolate, percent, plural, short, size, version, whole } from "./format.js";
 import { leafnodeCard } from "./leafnodes.js";
-import { formerNode, goneNodes } from "./lost.js";
+import { formerNode, goneNodes, lastNamed, named } from "./lost.js";
 import { backLink, facts, icon, linkToNode, note, searchField, state } from "./parts.js";
 import { clientsOf, problemList } from "./problems.js";
 import { routeCard } from "./routes.js";
@@ -19,12 +20,7 @@ export const title = "Nodes";
 
 // --- the list
 
-let search = "";
 const sorting = sortBy("name");
-
-export function leave() {
-    search = "";
-}
 
 const uptime = (node) => (node.load?.started ? (Date.now() - Date.parse(node.load.started)) / 1000 : null);
 
@@ -170,7 +166,7 @@ const shownColumns = () =>
         : columns;
 
 function list() {
-    const words = search.toLowerCase().split(/\s+/).filter(Boolean);
+    const words = searchWords();
     const rows = cluster.nodes.filter((node) => {
         const text = [
             node.name,
@@ -201,11 +197,6 @@ function list() {
             searchField({
                 label: "Search nodes",
                 placeholder: "Name, zone, state, address",
-                value: search,
-                oninput: (text) => {
-                    search = text;
-                    redraw();
-                },
             }),
         ),
         goneNodes(true),
@@ -317,12 +308,9 @@ function configuration(node) {
 
 // --- one node
 
-// Links have the id of a node. Users type its name.
-const named = (nodes, name) => nodes.filter((node) => node.name === name || node.id === name);
-
 export function titleOf(name) {
-    const nodes = named([...cluster.nodes, ...cluster.tombstones], name);
-    const node = nodes.length === 1 ? nodes[0] : cluster.events.find((event) => event.node.id === name)?.node;
+    const nodes = named(cluster.nodes, name);
+    const node = nodes.length === 0 ? lastNamed(name) : nodes.length === 1 ? nodes[0] : undefined;
     return node === undefined ? name : fullName(node);
 }
 
@@ -366,7 +354,7 @@ function one(name) {
                     .join(" · "),
             ),
         ),
-        clientsCard(node.id),
+        clientsCard(node),
         routeCard(node.id),
         leafnodeCard(node.id),
         h(

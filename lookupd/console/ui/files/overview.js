@@ -1,6 +1,7 @@
 // overview: problems first, then the charts and the picture of the cluster, and beside them the top talkers and what
 // has happened.
 
+import { addressOf } from "./address.js";
 import { cluster, fullName, nodeCount } from "./cluster.js";
 import { h } from "./dom.js";
 import { drainProblem } from "./drain.js";
@@ -9,7 +10,7 @@ import { busiest, charts } from "./figures.js";
 import { plural, version } from "./format.js";
 import { leafnodeCard } from "./leafnodes.js";
 import { dismissButton } from "./lost.js";
-import { addressOf, icon, note } from "./parts.js";
+import { icon, note } from "./parts.js";
 import { clusterPicture } from "./picture.js";
 import { clientsOf, problemList } from "./problems.js";
 import { talkersCard } from "./talkers.js";

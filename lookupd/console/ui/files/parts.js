@@ -1,5 +1,6 @@
 // parts: pieces that several views use.
 
+import { addressOf, addressOfNode, parameter, setParameters } from "./address.js";
 import { h, update } from "./dom.js";
 import { whole } from "./format.js";
 
@@ -38,6 +39,7 @@ const STATES = {
     moving: ["info", "moving"],
     unserved: ["warning", "no workers"],
     behind: ["warning", "behind"],
+    losing: ["warning", "losing jobs"],
 };
 
 export function state(name) {
@@ -45,19 +47,12 @@ export function state(name) {
     return h("span", { class: `state ${shape}` }, icon(shape), word);
 }
 
-// The address of a view, such as #/nodes/n1 or #/clients?state=closed. <name> may be empty. Empty values of <query> are
-// left out.
-export function addressOf(view, name, query = {}) {
-    const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
-    return `#/${view}${name && `/${encodeURIComponent(name)}`}${text && `?${text}`}`;
-}
-
 export const linkTo = (view, name, query) => h("a", { href: addressOf(view, name, query) }, h("bdi", {}, name));
 
 export const linkToClient = (nodeId, cid, name) =>
     h("a", { href: `${addressOf("clients", nodeId)}/${cid}` }, h("bdi", {}, name || `client ${cid}`));
 
-export const linkToNode = (id, name) => h("a", { href: addressOf("nodes", id) }, h("bdi", {}, name));
+export const linkToNode = (id, text, node) => h("a", { href: addressOfNode(id, node) }, h("bdi", {}, text));
 
 export const note = (text, ...more) => h("p", { class: "empty" }, text, more);
 
@@ -92,30 +87,41 @@ export const segments = ({ label, value, options, onchange }) =>
         ),
     );
 
-// Turns the pages of a list that shows <count> rows from <offset> on. False if there is only one.
-export const pager = ({ label, offset, count, limit, total, offsetMax = Infinity, onturn }) =>
-    (total > limit || offset > 0) &&
-    h(
-        "nav",
-        { key: "pages", class: "pages", "aria-label": label },
-        h(
-            "button",
-            { type: "button", disabled: offset === 0, onclick: () => onturn(Math.max(0, offset - limit)) },
-            "Previous",
-        ),
-        h("span", {}, count === 0 ? "No more" : `${whole(offset + 1)}–${whole(offset + count)} of ${whole(total)}`),
-        h(
-            "button",
-            {
-                type: "button",
-                disabled: offset + limit >= total || offset + limit > offsetMax,
-                onclick: () => onturn(offset + limit),
-            },
-            "Next",
-        ),
-    );
+// For the onclick of a button that must not act twice on a double click.
+export const once = (act) => (event) => {
+    if (event.detail > 1) event.preventDefault();
+    else act?.();
+};
 
-export function searchField({ label, value, oninput, onenter, placeholder = label }) {
+// Turns the pages of a list that shows <count> rows from <offset> on. False if there is only one.
+export function pager({ label, offset, count, limit, total, offsetMax = Infinity }) {
+    const button = (text, to, whyNot) =>
+        h(
+            "button",
+            { type: "button", disabled: Boolean(whyNot), title: whyNot, onclick: () => setParameters({ offset: to }) },
+            text,
+        );
+    const next = offset + limit;
+    const tooFar = next < total && next > offsetMax && "Search or filter to see the others.";
+    return (
+        (total > limit || offset > 0) &&
+        h(
+            "nav",
+            { key: "pages", class: "pages", "aria-label": label },
+            button("Previous", Math.max(0, offset - limit), offset === 0 && "This is the first page."),
+            h(
+                "span",
+                {},
+                count === 0 ? "No more" : `${whole(offset + 1)}–${whole(offset + count)} of ${whole(total)}`,
+                tooFar && `. ${tooFar}`,
+            ),
+            button("Next", next, next >= total ? "This is the last page." : tooFar),
+        )
+    );
+}
+
+// Its text is the parameter "search" of the address.
+export function searchField({ label, onenter, placeholder = label }) {
     return h(
         "label",
         { key: "search", class: "search" },
@@ -123,12 +129,12 @@ export function searchField({ label, value, oninput, onenter, placeholder = labe
         h("span", { class: "for-readers" }, label),
         h("input", {
             type: "search",
-            value,
+            value: parameter("search"),
             placeholder,
             autocomplete: "off",
             spellcheck: "false",
             "data-search": "yes",
-            oninput: (event) => oninput(event.target.value),
+            oninput: (event) => setParameters({ search: event.target.value, offset: 0 }),
             onkeydown: (event) => {
                 if (event.key === "Enter") onenter?.();
             },
@@ -171,8 +177,8 @@ export function confirm({ title, text, warning, action }) {
             h(
                 "div",
                 { class: "buttons" },
-                h("button", { type: "button", onclick: () => dialog.close() }, "Cancel"),
-                h("button", { type: "button", class: "primary", onclick: () => dialog.close("yes") }, action),
+                h("button", { type: "button", onclick: once(() => dialog.close()) }, "Cancel"),
+                h("button", { type: "button", class: "primary", onclick: once(() => dialog.close("yes")) }, action),
             ),
         );
         dialog.onclose = () => {

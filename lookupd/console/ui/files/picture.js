@@ -5,12 +5,13 @@
 // More nodes become a map: a cell for each, filled as far as its CPU is busy. A lost node keeps its
 // place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
+import { addressOfNode } from "./address.js";
 import { clientMessages, cluster, missingNodes, problemsOf, redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { compareNames, isolate, percent, plural, short, shorten } from "./format.js";
 import { allPeers } from "./leafnodes.js";
 import { combine, describeLink, HEALTH_TEXTS, healthOf, messagesOf } from "./links.js";
-import { addressOf, caution } from "./parts.js";
+import { caution } from "./parts.js";
 import { allRoutes, unknownRoutes } from "./routes.js";
 
 const SPACING = 80; // pixels of the ring that a node needs
@@ -78,7 +79,7 @@ const pointing = (key) => ({ onpointerenter: () => pointAt(key), onpointerleave:
 // Properties of a link to a node, in the ring and in the map.
 const linkProperties = (node) => ({
     key: node.id,
-    href: addressOf("nodes", node.id),
+    href: addressOfNode(node.id),
     "aria-description": describe(node),
     ...pointing(node.id),
     onfocus: () => pointAt(node.id),

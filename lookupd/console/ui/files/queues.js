@@ -3,14 +3,15 @@
 // The address narrows them down: #/queues?account=SHOP, or #/queues/jobs.%3E?account=SHOP&group=workers
 
 import { byAccountText, GLOBAL_ACCOUNT } from "./accounts.js";
+import { addressOf } from "./address.js";
 import { get } from "./api.js";
 import { cluster, isLimited } from "./cluster.js";
 import { h } from "./dom.js";
-import { milliseconds, plural, whole } from "./format.js";
+import { lossText, milliseconds, plural, whole } from "./format.js";
 import { SAMPLES } from "./history.js";
 import { accountText } from "./names.js";
 import { allProblems, isOfQueues } from "./overview.js";
-import { addressOf, backLink, caution, note, selectField, state } from "./parts.js";
+import { backLink, caution, note, selectField, state } from "./parts.js";
 import { watched } from "./poll.js";
 import { problemList } from "./problems.js";
 import { chartsOf, SPAN } from "./service_charts.js";
@@ -97,15 +98,15 @@ const sumsOf = (queues) =>
 
 // --- the table
 
-const STATES = ["unserved", "behind", "unknown", "ok"]; // the worst first
-const stateOf = (q) =>
-    q.owner === undefined
-        ? "unknown"
-        : q.workers === 0 && q.depth > 0
-          ? "unserved"
-          : q.oldest_ms > BEHIND_MS
-            ? "behind"
-            : "ok";
+const STATES = ["unserved", "losing", "behind", "unknown", "ok"]; // the worst first
+
+function stateOf(q) {
+    if (q.owner === undefined) return "unknown";
+    if (q.workers === 0 && q.depth > 0) return "unserved";
+    if (q.last_lost_ms < SAMPLES * SPAN.stepMs) return "losing"; // within the time of the charts
+    return q.oldest_ms > BEHIND_MS ? "behind" : "ok";
+}
+
 const sorting = sortBy("state");
 
 const number = (key, title, { isBad = () => false, ...more } = {}) => ({
@@ -122,7 +123,7 @@ const reasons = (queue) =>
         h(
             "span",
             { class: "sub" },
-            reason === "node_lost" ? `about ${whole(count)} with a lost node` : `${whole(count)} ${reason}`,
+            reason === "node_lost" ? `about ${whole(count)} with a lost node` : `${whole(count)} ${lossText(reason)}`,
         ),
     );
 

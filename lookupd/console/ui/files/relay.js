@@ -43,7 +43,8 @@ function readMessage({ line, base64 = "" }) {
 }
 
 // Yields { node, cid } first, then { line: 'PONG' } when the node has accepted <operations>, { message } and
-// { dropped }. Throws at -ERR, and when the connection ends. Leaving the loop disconnects.
+// { dropped }. Throws when the connection ends, and at -ERR, whose text is then the error's <refusal>. Leaving the
+// loop disconnects.
 export async function* relay(operations, { listen = "", signal } = {}) {
     const response = await open(`relay?${new URLSearchParams({ listen })}`, {
         method: "POST",
@@ -54,12 +55,15 @@ export async function* relay(operations, { listen = "", signal } = {}) {
     try {
         for (let text = ""; ;) {
             const { value, done } = await reader.read();
-            if (done) throw new Error("the lookup daemon has closed the connection");
+            if (done) throw new Error("The lookup daemon has closed the connection.");
             const lines = (text + value).split("\n");
             text = lines.pop();
             for (const event of lines.map((line) => JSON.parse(line))) {
-                const error = event.closed ?? /^-ERR '(.*)'/.exec(event.line ?? "")?.[1];
-                if (error !== undefined) throw new Error(error);
+                const refusal = /^-ERR '(.*)'/.exec(event.line ?? "")?.[1];
+                if (refusal !== undefined)
+                    throw Object.assign(new Error(`The node answered “${refusal}”.`), { refusal });
+                if (event.closed !== undefined)
+                    throw new Error(`${event.closed[0].toUpperCase()}${event.closed.slice(1)}.`);
                 yield /^H?MSG /.test(event.line ?? "") ? { message: readMessage(event) } : event;
             }
         }

@@ -35,7 +35,7 @@ export function unknownRoutes() {
         : `The routes between ${whole(missing)} nodes that did not respond are unknown, and not drawn.`;
 }
 
-const sorting = sortBy("pending", true);
+const sorting = sortBy("pending", true, "routes");
 
 function nameOf(row) {
     const node = cluster.nodes.find(({ id }) => id === row.remote_id);

@@ -2,12 +2,11 @@
 // all states. All texts come from tenants: they are never used as markup, or as the address of a link.
 
 import { accountField, accountOf } from "./accounts.js";
+import { addressOf, searchWords } from "./address.js";
 import { getAll } from "./api.js";
-import { redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, milliseconds, plural, whole } from "./format.js";
 import {
-    addressOf,
     backLink,
     facts,
     incompleteSubjects,
@@ -26,12 +25,7 @@ import { sortBy, sorted, table } from "./table.js";
 export const title = "Services";
 
 let account = null; // in the address
-let search = "";
 const sorting = sortBy("state");
-
-export function leave() {
-    search = "";
-}
 
 const SHOWN_MAX = 1000;
 
@@ -122,7 +116,9 @@ const columns = [
 function list(route) {
     const { answer, problem, warning } = read("services");
     const services = answer?.services ?? null;
-    const rows = (services ?? []).filter((service) => service.name.toLowerCase().includes(search.toLowerCase()));
+    const rows = (services ?? []).filter((service) =>
+        searchWords().every((word) => service.name.toLowerCase().includes(word)),
+    );
     return [
         h(
             "div",
@@ -135,14 +131,7 @@ function list(route) {
                     `${rows.length < services.length ? `${whole(rows.length)} of ` : ""}${plural(services.length, "service")}`,
             ),
             accountField(route, account),
-            searchField({
-                label: "Search services",
-                value: search,
-                oninput: (value) => {
-                    search = value;
-                    redraw();
-                },
-            }),
+            searchField({ label: "Search services" }),
         ),
         warning,
         isIncomplete(answer) && incompleteSubjects(),

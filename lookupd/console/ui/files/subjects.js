@@ -3,13 +3,14 @@
 // Only the rows in view exist as elements, so the length of the list makes no difference.
 
 import { accountField, accountOf, GLOBAL_ACCOUNT } from "./accounts.js";
+import { addressOf, parameter, searchText } from "./address.js";
 import { get } from "./api.js";
 import { redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural, whole } from "./format.js";
 import { stopListening, messagePanels } from "./messages.js";
 import { accountText } from "./names.js";
-import { addressOf, backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from "./parts.js";
+import { backLink, icon, incompleteSubjects, isIncomplete, note, searchField } from "./parts.js";
 import { poll, watchedEvery } from "./poll.js";
 import { subscribersCard } from "./subscribers.js";
 
@@ -25,14 +26,19 @@ let subjects = []; // { subject, nodes, queues }
 let total = null;
 let lacksSome = false; // the daemon does not know all subjects
 let error = null;
-let search = "";
+let search = ""; // that the tree shows
+const sizes = new Map(); // how many subjects begin with "$", with "_", and with anything else ("")
 const expanded = new Set(); // paths of branches
 let active = ""; // path of the row with the keyboard's focus
 
 // --- reading
 
-// The daemon lists internal subjects only if asked for them.
-const prefix = () => (/^[$_]/.test(search) || (total ?? 0) > SUBJECTS_MAX ? search.trim() : "");
+// The daemon lists internal subjects only if asked for them. Its prefixes match exactly, so it gets the whole search
+// only if there are too many subjects to search them here.
+function prefix() {
+    const start = /^[$_]?/.exec(search)[0];
+    return sizes.get(start) > SUBJECTS_MAX ? search : start;
+}
 
 async function read(round, isWanted) {
     const begun = Date.now();
@@ -46,19 +52,15 @@ async function read(round, isWanted) {
         size = answer.total;
         lacks ||= isIncomplete(answer);
     }
-    return {
-        found: [...found.values()],
-        lacks,
-        total: query.get("prefix") === "" ? size : total,
-        tookMs: Date.now() - begun,
-    };
+    return { found: [...found.values()], lacks, size, asked: query.get("prefix"), tookMs: Date.now() - begun };
 }
 
 const polling = poll(read, (answer, problem) => {
-    if (answer !== null) ({ found: subjects, lacks: lacksSome, total } = answer);
     error = problem;
-    tree = null;
-    return Math.max(POLL_MS, (answer?.tookMs ?? 0) * 10);
+    if (answer === null) return POLL_MS;
+    if (/^[$_]?$/.test(answer.asked)) sizes.set(answer.asked, answer.size);
+    [subjects, lacksSome, total, tree] = [answer.found, answer.lacks, sizes.get("") ?? answer.size, null];
+    return answer.asked === prefix() ? Math.max(POLL_MS, answer.tookMs * 10) : 0;
 });
 
 // Several clusters may have the same subject.
@@ -72,12 +74,12 @@ function add(found, entry) {
 function showAccount(name) {
     if (name === account) return;
     [account, subjects, total, error, tree] = [name, [], null, null, null];
+    sizes.clear();
     if (account === null) polling.stop();
     else polling.start();
 }
 
 export function leave() {
-    search = "";
     showAccount(null);
     stopListening();
 }
@@ -177,9 +179,12 @@ function reveal(subject) {
 
 const patternOf = (row) => (row.entry === null ? `${row.path}.>` : row.path);
 
+const addressOfSubject = (subject, name = account) =>
+    addressOf("subjects", subject, { account: name, search: parameter("search") });
+
 function select(row) {
     active = row.path;
-    location.hash = addressOf("subjects", patternOf(row), { account });
+    location.hash = addressOfSubject(patternOf(row));
 }
 
 // A click on a branch also opens it, and a second one closes it.
@@ -310,7 +315,7 @@ function treeBox(selected) {
 
 const OFFERS_MAX = 5;
 
-const typedSubject = () => (/^[^\s.]+(\.[^\s.]+)*$/.test(search.trim()) ? search.trim() : null);
+const typedSubject = () => (/^[^\s.]+(\.[^\s.]+)*$/.test(search) ? search : null);
 const accountsPath = (subject) => `accounts?${new URLSearchParams({ subject })}`;
 const watchAccounts = watchedEvery(POLL_MS, { isSmooth: true });
 
@@ -323,7 +328,7 @@ async function openTyped() {
     if (subject === null) return;
     const before = location.hash;
     const [best = account] = receiving(await get(accountsPath(subject)).catch(() => null));
-    if (location.hash === before) location.hash = addressOf("subjects", subject, { account: best });
+    if (location.hash === before) location.hash = addressOfSubject(subject, best);
 }
 
 function offers() {
@@ -339,7 +344,7 @@ function offers() {
                 { key: name },
                 h(
                     "a",
-                    { href: addressOf("subjects", subject, { account: name }) },
+                    { href: addressOfSubject(subject, name) },
                     icon("right"),
                     h(
                         "span",
@@ -365,7 +370,7 @@ function details(subject) {
     return h(
         "section",
         { class: "details" },
-        backLink(addressOf("subjects", "", { account }), "All subjects", "only-narrow"),
+        backLink(addressOfSubject(""), "All subjects", "only-narrow"),
         subscribersCard(subject, account),
         messagePanels(subject, account),
     );
@@ -373,17 +378,18 @@ function details(subject) {
 
 // --- the view
 
-function onSearch(text) {
+function showSearch(text) {
+    if (text === search) return;
     const before = prefix();
     search = text;
     tree = null;
     if (box !== null) box.scrollTop = 0;
-    redraw();
     if (prefix() !== before && account !== null) polling.start(200);
 }
 
 export function view(route) {
     const { name } = route;
+    showSearch(searchText());
     showAccount(accountOf(route));
     stopListening(name);
     reveal(name);
@@ -404,8 +410,6 @@ export function view(route) {
             searchField({
                 label: "Search subjects",
                 placeholder: "Search, or type a subject",
-                value: search,
-                oninput: onSearch,
                 onenter: openTyped,
             }),
         ),

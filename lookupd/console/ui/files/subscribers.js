@@ -1,20 +1,12 @@
 // subscribers: who receives a subject: nodes, their matching subscriptions, and the clients that have them.
 
+import { addressOf } from "./address.js";
 import { get } from "./api.js";
 import { missingNodes } from "./clients.js";
 import { h } from "./dom.js";
 import { compareNames, plural, whole } from "./format.js";
 import { showAccount } from "./names.js";
-import {
-    addressOf,
-    cardLinks,
-    caution,
-    incompleteSubjects,
-    isIncomplete,
-    linkToClient,
-    linkToNode,
-    note,
-} from "./parts.js";
+import { cardLinks, caution, incompleteSubjects, isIncomplete, linkToClient, linkToNode, note } from "./parts.js";
 import { watched, watchedEvery } from "./poll.js";
 
 const POLL_MS = 3000;

@@ -7,12 +7,21 @@
 // sorted. isLess columns disappear on narrow screens; on a phone, where rows are cards, isOnPhone brings them back. A
 // column that the daemon sorts has onchoose() instead of value().
 
-import { redraw } from "./cluster.js";
+import { parameter, setParameters } from "./address.js";
 import { h } from "./dom.js";
 import { compareNames } from "./format.js";
 import { selectField } from "./parts.js";
 
-export const sortBy = (key, isDown = false) => ({ key, isDown });
+// The order in the parameter <name> of the address, such as sort=-cpu, or else the given one.
+export const sortBy = (key, isDown = false, name = "sort") => ({
+    name,
+    get key() {
+        return parameter(name).replace(/^-/, "") || key;
+    },
+    get isDown() {
+        return parameter(name) === "" ? isDown : parameter(name).startsWith("-");
+    },
+});
 
 export function sorted(rows, columns, { key, isDown }) {
     const value = columns.find((column) => column.key === key)?.value;
@@ -28,11 +37,9 @@ export function sorted(rows, columns, { key, isDown }) {
     return [...rows].sort(compare);
 }
 
-export function table({ label, columns, rows, sorting, keyOf, onsort = redraw }) {
-    const sort = (column, isDown) => {
-        Object.assign(sorting, { key: column.key, isDown });
-        onsort();
-    };
+export function table({ label, columns, rows, sorting, keyOf }) {
+    const sort = (column, isDown) => setParameters({ [sorting.name]: `${isDown ? "-" : ""}${column.key}` });
+    const sortable = columns.filter((column) => column.value !== undefined && sorting.name !== undefined);
     const heading = (column) => {
         const isSorted = sorting.key === column.key;
         const turn = column.onchoose ?? (() => sort(column, isSorted ? !sorting.isDown : column.isNumber === true));
@@ -45,7 +52,7 @@ export function table({ label, columns, rows, sorting, keyOf, onsort = redraw })
                 class: classOf(column),
                 "aria-sort": !isSorted ? null : sorting.isDown ? "descending" : "ascending",
             },
-            (column.value ?? column.onchoose) === undefined
+            !sortable.includes(column) && column.onchoose === undefined
                 ? column.title
                 : h(
                       "button",
@@ -55,7 +62,6 @@ export function table({ label, columns, rows, sorting, keyOf, onsort = redraw })
                   ),
         );
     };
-    const sortable = columns.filter((column) => column.value !== undefined);
     return h(
         "div",
         { class: "table" },

@@ -2,9 +2,10 @@
 // nodes.
 
 import { GLOBAL_ACCOUNT } from "./accounts.js";
+import { parameter, setParameters } from "./address.js";
 import { get } from "./api.js";
 import { nodeOf } from "./client.js";
-import { cluster, redraw } from "./cluster.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural, short, size, whole } from "./format.js";
 import { accountText } from "./names.js";
@@ -16,7 +17,7 @@ const LIMIT = 5;
 const POLL_MS = 5000;
 const MS_A_NODE = 100; // large clusters are asked less often
 
-let sort = "msgs";
+const order = () => (parameter("top") === "bytes" ? "bytes" : "msgs");
 
 const watch = watched((path) => get(path), {
     pauseMs: () => Math.max(POLL_MS, cluster.nodes.length * MS_A_NODE),
@@ -49,7 +50,7 @@ function withRepliesJoined(rows) {
         );
     return [...Map.groupBy(rows, (row) => (isReply(row) ? row.account : row)).values()]
         .map((parts) => ({ ...parts[0], ...sums(parts), isReply: isReply(parts[0]) }))
-        .sort((a, b) => b[`${sort}_rate`] - a[`${sort}_rate`]);
+        .sort((a, b) => b[`${order()}_rate`] - a[`${order()}_rate`]);
 }
 
 // Nodes cut long subjects.
@@ -85,7 +86,7 @@ const list = (label, title, show, rows) =>
 
 export function talkersCard() {
     if (cluster.nodes.length === 0) return null;
-    const { answer, problem, warning } = watch(`traffic?recent=true&limit=${LIMIT}&sort=${sort}`);
+    const { answer, problem, warning } = watch(`traffic?recent=true&limit=${LIMIT}&sort=${order()}`);
     const missing = answer === null ? 0 : answer.missing_nodes.length + answer.disabled_nodes;
     return h(
         "section",
@@ -97,15 +98,12 @@ export function talkersCard() {
             answer?.seconds > 0 && h("span", { class: "muted" }, `last ${whole(answer.seconds)} s`),
             segments({
                 label: "Order of the top talkers",
-                value: sort,
+                value: order(),
                 options: [
                     ["msgs", "Messages"],
                     ["bytes", "Data"],
                 ],
-                onchange: (key) => {
-                    sort = key;
-                    redraw();
-                },
+                onchange: (top) => setParameters({ top }),
             }),
         ),
         warning,
