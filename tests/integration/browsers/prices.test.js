@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
-const { Process, until } = require("../../support/harness");
+const { Process, pause, until } = require("../../support/harness");
 const { openBrowser } = require("./browser");
 
 const ROOT = path.join(__dirname, "../../..");
@@ -18,7 +18,7 @@ let page;
 before(async () => {
     const env = { ...process.env, NATTER_BIN: path.dirname(process.env.NATTER_NODE_DEFAULT) };
     example = new Process(path.join(ROOT, "deploy/examples/prices/run"), { env, endSignal: "SIGTERM" }).start([]);
-    browser = await openBrowser();
+    browser = await openBrowser({ throttlesHiddenTabs: true });
     page = await browser.open((await example.logs(/file:\S+(?=\n)/))[0]);
 });
 
@@ -42,6 +42,18 @@ test("the late joiner gets stored prices, also the rare one, and then live ones"
     await page.sees(/GOLD\s+26\d\d\.\d\d/, "#late .stored");
     await page.sees(/^[1-6] stored, [1-9]\d* live$/, "#late output");
     await page.seesNot("TEA", "#late .stored");
+});
+
+test("the slow reader is current when its tab returns from the background", async () => {
+    const other = await page.page.browser().newPage();
+    await other.bringToFront();
+    await until(() => page.evaluate(() => document.hidden), "the tab is hidden");
+    const count = await liveCount("#normal");
+    await until(async () => (await liveCount("#normal")) > count + 400 || pause(200), "eight seconds of prices");
+    await other.close();
+    await page.page.bringToFront();
+    await page.evaluate(() => new Promise((resolve) => setTimeout(resolve, 100))); // one tick of its timer
+    assert.doesNotMatch(await page.text("#slow output"), /\d\d waiting/);
 });
 
 test("picture", { skip: !process.env.NATTER_PICTURE }, async () => {
