@@ -64,6 +64,7 @@ packages_full=(
     podman-compose        # deploy/compose/compose.yaml
     debootstrap           # clean Debian systems
     chromium fonts-inter pngquant # the web UI in a real browser, and its screenshots
+    firefox-esr webkit2gtk-driver xvfb # two more browsers; WebKitGTK needs a display
     tmux                  # recordings of the CLI for the documentation
     python3               # the web servers of deploy/examples/discovery and deploy/examples/chat
     default-jdk-headless  # deploy/examples/history
