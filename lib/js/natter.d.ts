@@ -75,8 +75,15 @@ export interface PresenceOptions {
     onrefused?: (refusal: Refusal) => void;
 }
 
+export interface RequestOptions {
+    headers?: Record<string, string>;
+    timeoutMs?: number;
+}
+
 export interface PublishOptions {
     headers?: Record<string, string>;
+    /** A history ignores the message if it has had this id from the same user in the last two minutes. */
+    id?: string;
 }
 
 export interface Subscription {
@@ -96,7 +103,7 @@ export interface Client {
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */
-    request(subject: string, data?: Payload, options?: PublishOptions & { timeoutMs?: number }): Promise<string>;
+    request(subject: string, data?: Payload, options?: RequestOptions): Promise<string>;
     close(): void;
 }
 

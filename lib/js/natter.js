@@ -13,6 +13,9 @@ const SILENCE_MS = 12_000; // while a PING or a publish is unanswered; the node 
 const RECONNECT_WAIT_MS = 5000; // after this time without a connection, publishes use POST
 const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up subscriptions, logins and a drain
 const UNCONFIRMED_BYTES_MAX = 32_768; // for the same reason; the last message may exceed it
+const REPEAT_MS_MAX = 60_000; // until the last retry of a publish; well below ID_MS, since the retry may be delayed
+const ID_MS = 120_000; // nodes remember the id of a message for this long
+const ID_CHARACTERS_MAX = 1 << 20; // of the recent messages with ids, which a subscription remembers
 const HEARTBEAT_MS = 15_000; // without input or output, before a PING; less would cause reconnects on poor links
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const MISSING_MS = 2000; // a value that changes while the node lists all values comes after that list
@@ -32,6 +35,8 @@ const NOTICE_SUBJECT = "$SYS.CATCH_UP";
 const ID_PREFIX = `${NOTICE_SUBJECT}.`; // of the reply subject
 const AGE_HEADER = "Nats-Last-Value-Age";
 const DELETED_HEADER = "Nats-Last-Value-Deleted";
+const ID_HEADER = "Nats-Msg-Id";
+const SENDER_HEADER = "Nats-Sender";
 const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
 
 let defaultUrl = "/"; // a node that serves this file appends a line that sets it to the file's directory
@@ -74,6 +79,7 @@ function retryMs(failures) {
 
 const errorWith = (reason, status) => Object.assign(new Error(reason), { status });
 const plannedEnd = (reason) => Object.assign(new Error(reason), { isPlanned: true }); // reconnects without a delay
+const unconfirmedError = ({ message }) => Object.assign(new Error(`unconfirmed: ${message}`), { isUnconfirmed: true });
 
 async function errorOf(response) {
     return errorWith((await response.text()).trim() || `status ${response.status}`, response.status);
@@ -131,6 +137,20 @@ function writeHeaders(headers) {
     return bytesOf(lines.length === 0 ? "" : `NATS/1.0\r\n${lines.join("")}\r\n`);
 }
 
+// Ids need not be secret, because those of different end users never collide.
+const newId = () => [0, 1].map(() => Math.floor(Math.random() * 2 ** 52).toString(36)).join("");
+
+const hasId = (headers) => Object.keys(headers ?? {}).some((name) => name.toLowerCase() === ID_HEADER.toLowerCase());
+
+// Adds an id, unless there is one, or the headers would exceed <room>. The node refuses a retry without an id.
+function writeHeadersWithId(headers, room) {
+    const head = hasId(headers) ? undefined : writeHeaders({ ...headers, [ID_HEADER]: newId() });
+    return head?.length <= room ? head : writeHeaders(headers);
+}
+
+// A text that differs for different payloads.
+const contentOf = ({ data, bytes }) => (data.includes("\ufffd") ? bytes.join() : data);
+
 // Returns the place after the next LF, or one beyond the end. For short lines, this is faster than indexOf().
 function skipLine(input, at) {
     while (at < input.length && input[at] !== 10) at++;
@@ -185,6 +205,7 @@ class Connection {
     expiresAt = Infinity; // the end of its login, on the clock of performance.now()
     payloadMax = Infinity;
     canPublish = false; // the node acknowledges publishes, and the connection is not about to end
+    canRetry = false; // the node refuses a retry that it cannot check
     unconfirmed = new Map(); // the number of a publish -> { size, result, resolve }
     subs = new Map(); // by sid
     #socket;
@@ -238,12 +259,14 @@ class Connection {
     }
 
     // Resolves when the node has confirmed the message, or with an error. An oversized PUB would end the connection.
-    publish(subject, body, head) {
-        if (!fitsLine(subject) || subject.startsWith("$SYS.HOLD.")) return errorWith("invalid subject", 400);
+    // A retry has the <ageMs> of its first attempt.
+    publish(subject, body, head, ageMs) {
+        if (!fitsLine(subject) || /^\$SYS\.(HOLD|RETRY)\./.test(subject)) return errorWith("invalid subject", 400);
         if (head.length + body.length > this.payloadMax) return errorWith("the message is too large", 413);
         this.#expectData(SILENCE_MS);
         const publish = { size: head.length + body.length };
-        this.unconfirmed.set(this.#sendMessage(subject, body, head), publish);
+        const prefix = ageMs === undefined ? "" : `$SYS.RETRY.${Math.ceil(ageMs)}.`;
+        this.unconfirmed.set(this.#sendMessage(prefix + subject, body, head), publish);
         return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
     }
 
@@ -266,7 +289,7 @@ class Connection {
         clearTimeout(this.#timer);
         this.#socket.close();
         for (const { resolve } of this.#flushes.splice(0)) resolve(error);
-        for (const number of this.unconfirmed.keys()) this.#settle(number, new Error(`unconfirmed: ${error.message}`));
+        for (const number of this.unconfirmed.keys()) this.#settle(number, unconfirmedError(error));
         this.#stopPublishing();
         this.#events.onclose();
     }
@@ -341,6 +364,7 @@ class Connection {
         } else if (operation === "INFO") {
             const info = JSON.parse(text);
             this.payloadMax = info.max_payload;
+            this.canRetry = Boolean(info.safe_retries);
             this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
             if (info.ldm) this.leave(plannedEnd("Lame Duck Mode"));
             else this.canPublish = Boolean(info.publish_acks && info.headers && !this.#leaving);
@@ -374,6 +398,30 @@ class Connection {
 
 // --- subscriptions
 
+// Two nodes can both accept the same id, for example in a partition. This finds the second copy. It also compares the
+// content, because two end users may use the same id.
+class RecentMessages {
+    #publishedAt = new Map(); // by subject, id, sender and content; the oldest first
+    #oldest; // an iterator of its keys. A new one would have to skip all deleted keys
+    #characters = 0;
+
+    isRepeated(message) {
+        const { subject, headers, ageMs } = message;
+        if (!headers[ID_HEADER]) return false;
+        const key = [subject, headers[ID_HEADER], headers[SENDER_HEADER], contentOf(message)].join("\n");
+        const [at, before] = [performance.now() - ageMs, this.#publishedAt.get(key)];
+        if (Math.abs(at - before) < ID_MS) return true;
+        this.#publishedAt.set(key, at);
+        if (before === undefined) this.#characters += key.length;
+        while (this.#characters > ID_CHARACTERS_MAX) {
+            const { value } = (this.#oldest ??= this.#publishedAt.keys()).next();
+            this.#publishedAt.delete(value);
+            this.#characters -= value.length;
+        }
+        return false;
+    }
+}
+
 class Subscription {
     isClosed = false;
     wasLive = false;
@@ -383,6 +431,7 @@ class Subscription {
     begun = new Promise((resolve) => (this.begin = resolve)); // a publish need not wait for it any more
     #id; // it has all its history up to this one
     #values; // subject -> { content, isMissing }; undefined: no subject of its pattern can have a last value
+    #recent = new RecentMessages();
     #timer;
 
     constructor(pattern, options) {
@@ -428,6 +477,7 @@ class Subscription {
         if (id) {
             this.#setId(id);
             this.#values?.delete(subject); // it may have had a last value before its rule got history
+            if (this.#recent.isRepeated(message)) return;
         }
         if (reason && (!id || headers["Nats-Rollup"])) {
             // other empty history messages may be parts of a text
@@ -445,8 +495,9 @@ class Subscription {
     }
 
     // False if a stored value only repeats the last message. A live message does not show whether it is a value.
-    #noteValue({ subject, data, bytes, headerList, stored }) {
-        const content = JSON.stringify([data.includes("\ufffd") ? bytes.join() : data, headerList]);
+    #noteValue(message) {
+        const { subject, headerList, stored } = message;
+        const content = JSON.stringify([contentOf(message), headerList]);
         const known = this.#values.get(subject);
         if (stored || known || this.options.ondeleted || this.#values.size < LIVE_SUBJECTS_MAX) {
             this.#values.set(subject, { content });
@@ -550,10 +601,11 @@ class Client {
         return this.#add(sub);
     }
 
-    async publish(subject, data, { headers } = {}) {
+    async publish(subject, data, { headers, id } = {}) {
+        if (id !== undefined) headers = { ...headers, [ID_HEADER]: id };
         const before = this.#publishes.get(subject);
         let onsent;
-        const sent = new Promise((resolve) => (onsent = resolve)); // with the login's number, if over the WebSocket
+        const sent = new Promise((resolve) => (onsent = resolve)); // with { connection, login }, if over the WebSocket
         const send = () => this.#publishInOrder({ subject, data, headers }, before, onsent);
         const published = this.#withSubject(subject, send);
         const ended = Promise.allSettled([published, before?.ended]).then(() => {
@@ -604,23 +656,29 @@ class Client {
     }
 
     // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
-    // both use the WebSocket with the same login: otherwise it could overtake a POST, or a retry after 403.
+    // both use the same WebSocket and login: otherwise it could overtake a POST or a retry.
     async #publishInOrder({ subject, data, headers }, before, onsent) {
         const wasHeld = this.#holds.has(subject); // if presence() is closed meanwhile, a PUB would hold it again
         const tokenNumber = this.#tokenNumber;
         data = await this.#prepare(data);
         const isEncodable = typeof (data ?? "") === "string" || data instanceof Uint8Array; // fetch() takes more types
-        const earlierLogin = await before?.sent;
+        const earlier = await before?.sent;
+        let head; // the same for all attempts
+        let unconfirmed; // { error, sentAt } of the first attempt that has got no answer
         let [isRetry, staleNumber] = [false, 0]; // a retry needs a login after that number
         for (;;) {
             const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
             const prefersSocket = isEncodable && !hold && !wasHeld && this.#subs.size > 0;
             const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
+            const followsEarlier = connection === earlier?.connection && login === earlier?.login;
+            const ageMs = unconfirmed && performance.now() - unconfirmed.sentAt;
             if (prefersSocket && this.#reconnect) {
                 await this.#reconnect;
-            } else if (before && (!usesSocket || isRetry || login !== earlierLogin)) {
+            } else if (before && (!usesSocket || isRetry || unconfirmed || !followsEarlier)) {
                 await before.ended;
                 before = undefined;
+            } else if (unconfirmed && !(usesSocket && connection.canRetry && ageMs < REPEAT_MS_MAX)) {
+                throw unconfirmed.error;
             } else if (hold) {
                 return this.#changeHold(hold, data, writeHeaders(headers));
             } else if (!usesSocket) {
@@ -631,12 +689,18 @@ class Client {
             } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
-                onsent(login);
-                const error = await connection.publish(subject, bytesOf(data), writeHeaders(headers));
+                const [body, sentAt] = [bytesOf(data), performance.now()];
+                onsent({ connection, login });
+                head ??= writeHeadersWithId(headers, connection.payloadMax - body.length);
+                const error = await connection.publish(subject, body, head, ageMs);
                 if (!error) return;
+                if (error.isUnconfirmed) {
+                    unconfirmed ??= { error, sentAt };
+                    continue;
+                }
                 const { token, user } = this.#options;
                 const mayChange = typeof token === "function" || (!token && !user); // a new token, or new cookies
-                if (error.status !== 403 || isRetry || !mayChange) throw error;
+                if (error.status !== 403 || isRetry || !mayChange) throw unconfirmed?.error ?? error;
                 [isRetry, staleNumber] = [true, Math.max(login, tokenNumber)];
             }
         }

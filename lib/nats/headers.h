@@ -28,6 +28,9 @@
 /* As in JetStream: with the value "sub", a message removes the earlier stored messages of its subject. */
 #define ROLLUP_HEADER "Nats-Rollup"
 
+/* As in JetStream: a history ignores a message that repeats the id of a recent one. */
+#define MESSAGE_ID_HEADER "Nats-Msg-Id"
+
 /* natter only: how long a job may wait in a work queue, such as "1500ms". JetStream would refuse "Nats-TTL". */
 #define JOB_TTL_HEADER "Natter-TTL"
 

@@ -71,6 +71,7 @@ static const struct field fields[] = {
     FIELD(ready_nodes, NUMBER, false),
     FIELD(expires_in_ms, NUMBER, false),
     FIELD(publish_acks, FLAG, false),
+    FIELD(safe_retries, FLAG, false),
     FIELD(cluster_adopted, FLAG, false),
     FIELD(value_versions, FLAG, false),
     FIELD(natter_proto, NUMBER, false),

@@ -86,6 +86,7 @@ struct server_info {
     /* natter only, to clients with heartbeats: the time until their login expires; 0: it never does */
     int64_t expires_in_ms;
     bool publish_acks; /* natter only: the node has accepted this option of CONNECT */
+    bool safe_retries; /* natter only, with <publish_acks>: the node knows $SYS.RETRY */
 
     /* clients: only in the INFO after their first PONG */
     bool connect_info;

@@ -24,6 +24,7 @@
 #define CATCH_UP_SUBJECT "$SYS.CATCH_UP"
 #define CATCH_UP_PREFIX CATCH_UP_SUBJECT "."
 #define READ_PREFIX "$SYS.READ."
+#define RETRY_PREFIX "$SYS.RETRY."
 #define HOLD_PREFIX "$SYS.HOLD."
 #define EVENT_ID_MAX 600 /* letters, digits, '-' and '_' */
 
@@ -76,13 +77,16 @@ bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t t
  * end() returns. Each call first delivers the messages that were published so far. */
 void client_backdate(struct client *client, uint64_t time_ns);
 
-/* The next two concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all in
- * a protocol with <confirms_publishes>. See client_confirm_messages(). */
+/* The next three concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all
+ * in a protocol with <confirms_publishes>. See client_confirm_messages(). */
 
 /* Returns the name of a limit that has kept one of these messages out of the store, or NULL. For a revocation, which
  * has no effect unless it is stored, the name is always REVOCATION_REFUSED. */
 #define REVOCATION_REFUSED "too_many_revocations"
 const char *client_take_refusal(struct client *client);
+
+/* Returns how many of these messages were neither stored nor delivered, because the store already had them. */
+uint32_t client_take_ignored(struct client *client);
 
 enum confirmation {
     CONFIRMATION_PENDING, /* the client sleeps, and must ask again */

@@ -70,10 +70,11 @@ struct arrival {
 
     /* results */
     uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
-    const char *refusal; /* why they are not stored although a rule applies, or NULL */
-    bool is_history;     /* readers get them from flush() */
-    bool revokes;        /* notes to all shards are on their way: see revocation_mark() */
-    bool has_lost;       /* another value stays, so subscribers need repeat() */
+    const char *refusal;    /* why they are not stored although a rule applies, or NULL */
+    uint32_t ignored_count; /* see delivery_ignore_message() */
+    bool is_history;        /* readers get them from flush() */
+    bool revokes;           /* notes to all shards are on their way: see revocation_mark() */
+    bool has_lost;          /* another value stays, so subscribers need repeat() */
 };
 
 /* How a batch from another shard relates to the stored value of its subject. */
@@ -171,9 +172,12 @@ struct store_callbacks {
     void (*forget)(struct client *client, const struct subscription *sub);
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
-    const char *(*take_refusal)(struct client *client); /* these three: see history.h */
+    const char *(*take_refusal)(struct client *client); /* these four: see history.h */
+    uint32_t (*take_ignored)(struct client *client);
     bool (*is_overtaken)(struct client *client, struct bytes subject, uint64_t time_ns);
     enum confirmation (*await)(struct client *client, struct buffer *id);
+    /* Whether put() would ignore this message if the client had published it before, up to <age_ns> ago. */
+    bool (*can_check_retry)(struct client *client, const struct event *message, uint64_t age_ns);
 
     /* --- routes to natter nodes. An error closes the link --- */
 
@@ -199,8 +203,10 @@ bool account_is_loading(struct shard *home, const char *name, bool begins);
 /* Whether messages to this subject are never stored. Safe. */
 bool storable_excludes(struct bytes subject);
 
-/* Only within put(). Safe. */
+/* Both only within put(). After the second, nobody receives the message, and it must not be read again. put() counts
+ * these calls in <ignored_count>. Safe. */
 struct event delivery_message(const struct shard *shard, uint32_t index);
+void delivery_ignore_message(struct shard *shard, uint32_t index);
 
 enum {
     /* Only for those that reader_takes(); each message has the next number. */

@@ -136,6 +136,7 @@ void client_send_info(struct client *client, bool names_account)
         .auth_required = client_auth_asks_for_credentials(client),
         .nonce = client->login.nonce,
         .publish_acks = client->connect.publish_acks,
+        .safe_retries = client->connect.publish_acks,
         .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),
     };
     char line[SERVER_INFO_LINE_MAX];

@@ -464,6 +464,11 @@ const char *client_take_refusal(struct client *c)
     return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;
 }
 
+uint32_t client_take_ignored(struct client *c)
+{
+    return stored_knows(c) ? store_callbacks->take_ignored(c) : 0;
+}
+
 enum confirmation client_await_stored(struct client *c, struct buffer *id)
 {
     return stored_knows(c) ? store_callbacks->await(c, id) : CONFIRMATION_DONE;

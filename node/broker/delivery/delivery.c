@@ -461,6 +461,10 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
             d->batch.input_block = block;
         add_message(d, event, tail);
         reached = deliver_message(d);
+        if (d->batch.count == 0) { /* the store has ignored the message */
+            of_node = nullptr;
+            crosses_accounts = false;
+        }
         if (reached == 0 && d->current.plan->has_too_many_wildcards)
             d->results.refusal = LOSS_TOO_MANY_WILDCARDS;
         end_batch(d);

@@ -182,6 +182,8 @@ uint32_t deliver_batch(struct shard *shard)
     if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);
     shard->is_fanout = false;
+    if (d->batch.count == 0) /* the store has ignored all messages */
+        return tally.reached;
     if (p->plain_shards != 0 && (rule->plain & TO_SHARDS) != 0)
         tally.asked = send_to_plain_shards(shard);
     /* Each queue group gets each message once, on whichever shard or server its chosen member is. */

@@ -196,16 +196,17 @@ uint32_t deliver_special(struct shard *shard, bool *is_delivered)
     struct delivery *d = shard->delivery;
     const struct plan *p = d->current.plan;
     uint32_t reached = p->is_stored;
-    uint32_t count = d->batch.count;
     struct block *payloads[BATCH_MAX];
+    uint32_t count;
 
     /* Store first: a client that subscribes from now on finds the message there, and the others are in the plan. */
     if (p->is_stored && d->current.rule.is_stored)
         store_batch(shard);
+    count = d->batch.count;
     /* Storing alone does not need the slow path. If no message can wait or be left out, the caller delivers. */
-    *is_delivered =
-        p->may_wait || (d->source.flags & ~MESSAGE_MARKS) != 0 || may_be_replayed(shard);
-    if (!*is_delivered)
+    *is_delivered = count == 0 || p->may_wait || (d->source.flags & ~MESSAGE_MARKS) != 0 ||
+                    may_be_replayed(shard);
+    if (!*is_delivered || count == 0)
         return reached;
     for (uint32_t i = 0; i < count; i++)
         payloads[i] = NULL;

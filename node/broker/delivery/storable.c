@@ -143,6 +143,27 @@ struct event delivery_message(const struct shard *shard, uint32_t index)
     return delivery_event_of(plan_subject(d->current.plan), &d->batch.messages[index]);
 }
 
+void delivery_ignore_message(struct shard *shard, uint32_t index)
+{
+    shard->delivery->batch.messages[index].tail = nullptr;
+}
+
+/* Fills the batch again, so that its sums are right. */
+static void remove_ignored_messages(struct batch *batch)
+{
+    struct block *input_block = batch->input_block;
+    uint32_t count = batch->count;
+
+    batch_clear(batch);
+    batch->input_block = input_block;
+    for (uint32_t i = 0; i < count; i++) {
+        struct message m = batch->messages[i];
+
+        if (m.tail != nullptr)
+            batch_add(batch, &m);
+    }
+}
+
 /* Whether the publisher will ask what has become of the batch: see api/history.h. */
 static bool is_awaited(const struct client *c, const struct source *from)
 {
@@ -188,8 +209,10 @@ void storable_store_batch(struct shard *shard)
         (from->flags & MESSAGE_ANSWER) == 0 && !storable_excludes(arrival.subject) &&
         !tracing_is_only(shard))
         store_callbacks->put(shard, &arrival);
+    if (arrival.ignored_count > 0)
+        remove_ignored_messages(&d->batch);
     if (shard->trace != NULL)
-        tracing_note_store(shard, arrival.refusal);
+        tracing_note_store(shard, d->batch.count == 0 ? "ignored" : arrival.refusal);
     /* See session/history_order.h. End users and devices are too many for one shard. */
     if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)

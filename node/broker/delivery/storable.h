@@ -45,7 +45,7 @@ struct bytes storable_mark_of(unsigned flags);
 uint8_t storable_take_mark(struct bytes *queues);
 
 /* Gives the store (api/store.h) the shard's batch, which has just entered this node, and has either only requests or
- * none. Sets its number, stamp and flags.
+ * none. Sets its number, stamp and flags. Removes the messages that the store ignores, which can leave it empty.
  *
  * First removes LAST_VALUE_AGE_HEADER and LAST_VALUE_DELETED_HEADER, so that no live message looks like a stored one or
  * a notice, and marks the deletions. Without memory for that, the messages stay as they are. */

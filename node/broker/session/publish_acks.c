@@ -4,6 +4,8 @@
 #include "lib/nats/subject.h"
 #include "node/broker/api/history.h"
 #include "node/broker/client/waiting.h"
+#include "node/broker/delivery/storable.h"
+#include "node/broker/delivery/subject_mapping.h"
 #include "node/broker/session/client_session.h"
 #include "node/broker/shard/shard.h"
 
@@ -103,9 +105,34 @@ static struct publish_error check_message(struct client *c, struct bytes subject
     return (struct publish_error){503, "abandoned"};
 }
 
+/* Removes the beginning of the subject "$SYS.RETRY.milliseconds.subject". Refuses the message unless a store would
+ * recognize it, since it might otherwise be delivered twice. */
+static struct publish_error check_retry(struct client *c, struct event *e)
+{
+    const struct mappings *mappings = atomic_load(&c->account->mappings);
+    struct mapped mapped = {.outcome = MAPPING_UNCHANGED, .is_steady = true};
+    char out[TRANSFORM_RESULT_MAX];
+    struct event stored;
+    uint64_t age_ms;
+
+    bytes_skip(&e->subject, RETRY_PREFIX);
+    if (!bytes_to_u64(bytes_take_until(&e->subject, '.'), UINT32_MAX, &age_ms) ||
+        subject_check_publish(e->subject) != STATUS_OK)
+        return (struct publish_error){400, "expected " RETRY_PREFIX "milliseconds.subject"};
+    stored = *e;
+    if (mappings != nullptr)
+        mapped = subject_mapping_apply_once(c->peer.shard, mappings, e->subject, out);
+    if (mapped.outcome == MAPPING_CHANGED)
+        stored.subject = mapped.subject;
+    if (store_callbacks == nullptr || !mapped.is_steady || storable_excludes(stored.subject) ||
+        !store_callbacks->can_check_retry(c, &stored, age_ms * CLOCK_NS_PER_MS))
+        return (struct publish_error){412, "the node cannot tell whether it has this message"};
+    return (struct publish_error){};
+}
+
 bool publish_acks_publish(struct client *c, struct event *e, struct block *input_block)
 {
-    struct publish_error error;
+    struct publish_error error = {};
     struct published result;
 
     /* The client may have set a newer presence value at another node. If not, it reconnects and repeats this one. */
@@ -120,8 +147,12 @@ bool publish_acks_publish(struct client *c, struct event *e, struct block *input
         bytes_start_with(e->subject, bytes_of_str(HOLD_PREFIX)))
         return client_session_publish(c, e, input_block, 0).status != STATUS_MORE;
     client_begin_operation(c);
-    error = waiting_begin(c) ? check_message(c, e->subject)
-                             : publish_error_of_refusal(LOSS_OUT_OF_MEMORY);
+    if (bytes_start_with(e->subject, bytes_of_str(RETRY_PREFIX)))
+        error = check_retry(c, e);
+    if (error.status == 0) {
+        error = waiting_begin(c) ? check_message(c, e->subject)
+                                 : publish_error_of_refusal(LOSS_OUT_OF_MEMORY);
+    }
     if (error.status != 0) {
         c->peer.in_msgs++;
         send_nak(c, error);

@@ -7,6 +7,9 @@
  * A message's number is the count of the connection's messages, so the node keeps no state per message. The file also
  * has the mapping from failures to statuses, which HTTP uses through api/protocol.h.
  *
+ * A client that has lost its connection can send its unconfirmed messages again, with RETRY_PREFIX before the subject.
+ * Such a message is published at most once: if no history can recognize it by its id, it gets -NAK 412.
+ *
  * Threads    The client's shard.
  * Limits     The client is not read while it waits. So it has at most one unconfirmed job, and takes part in one
  *            replication check at a time, which it shares with its whole account. */

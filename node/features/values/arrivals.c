@@ -151,7 +151,34 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
     dispatch_queue_message(store, NULL, &stamp);
 }
 
-/* Stores the batch; without a history, only its last message. Returns whether that message is now the value. */
+/* Returns the publisher of a batch if its client will ask for a confirmation. Otherwise, or when out of memory, NULL. */
+static struct publisher *get_awaiting_publisher(struct store *store, const struct arrival *arrival)
+{
+    return arrival->is_awaited ? store_client_get_publisher(arrival->client, store) : nullptr;
+}
+
+/* Leaves out message <index> of the batch, because the store has <known> in its place. The publisher is confirmed when
+ * the other nodes have <known>, and gets the event id of that message. */
+static void ignore_message(struct store *store, struct shard *shard, struct arrival *arrival,
+                           uint32_t index, const struct entry *known)
+{
+    struct sequence *sequence = sequences_find(&store->sequences, known->sequence_id);
+    struct publisher *pub = get_awaiting_publisher(store, arrival);
+
+    delivery_ignore_message(shard, index);
+    arrival->ignored_count++;
+    store->figures.ignored++;
+    if (pub == nullptr)
+        return;
+    pub->owner->ignored_count++;
+    pub->stored_ns = ++store->sequences.clock_ns;
+    pub->message_ns = max_of(pub->message_ns, known->time_ns);
+    if (sequence != nullptr)
+        sequence->repeated_ns = pub->stored_ns;
+}
+
+/* Stores the batch; without a history, only its last message. Returns whether that message is now the value. A
+ * duplicate uses no stamp, so the others remain 1 ns apart. */
 static bool add_messages(struct store *store, struct shard *shard, const struct rule *rule,
                          struct arrival *arrival)
 {
@@ -159,8 +186,21 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     bool has_hole = false;
 
     for (uint32_t i = arrival->is_history ? 0 : arrival->count - 1; i < arrival->count; i++) {
-        a = (struct addition){.message = delivery_message(shard, i),
-                              .stamp = stamp_of_message(arrival->stamp, i),
+        struct event message = delivery_message(shard, i);
+        uint64_t id_digest = arrival->is_history && message.header_len > 0
+                                 ? message_id_digest(&message, arrival->stamp.end_user)
+                                 : 0;
+        const struct entry *original = id_digest != 0 && arrival->enters_cluster
+                                           ? message_id_find(store, store->pinned, id_digest)
+                                           : nullptr;
+
+        if (original != nullptr) {
+            ignore_message(store, shard, arrival, i, original);
+            continue;
+        }
+        a = (struct addition){.message = message,
+                              .stamp = stamp_of_message(arrival->stamp, i - arrival->ignored_count),
+                              .id_digest = id_digest,
                               .publisher_cid = cid_of(arrival->client)};
         if (sequence_is_history(a.stamp.sequence_id))
             dispatch_queue_message(store, arrival->is_history ? &a.message : NULL, &a.stamp);
@@ -174,8 +214,8 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     /* A message that was lost for lack of memory must not count as arrived, so that the node fetches it later. */
     if (has_hole)
         sequences_note_time(store, a.stamp.sequence_id, a.stamp.time_ns);
-    else
-        sequences_note_messages(store, &arrival->stamp, arrival->count);
+    else if (arrival->ignored_count < arrival->count)
+        sequences_note_messages(store, &arrival->stamp, arrival->count - arrival->ignored_count);
     return a.has_won;
 }
 
@@ -192,8 +232,11 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
         pub->owner->refusal = rule->is_revocation ? REVOCATION_REFUSED : arrival->refusal;
     if (pub == NULL || !arrival->is_awaited)
         return;
-    pub->stored_ns = arrival->stamp.time_ns + arrival->count - 1;
     pub->has_history |= arrival->is_history;
+    if (arrival->ignored_count == arrival->count)
+        return;
+    pub->message_ns = arrival->stamp.time_ns + arrival->count - arrival->ignored_count - 1;
+    pub->stored_ns = max_of(pub->stored_ns, pub->message_ns);
 }
 
 void arrivals_put(struct shard *shard, struct arrival *arrival)
@@ -219,7 +262,8 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
             atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
                                   memory_order_relaxed);
         } else {
-            arrival->has_lost = s != NULL && s->value != NULL;
+            arrival->has_lost =
+                s != NULL && s->value != NULL && arrival->ignored_count < arrival->count;
         }
         if (rule_has_presence(rule) || arrival->is_awaited)
             note_publisher(store, rule, arrival);
@@ -231,6 +275,26 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         revocations_announce(store, shard, arrival->subject);
     if (arrival->is_history)
         shard_count_work(shard, (uint64_t)arrival->count * STEP_VISITS_PER_OPERATION);
+}
+
+bool arrivals_can_check_retry(struct client *client, const struct event *message, uint64_t age_ns)
+{
+    struct client_view view = client_view(client);
+    struct store *store = store_of(view.account);
+    uint64_t end_user = digest_end_user(client);
+    uint64_t digest = message_id_digest(message, end_user);
+    const struct rule *rule;
+    bool can_check;
+
+    if (store == nullptr || digest == 0)
+        return false;
+    store_write(store, view.shard);
+    rule = store_open_subject(store, message->subject, false);
+    can_check = rule != nullptr && rule->history_max > 0 && store->pinned != nullptr &&
+                (message_id_find(store, store->pinned, digest) != nullptr ||
+                 message_ids_are_complete(store, rule, end_user, age_ns));
+    store_write_end(store, view.shard);
+    return can_check;
 }
 
 /* Whether a client that wants to hold <body> can leave the stored value as it is, and need not publish. An equal

@@ -14,6 +14,15 @@ const char *confirm_take_refusal(struct client *client)
     return refusal;
 }
 
+uint32_t confirm_take_ignored(struct client *client)
+{
+    struct store_client *sc = store_client_of(client);
+    uint32_t count = sc->ignored_count;
+
+    sc->ignored_count = 0;
+    return count;
+}
+
 static bool is_confirmed(const struct publisher *pub)
 {
     return pub->stored_ns <= pub->store->confirmations.confirmed_ns;
@@ -28,7 +37,7 @@ static void write_id(const struct publisher *pub, struct buffer *out)
 
     account_lock_read(&store->lock);
     for (uint32_t i = 0; i < store->sequences.count; i++)
-        items[i].time_ns = min_of(store->sequences.items[i].settled_ns, pub->stored_ns);
+        items[i].time_ns = min_of(store->sequences.items[i].settled_ns, pub->message_ns);
     event_id_write(
         store, &(struct version_vector){store->sequences.horizon_ns, items, store->sequences.count},
         out);
@@ -61,7 +70,7 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
             is_alone |= view.has_routes ? pub->store->confirmations.is_alone : view.misses_nodes;
         if (pub->has_history && id != NULL)
             write_id(pub, id);
-        pub->stored_ns = 0;
+        pub->stored_ns = pub->message_ns = 0;
         pub->has_history = false;
     }
     if (!is_alone)
@@ -111,6 +120,14 @@ void confirm_repeat_check(struct exchange *x)
             sequences_find(&store->sequences, store->sequences.node_id | kind);
 
         if (sequence != NULL)
+            progress_write(progress_of(sequence), &line);
+    }
+    /* A publisher has repeated a message of another node, which may have failed before all nodes had it. */
+    for (uint32_t i = 0; i < store->sequences.count; i++) {
+        const struct sequence *sequence = &store->sequences.items[i];
+
+        if (sequence->repeated_ns > store->confirmations.confirmed_ns &&
+            (sequence->id & SEQUENCE_NODE_MASK) != store->sequences.node_id)
             progress_write(progress_of(sequence), &line);
     }
     account_lock_read_end(&store->lock);

@@ -97,6 +97,28 @@ struct entry *entry_next_to_expire(const struct store *store)
     return node == NULL ? NULL : (struct entry *)(node - IN_HISTORY);
 }
 
+static int compare_id(const void *digest, const struct tree_node *node)
+{
+    uint64_t key = *(const uint64_t *)digest;
+    const struct entry *e = (const struct entry *)(node - IN_HISTORY);
+
+    return key < e->id_digest ? -1 : key > e->id_digest;
+}
+
+static struct entry *id_after(const struct subject *s, uint64_t digest)
+{
+    struct tree_node *node = tree_after(s->ids, compare_id, &digest);
+
+    return node == nullptr ? nullptr : (struct entry *)(node - IN_HISTORY);
+}
+
+struct entry *subject_find_id(const struct subject *s, uint64_t digest)
+{
+    struct entry *e = id_after(s, digest - 1);
+
+    return e != nullptr && e->id_digest == digest ? e : nullptr;
+}
+
 /* --- subjects --------------------------------------------------------------------------------- */
 
 static int subject_compare(const void *name, const struct tree_node *node)
@@ -197,7 +219,7 @@ void subject_release(struct store *store, struct subject *s)
     struct bytes name = subject_name(s);
 
     if (s == store->pinned || s->value != NULL || s->history != NULL || s->tombstones != NULL ||
-        s->held != NULL)
+        s->held != NULL || s->ids != nullptr)
         return;
     table_remove(&store->by_name, bytes_hash(name), s);
     tree_remove(&store->subjects, subject_compare, &name);
@@ -278,7 +300,7 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
 
     add_amount(&entry_set_of(e)->used, one, bytes);
     if (share != NULL)
-        add_amount(&share->used, one, bytes);
+        add_amount(&share->used, e->is_id ? 0 : one, bytes);
     if (!rule->is_retained && !rule->is_revocation)
         add_amount(&store->used, entry_set_of(e) == &rule->sets[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
@@ -311,6 +333,8 @@ static void index_subject(struct store *store, struct subject *s, int sign)
         index_entry(store, e, sign);
     if (s->value != NULL && !s->value->is_history)
         index_entry(store, s->value, sign);
+    for (struct entry *e = id_after(s, 0); e != nullptr; e = id_after(s, e->id_digest))
+        index_entry(store, e, sign);
 }
 
 void subject_move(struct store *store, struct subject *s, struct rule *rule)
@@ -347,6 +371,8 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
     if (e->is_history) {
         link_entry(store, &s->history, IN_HISTORY, e, 1);
         s->history_count++;
+    } else if (e->is_id) {
+        tree_add(&s->ids, &e->nodes[IN_HISTORY], compare_id, &e->id_digest);
     } else if (e->expiry_s > 0) {
         tree_add(&store->expiring, &e->nodes[IN_HISTORY], compare_ends, e);
     }
@@ -364,6 +390,8 @@ void entry_remove(struct store *store, struct entry *e)
         link_entry(store, &s->history, IN_HISTORY, e, -1);
         s->history_count--;
         tombstone_add(store, s, e->sequence_id, e->time_ns);
+    } else if (e->is_id) {
+        tree_remove(&s->ids, compare_id, &e->id_digest);
     } else if (e->expiry_s > 0) {
         tree_remove(&store->expiring, compare_ends, e);
     }
@@ -381,6 +409,10 @@ void entries_free(struct store *store)
             free(s->value);
         while ((e = entry_first(s->history, IN_HISTORY)) != NULL) {
             link_entry(store, &s->history, IN_HISTORY, e, -1);
+            free(e);
+        }
+        while ((e = id_after(s, 0)) != nullptr) {
+            tree_remove_if_first(&s->ids, &e->nodes[IN_HISTORY]);
             free(e);
         }
         for (struct tombstone *tombstone = s->tombstones, *next; tombstone != NULL;

@@ -46,6 +46,7 @@ struct transfer {
     uint64_t until_ns;         /* later ones arrive live */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
+    bool wants_ids;          /* WANT has MESSAGE_IDS_WORD */
     bool wants_revocations;  /* WANT has REVOCATIONS_WORD */
     uint64_t all_revoked_ns; /* of the store, when the transfer began */
     char *done;              /* the arguments of DONE; NULL: no transfer is running */
@@ -54,7 +55,8 @@ struct transfer {
 /* The number of the check that follows the transfer to a joining node. That node gets no other check until it has
  * answered, so publishers do not wait behind its transfer. */
 #define CHECK_OF_JOINING 1
-#define CHECK_SEQUENCES 3 /* one for each kind of sequence */
+/* One for each kind of sequence. The rest is for other nodes whose messages a publisher has repeated. */
+#define CHECK_SEQUENCES 8
 
 enum check_stage { CHECK_NONE, CHECK_AWAITS_MESSAGES, CHECK_AWAITS_SHARDS };
 

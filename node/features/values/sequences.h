@@ -71,8 +71,9 @@ struct sequence {
     uint64_t forgotten_change; /* the change number of the last such loss */
     uint64_t tombstone_ns;     /* none of its tombstones is later */
     uint64_t released_change; /* its tombstones up to this change number are of released messages */
-    uint64_t change;          /* the change number of its last progress */
-    struct span *early;       /* messages that have arrived beyond a hole, sorted */
+    uint64_t repeated_ns; /* the store's clock when a publisher last repeated one of its messages */
+    uint64_t change;      /* the change number of its last progress */
+    struct span *early;   /* messages that have arrived beyond a hole, sorted */
     uint32_t early_count;
     uint32_t early_cap;
     struct tree_node *queue; /* copies that wait for their release: see dispatch.h */

@@ -42,9 +42,9 @@
 
 /* The next three divide the space within one store or rule. */
 
-/* While deletions take at most this part of a full rule or store, messages are evicted first. Otherwise deleted values
- * would return after a partition. With a larger part, anybody could evict all values by deleting subjects that have
- * never had one. */
+/* While deletions and ids take at most this part of a full rule or store, messages are evicted first. Otherwise deleted
+ * values would return after a partition. With a larger part, anybody could evict all values by deleting subjects that
+ * have never had one. */
 #define DELETION_RESERVE_PART 8
 /* While a store's tombstones take less than this part of the bytes of its entries, the memory budget evicts entries
  * first. Forgetting a tombstone causes needless gaps. */
@@ -256,6 +256,13 @@ static bool evict(struct store *store, struct entry *e, const char *limit)
 {
     if (e == NULL)
         return false;
+    if (e->is_id) {
+        log_ratelimited(LOG_WARN, "last_value.id_evicted",
+                        "account=\"%s\" subject=\"%.*s\" limit=%s", store->name,
+                        BYTES_ARG(subject_name(e->subject)), limit);
+        message_id_evict(store, e, limit == share_limit);
+        return true;
+    }
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
                     store->name, BYTES_ARG(subject_name(e->subject)), limit);
     if (limit != share_limit && entry_body(e).len > 0)
@@ -505,7 +512,9 @@ bool store_clean(struct store *store)
             struct entry *e = oldest_of(&rule->sets[i], IN_RULE);
 
             if (e != NULL && has_expired(store, entry_age_ns(e, store->now_ns),
-                                         i == MESSAGES ? rule->max_age_ns : DELETION_NS)) {
+                                         i == MESSAGES ? rule->max_age_ns
+                                         : e->is_id    ? MESSAGE_ID_NS
+                                                       : DELETION_NS)) {
                 store_end(store, e, VALUE_EXPIRED);
                 return true;
             }
@@ -555,19 +564,24 @@ static int compare_with_value(const struct subject *s, uint64_t version_ns, stru
     return memcmp(body.data, entry_body(value).data, body.len);
 }
 
-static bool asks_for_rollup(struct bytes headers)
+struct bytes store_read_header(struct bytes headers, const char *name)
 {
     struct bytes line;
-    struct bytes name;
+    struct bytes key;
     struct bytes value;
 
-    if (headers.len == 0 || !headers_mention(headers, ROLLUP_HEADER))
-        return false;
+    if (headers.len == 0 || !headers_mention(headers, name))
+        return bytes_of("", 0);
     while (headers_take_line(&headers, &line)) {
-        if (headers_split(line, &name, &value) && bytes_equal_nocase(name, ROLLUP_HEADER))
-            return bytes_equal_str(value, "sub");
+        if (headers_split(line, &key, &value) && bytes_equal_nocase(key, name))
+            return value;
     }
-    return false;
+    return bytes_of("", 0);
+}
+
+static bool asks_for_rollup(struct bytes headers)
+{
+    return headers.len > 0 && bytes_equal_str(store_read_header(headers, ROLLUP_HEADER), "sub");
 }
 
 static uint32_t read_expiry_s(struct bytes headers)
@@ -602,7 +616,7 @@ static struct entry *new_entry(const struct store *store, const struct addition 
                             .created_ns = store->now_ns - a->age_ns,
                             .sequence_id = a->stamp.sequence_id,
                             .end_user = is_bare ? 0 : a->stamp.end_user,
-                            .size = (uint32_t)(headers.len + body.len),
+                            .size = (headers.len + body.len) & INT32_MAX,
                             .header_len = headers.len & (UINT32_MAX >> 3),
                             .may_have_replaced = store->pinned->value != NULL || a->is_fetched,
                             .expiry_s = read_expiry_s(headers),
@@ -663,13 +677,29 @@ static struct entry *find_same(const struct subject *s, struct entry_key key)
                                                                                    : NULL;
 }
 
+/* Evicts for the limits that an addition has exceeded. */
+static void enforce_limits(struct store *store, const struct rule *rule, const struct addition *a)
+{
+    uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
+
+    while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||
+                               (must_evict_for_memory(store) && store_evict_for_memory(store))))
+        continue;
+    store_maintain_in(store, TICK_NS);
+}
+
+void store_add_id(struct store *store, const struct rule *rule, const struct addition *a)
+{
+    message_id_add(store, a);
+    enforce_limits(store, rule, a);
+}
+
 void store_add(struct store *store, const struct rule *rule, struct addition *a)
 {
     struct subject *s = store->pinned;
     struct entry_key key = {a->stamp.time_ns, a->stamp.sequence_id, (uintptr_t)s};
     bool is_history = rule->history_max > 0 && sequence_is_history(key.sequence_id);
     bool is_latest = key.time_ns > store->latest_entry_ns; /* then no search is needed */
-    uint64_t evictions = EVICTIONS_MIN + a->message.payload.len / ENTRY_BYTES;
     struct entry *e;
     int order;
 
@@ -719,8 +749,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     if (is_history)
         roll_up(store, e, is_latest);
     store_trim(store, s);
-    while (evictions-- > 0 && (make_room(store, rule, a->stamp.end_user) ||
-                               (must_evict_for_memory(store) && store_evict_for_memory(store))))
-        continue;
-    store_maintain_in(store, TICK_NS);
+    if (a->id_digest != 0)
+        message_id_add(store, a);
+    enforce_limits(store, rule, a);
 }

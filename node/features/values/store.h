@@ -37,6 +37,7 @@
 #define SUBJECT_BYTES 104
 /* How long a deletion is stored. Meanwhile a server that has missed it cannot bring the old value back. */
 #define DELETION_NS (3600 * CLOCK_NS_PER_SEC)
+#define MESSAGE_ID_NS (120 * CLOCK_NS_PER_SEC) /* how long the id of a message is stored */
 #define TICK_NS (100 * CLOCK_NS_PER_MS) /* the interval of maintenance while a store changes */
 #define NEVER UINT64_MAX
 
@@ -53,17 +54,21 @@ struct amount {
 /* The trees in which an entry can be. All have the order of struct entry_key. */
 enum order { IN_RULE, IN_HISTORY, IN_SHARE, ORDERS };
 
-/* One stored message. Without a body, it is a deletion. */
+/* One stored message. Without a body, it is a deletion, or only the id of a message (message_ids.c). */
 struct entry {
     struct tree_node nodes[ORDERS]; /* first */
     struct subject *subject;
     uint64_t time_ns; /* its sequence number, which also orders each history */
-    /* The highest version is the value. It equals <time_ns>, except for wills. */
-    uint64_t version_ns;
+    union {
+        /* The highest version is the value. It equals <time_ns>, except for wills. */
+        uint64_t version_ns;
+        uint64_t id_digest; /* with <is_id> */
+    };
     uint64_t created_ns; /* for its age, on the monotonic clock; it may have wrapped around */
     uint64_t end_user;   /* the digest of the end user whose share it uses, or 0 */
     uint32_t sequence_id;
-    uint32_t size;     /* of <payload>: headers and body */
+    unsigned size : 31; /* of <payload>: headers and body */
+    bool is_id : 1;
     uint32_t expiry_s; /* from MESSAGE_EXPIRY_HEADER; 0: none */
     unsigned header_len : 29;
     /* It may have replaced another value, here or at the server that it was fetched from. */
@@ -77,7 +82,8 @@ struct entry {
 struct entry_key {
     uint64_t time_ns;
     uint32_t sequence_id;
-    uintptr_t subject; /* in case another node gives two messages one stamp */
+    /* In case another node gives two messages one stamp. An id has 1 less, and so is evicted before its message. */
+    uintptr_t subject;
 };
 
 /* Records that history messages of one subject and one sequence were removed or refused. A reader of that subject gets
@@ -98,6 +104,7 @@ struct subject {
     struct rule *rule;     /* NULL: it has none any more, and no entries */
     struct entry *value;   /* the one with the highest version, or NULL */
     struct tree_node *history;
+    struct tree_node *ids; /* by digest. They are in no history, so the tree uses that node */
     struct tombstone *tombstones;
     struct held *held;            /* see presence.h */
     uint64_t number;              /* the update number of <value> */
@@ -108,8 +115,8 @@ struct subject {
     char name[];
 };
 
-/* A rule has two sets of entries. Deletions outside a history are apart, since they expire and are evicted by other
- * limits than messages. */
+/* A rule has two sets of entries. Ids, and deletions outside a history, are apart, since they expire and are evicted by
+ * other limits than messages. */
 enum { MESSAGES, DELETIONS, ENTRY_SETS };
 
 /* Entries in the order of time, and their total size. */
@@ -128,6 +135,7 @@ struct rule {
     uint64_t max_age_ns;
     uint64_t grace_ns;   /* how long a presence value outlives its last hold; 0: no presence */
     uint64_t evicted_ns; /* the highest version that was evicted */
+    uint64_t lacks_ids_until_ns; /* when the ids that were evicted would all have expired */
     /* How many of its messages are in a history. Even with <history_max>, some may not be: those from before a reload,
      * or from a node with other rules. */
     uint64_t history_count;
@@ -165,6 +173,7 @@ struct figures {
     uint64_t bytes;
     uint64_t evicted; /* this and the rest: since the start */
     uint64_t refused;
+    uint64_t ignored;
     uint64_t fetched;
 };
 
@@ -367,7 +376,7 @@ static inline uint64_t entry_expiry_ns(const struct entry *e)
 
 static inline struct entry_key entry_key_of(const struct entry *e)
 {
-    return (struct entry_key){e->time_ns, e->sequence_id, (uintptr_t)e->subject};
+    return (struct entry_key){e->time_ns, e->sequence_id, (uintptr_t)e->subject - e->is_id};
 }
 
 /* Returns a key that sorts after all entries up to this time. With 0, it sorts before all entries. */
@@ -383,6 +392,7 @@ struct entry *entry_first(struct tree_node *root, enum order order);
 struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_next_to_expire(const struct store *store);
+struct entry *subject_find_id(const struct subject *s, uint64_t digest);
 struct subject *subject_find(const struct store *store, struct bytes name);
 struct tombstone *tombstone_after(const struct store *store, uint64_t change);
 
@@ -412,7 +422,8 @@ uint64_t entry_bytes(const struct entry *e);
 struct share {
     struct entry_set set; /* first */
     uint64_t end_user;
-    uint64_t notices_until_ns; /* a leaky bucket: see admit_notice() in dispatch.c */
+    uint64_t notices_until_ns;   /* a leaky bucket: see admit_notice() in dispatch.c */
+    uint64_t lacks_ids_until_ns; /* as in struct rule */
 };
 
 /* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */
@@ -426,7 +437,8 @@ void shares_free(struct table *shares);
 /* Leaves the pinned subject <s> without a value. The entry is freed, unless it is also in the history. */
 void subject_drop_value(struct store *store, struct subject *s);
 
-/* Takes ownership of <e>, whose subject is pinned. The entry must be in the history, the new value, or both. */
+/* Takes ownership of <e>, whose subject is pinned. Unless it is an id, it must be in the history, the new value,
+ * or both. */
 void entry_add(struct store *store, struct entry *e, bool is_value);
 
 /* Frees <e>, and perhaps its subject. A history message leaves a tombstone. Subscribers learn nothing. */
@@ -454,6 +466,7 @@ struct addition {
     struct event message;
     struct stamp stamp;
     uint64_t age_ns;
+    uint64_t id_digest;     /* see message_id_digest() */
     bool is_fetched;        /* from the store of another node */
     uint32_t publisher_cid; /* see struct subject */
     /* results */
@@ -473,6 +486,12 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
  * and some twice, so neither may change the result. */
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
+/* The same for only the id of a message, which another node has sent. The subject must exist. */
+void store_add_id(struct store *store, const struct rule *rule, const struct addition *addition);
+
+/* Returns the value of the first header with this name in any case, or an empty text. It needs no lock. */
+struct bytes store_read_header(struct bytes headers, const char *name);
+
 /* Removes the oldest history messages that exceed the rule's <history_max>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);
 
@@ -485,6 +504,28 @@ bool store_evict_for_memory(struct store *store);
 
 /* Removes one thing that has expired or exceeds a limit. False if there is none. */
 bool store_clean(struct store *store);
+
+/* --- ids of messages: message_ids.c ----------------------------------------------------------- */
+
+/* Returns a digest of the message's id and of its end user, which is the same at all nodes; 0 if it has no id. */
+uint64_t message_id_digest(const struct event *message, uint64_t end_user);
+
+/* Returns the id of a message that is younger than MESSAGE_ID_NS, or NULL. <s> may be NULL, and <digest> 0. */
+const struct entry *message_id_find(const struct store *store, const struct subject *s,
+                                    uint64_t digest);
+
+/* Adds the id of a message to the pinned subject, unless it is too old. The caller makes room. */
+void message_id_add(struct store *store, const struct addition *addition);
+
+/* Removes an id before its time, for the quota of its end user or for a wider limit. */
+void message_id_evict(struct store *store, struct entry *e, bool is_for_share);
+
+/* Whether the rule still has each id of this end user, who may be 0, up to this age. */
+bool message_ids_are_complete(const struct store *store, const struct rule *rule, uint64_t end_user,
+                              uint64_t age_ns);
+
+/* The flag in WANT that asks for ids. A node of version 1.0 would take them for deletions. */
+#define MESSAGE_IDS_WORD "message_ids"
 
 /* --- rules: rules.c --------------------------------------------------------------------------- */
 

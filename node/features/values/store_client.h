@@ -25,7 +25,8 @@ struct publisher {
     struct store *store;
     struct store_client *owner;
     struct holder *holder; /* the subjects that it holds (presence.h), or NULL */
-    uint64_t stored_ns;    /* the time of its last message that is not confirmed; 0: none */
+    uint64_t stored_ns;    /* it awaits a check that begins at this time or later; 0: none */
+    uint64_t message_ns;   /* the time of its latest unconfirmed message */
     bool has_history;      /* an unconfirmed message is a history message */
 };
 
@@ -54,6 +55,7 @@ struct store_client {
     struct store_client *next;  /* in the node's <waiters> */
     struct store_client **back; /* NULL: the client awaits no confirmation */
     const char *refusal;        /* the limit that last kept a message out of a store, or NULL */
+    uint32_t ignored_count;     /* see client_take_ignored() */
 };
 
 /* Returns NULL if the module has no state for this client. */
@@ -93,8 +95,9 @@ void store_client_free(struct client *client);
 
 /* --- live messages: arrivals.c ---------------------------------------------------------------- */
 
-/* These four are put(), hold(), is_overtaken() and check() of struct store_callbacks. */
+/* These five are put(), can_check_retry(), hold(), is_overtaken() and check() of struct store_callbacks. */
 void arrivals_put(struct shard *shard, struct arrival *arrival);
+bool arrivals_can_check_retry(struct client *client, const struct event *message, uint64_t age_ns);
 bool arrivals_hold(struct client *client, enum hold_request request, struct bytes subject,
                    struct bytes body);
 bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns);

@@ -6,7 +6,7 @@
  *
  *     LVAL account subject kind version age sequence time end-user header-size size
  *
- * The kind is "message", "retained", or "gone" for a tombstone. */
+ * The kind is "message", "retained", "gone" for a tombstone, or "id" with the digest in place of the version. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
 #include "node/features/values/scan.h"
@@ -63,6 +63,7 @@ static enum status begin_transfer(struct exchange *x, struct bytes words)
     if (headers_mention(words, "joining"))
         x->sent_check = CHECK_OF_JOINING;
     x->transfer.wants_revocations = headers_mention(words, REVOCATIONS_WORD);
+    x->transfer.wants_ids = headers_mention(words, MESSAGE_IDS_WORD);
     x->transfer.all_revoked_ns = x->store->all_revoked_ns;
     if (!version_vector_align(has, sequences))
         return STATUS_OUT_OF_MEMORY;
@@ -159,7 +160,10 @@ static void write_entry(const struct exchange *x, struct chunk *chunk, const str
         [HEADER_SIZE] = payload.len - entry_body(e).len,
         [SIZE] = payload.len};
 
-    write_line(x, chunk, e->subject, e->subject->rule->is_retained ? "retained" : "message",
+    write_line(x, chunk, e->subject,
+               e->is_id                        ? "id"
+               : e->subject->rule->is_retained ? "retained"
+                                               : "message",
                numbers, payload);
 }
 
@@ -197,7 +201,8 @@ static bool write_entries(struct exchange *x, struct chunk *chunk)
          t->after = entry_key_of(e)) {
         if (!has_room(chunk))
             return false;
-        if (e->time_ns > version_vector_time(&t->has, e->sequence_id))
+        if (e->time_ns > version_vector_time(&t->has, e->sequence_id) &&
+            (!e->is_id || t->wants_ids))
             write_entry(x, chunk, e);
     }
     return true;
@@ -370,6 +375,8 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }
+    if (rule->history_max > 0 && sequence_is_history(a->stamp.sequence_id))
+        a->id_digest = message_id_digest(&a->message, a->stamp.end_user);
     store_add(store, rule, a);
     if (a->is_new && rule_has_presence(rule))
         presence_note_message(store, s, NULL);
@@ -408,14 +415,22 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
                              .time_ns = n[TIME],
                              .sequence_id = (uint32_t)n[SEQUENCE],
                              .end_user = n[END_USER]};
+    if (bytes_equal_str(kind, "id")) {
+        a.id_digest = a.stamp.version_ns;
+        a.stamp.version_ns = a.stamp.time_ns;
+    }
     if (!stamp_is_valid(&a.stamp) || !may_take(x, entry->subject))
         return STATUS_OK;
     store_write(store, home);
     if (x->is_asked)
         x->ask_ns = store->now_ns;
     rule = store_open_subject(store, entry->subject, bytes_equal_str(kind, "retained"));
-    if (rule != NULL && arrivals_accept_time(store, x->partner->link, a.stamp.time_ns))
-        must_publish = take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
+    if (rule != NULL && arrivals_accept_time(store, x->partner->link, a.stamp.time_ns)) {
+        if (a.id_digest == 0)
+            must_publish = take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
+        else if (rule->history_max > 0 && store->pinned != nullptr)
+            store_add_id(store, rule, &a);
+    }
     store_write_end(store, home);
     if (must_publish && subject_is_revocation(entry->subject))
         revocations_announce(store, home, entry->subject);

@@ -78,6 +78,7 @@ struct http_exchange {
     size_t searched_len;     /* so many bytes of these lines have no line end */
     size_t abandoned_len;    /* so many bytes of these lines may be dropped: see is_abandoned() */
     size_t abandoned_count;  /* the messages that are lost if the request ends now */
+    struct buffer key;       /* the Idempotency-Key of a batch */
     struct buffer fields;    /* header lines for the response */
     unsigned char login[32]; /* digest of the credentials and the forwarded address */
     struct http_stream_options stream;

@@ -124,7 +124,32 @@ static bool add_json_headers(struct http_exchange *x, struct bytes object)
                    read_string(value, &decoded[1], &value) && http_add_header(x, name, value);
     json_decref(decoded[0]);
     json_decref(decoded[1]);
-    http_end_headers(x);
+    return is_valid;
+}
+
+/* <json> is the "id" of a line. A line without one gets the key of the request and its own number, as in "KEY/1". */
+static bool add_id(struct http_exchange *x, struct bytes json)
+{
+    struct bytes name = bytes_of_str(MESSAGE_ID_HEADER);
+    json_t *decoded = nullptr;
+    struct bytes id;
+    bool is_valid;
+
+    if (json.len == 0 && x->key.len == 0)
+        return true;
+    if (json.len == 0) {
+        struct buffer numbered = {.max = SIZE_MAX / 2};
+
+        BUFFER_FORMAT(&numbered, "%/", buffer_bytes(&x->key));
+        buffer_put_u64(&numbered, x->lines + 1);
+        is_valid = http_add_header(x, name, buffer_bytes(&numbered));
+        x->message.has_failed |= numbered.has_failed;
+        buffer_fini(&numbered);
+        return is_valid;
+    }
+    is_valid =
+        read_string(json, &decoded, &id) && bytes_trim(id).len > 0 && http_add_header(x, name, id);
+    json_decref(decoded);
     return is_valid;
 }
 
@@ -146,8 +171,9 @@ static bool decode_base64(struct bytes text, struct buffer *out)
 /* Sets the message, or refuses the request. */
 static bool read_line(struct http_client *h, struct bytes line)
 {
-    enum { SUBJECT, REPLY, HEADERS, DATA, BASE64, MEMBERS };
-    static const char *const names[] = {"subject", "reply", "headers", "data", "base64", NULL};
+    enum { SUBJECT, REPLY, HEADERS, DATA, BASE64, ID, MEMBERS };
+    static const char *const names[] = {"subject", "reply", "headers", "data",
+                                        "base64",  "id",    NULL};
     struct http_exchange *x = h->exchange;
     struct bytes m[MEMBERS];
     struct bytes text;
@@ -161,7 +187,8 @@ static bool read_line(struct http_client *h, struct bytes line)
     is_valid = read_string(m[SUBJECT], &decoded, &text) && http_set_subject(&x->subject, text) &&
                (m[REPLY].len == 0 ||
                 (read_string(m[REPLY], &decoded, &text) && http_set_subject(&x->reply, text))) &&
-               add_json_headers(x, m[HEADERS]);
+               add_json_headers(x, m[HEADERS]) && add_id(x, m[ID]);
+    http_end_headers(x);
     if (m[BASE64].len == 0 && read_string(m[DATA], &decoded, &text))
         buffer_put(&x->message, text);
     else

@@ -31,11 +31,25 @@ bool http_claims(const struct http_request *request)
 
 /* --- the path and the parameters -------------------------------------------------------------- */
 
+/* Returns the header Idempotency-Key of a publish, or an empty text. Gateways may add it by themselves, so it is no
+ * error at a node without headers. */
+static struct bytes read_key(const struct http_client *h, const struct http_request *request)
+{
+    struct bytes key;
+
+    return h->exchange->action != HTTP_REQUESTS &&
+                   !session_view(h->client).options->no_header_support &&
+                   http_request_header(request, "Idempotency-Key", &key)
+               ? key
+               : bytes_of("", 0);
+}
+
 /* POST /publish/SUBJECT, and the same part of POST /request/SUBJECT */
 static bool read_publish(struct http_client *h, const struct http_request *request,
                          struct bytes encoded)
 {
     const size_t prefix_len = sizeof HTTP_MESSAGE_HEADER - 1;
+    struct bytes key = read_key(h, request);
     char subject[HTTP_WORD_SIZE];
 
     if (headers_mention(encoded, "%2E")) /* decoding would make two tokens of one name */
@@ -51,6 +65,8 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
             !http_add_header(h->exchange, bytes_after(header.name, prefix_len), header.value))
             return http_refuse(h, 400, "invalid header");
     }
+    if (key.len > 0 && !http_add_header(h->exchange, bytes_of_str(MESSAGE_ID_HEADER), key))
+        return http_refuse(h, 400, "invalid Idempotency-Key");
     /* Tell a work queue how long the requester will wait, so that it does not start the job after that. */
     if (h->exchange->action == HTTP_REQUESTS &&
         !session_view(h->client).options->no_header_support) {
@@ -128,9 +144,13 @@ static bool read_action(struct http_client *h, const struct http_request *reques
     }
     if (x->action == HTTP_SUBSCRIBES)
         return http_read_stream(h, request);
-    return x->action == HTTP_PUBLISHES_LINES ||
-           ((x->action == HTTP_PUBLISHES || read_request(h, request)) &&
-            read_publish(h, request, path));
+    if (x->action == HTTP_PUBLISHES_LINES) {
+        buffer_fini(&x->key);
+        buffer_put(&x->key, read_key(h, request));
+        return !x->key.has_failed || http_refuse(h, 503, "out of memory");
+    }
+    return (x->action == HTTP_PUBLISHES || read_request(h, request)) &&
+           read_publish(h, request, path);
 }
 
 /* --- the origin and the login ----------------------------------------------------------------- */
@@ -368,11 +388,18 @@ static bool await_other_nodes(struct http_client *h)
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
     enum confirmation confirmation = client_await_stored(h->client, &id);
+    uint32_t ignored_count;
 
     if (confirmation == CONFIRMATION_PENDING)
         return false;
     if (confirmation == CONFIRMATION_ALONE && h->exchange->status == 204)
         h->exchange->status = 202;
+    ignored_count = client_take_ignored(h->client);
+    if (ignored_count > 0) {
+        buffer_printf(&h->exchange->fields,
+                      "Nats-Ignored: %u\r\nAccess-Control-Expose-Headers: Nats-Ignored\r\n",
+                      ignored_count);
+    }
     if (id.len > 0) {
         http_put_header(&h->exchange->fields, "", bytes_of_str("Nats-Event-Id"), buffer_bytes(&id));
         buffer_put_str(&h->exchange->fields, "Access-Control-Expose-Headers: Nats-Event-Id\r\n");
@@ -436,7 +463,8 @@ static void begin_exchange(struct http_client *h, struct client *c)
         client_close(c, STATUS_OUT_OF_MEMORY);
         return;
     }
-    x->subject.max = x->reply.max = x->message.max = x->body.max = x->fields.max = SIZE_MAX / 2;
+    x->subject.max = x->reply.max = x->message.max = x->body.max = x->key.max = x->fields.max =
+        SIZE_MAX / 2;
     x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
     client_set_label(c, CLIENT_LANGUAGE, bytes_of_str("http"));
 }
@@ -447,6 +475,7 @@ static void end_exchange(struct http_client *h)
         return;
     http_parse_free(h->exchange->parse);
     http_drop_body(h);
+    buffer_fini(&h->exchange->key);
     buffer_fini(&h->exchange->fields);
     free(h->exchange);
     h->exchange = NULL;

@@ -740,8 +740,8 @@ describe("natter.js", { concurrency: 3 }, () => {
         await service.flush();
         const got = [];
         natter.subscribe("plain.a", ({ bytes, headers }) => got.push(bytes, headers));
-        await natter.publish("plain.a", Uint8Array.of(255), { headers: { lang: "en" } });
-        await receives({ got }, [Uint8Array.of(255), { lang: "en" }]);
+        await natter.publish("plain.a", Uint8Array.of(255), { headers: { lang: "en" }, id: "7" });
+        await receives({ got }, [Uint8Array.of(255), { lang: "en", "Nats-Msg-Id": "7" }]);
         assert.equal(await natter.request("plain.ask", "", { headers: { lang: "en" }, timeoutMs: 45_000 }), "en");
         natter.close();
         await until(() => site.streams.size === 0);
@@ -923,7 +923,7 @@ describe("publishing over the WebSocket", { concurrency: 3 }, () => {
     it("sends headers as UTF-8, as a POST does", async (t) => {
         const site = await Site.start(t, 1, CONFIG.replace("account: WEB,", "$& backends: true,"));
         const [browser, backend, values] = [await site.connect(), await site.connect(), []];
-        browser.subscribe("plain.a", ({ headers }) => values.push(...Object.values(headers)));
+        browser.subscribe("plain.a", ({ headers }) => values.push(headers.price));
         for (const natter of [browser, backend]) await natter.publish("plain.a", "x", { headers: { price: "é€" } });
         await until(() => values.length === 2);
         assert.deepEqual(values, ["é€", "é€"]);

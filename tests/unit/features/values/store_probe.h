@@ -62,7 +62,8 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
     struct entry_key key = entry_key_behind(0);
     uint32_t kept = 0;
 
-    assert(s->value != NULL || s->history != NULL || s->tombstones != NULL || s->held != NULL);
+    assert(s->value != NULL || s->history != NULL || s->tombstones != NULL || s->held != NULL ||
+           s->ids != nullptr);
     for (const struct entry *e; (e = entry_after(s->history, IN_HISTORY, key)) != NULL;
          key = entry_key_of(e)) {
         assert(e->is_history && e->subject == s);
@@ -77,8 +78,8 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
     }
 }
 
-/* Returns the bytes on the set. */
-static inline uint64_t probe_check_set(const struct entry_set *set)
+/* Returns the bytes on the set, and adds those of its ids to *id_bytes. */
+static inline uint64_t probe_check_set(const struct entry_set *set, uint64_t *id_bytes)
 {
     struct entry_key key = entry_key_behind(0);
     struct amount sum = {0};
@@ -86,6 +87,8 @@ static inline uint64_t probe_check_set(const struct entry_set *set)
     for (const struct entry *e; (e = entry_after(set->entries, IN_RULE, key)) != NULL;
          key = entry_key_of(e)) {
         assert(entry_set_of(e) == set);
+        assert(!e->is_id || subject_find_id(e->subject, e->id_digest) == e);
+        *id_bytes += e->is_id ? entry_bytes(e) : 0;
         sum = (struct amount){sum.count + 1, sum.bytes + entry_bytes(e)};
     }
     assert(sum.count == set->used.count && sum.bytes == set->used.bytes);
@@ -108,7 +111,7 @@ static inline void probe_check(const struct account *account)
     }
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
         for (int i = 0; i < ENTRY_SETS; i++)
-            indexed_bytes += probe_check_set(&rule->sets[i]);
+            indexed_bytes += probe_check_set(&rule->sets[i], &sum.bytes);
     }
     assert(sum.values == store->figures.values && sum.deletions == store->figures.deletions);
     assert(sum.history == store->figures.history);

@@ -174,7 +174,8 @@ Test(sequences, node_with_other_rules_stands_in_only_for_nodes_that_are_gone)
     settle();
     cr_assert(is_asked(other));
     done(other, vector);
-    cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0\r\n"), 1, "an equal node may have more");
+    cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0 message_ids\r\n"), 1,
+                 "an equal node may have more");
     done(b, "");
     text = fetch(b, "");
     cr_expect_eq(count_of(text, text_of("DONE 0%s\r\n", progress(OF_GONE, at(5)))), 1, "%s", text);
@@ -266,7 +267,7 @@ Test(sequences, node_claims_no_horizon_before_its_first_transfer_has_ended)
     begin_with_b(CHAT(""));
     add_sequences(1, SEQUENCES_MAX + 20);
     c = answer_greeting(new_node("c"), progress(OF_GONE, at(900)));
-    cr_expect_not_null(strstr(fake_route_heard(c), "WANT all 0\r\n"));
+    cr_expect_not_null(strstr(fake_route_heard(c), "WANT all 0 message_ids\r\n"));
     fake_route_sayf(c, "LVSYNC $G DONE 0%s\r\n", progress(OF_GONE, at(900)));
     c = answer_greeting(new_node("d"), progress(OF_GONE, at(900)));
     cr_expect_eq(number_after(fake_route_heard(c), "WANT all ", 0), at(21));

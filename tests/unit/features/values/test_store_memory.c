@@ -92,7 +92,7 @@ Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
     text = heard_after(0.5);
     cr_assert_eq(count_of(text, "GOT") + count_of(text, " WANT "), 0, "%s", text);
     text = heard_after(0.7);
-    cr_assert_eq(count_of(text, " WANT all 0\r\n"), 1, "%s", text);
+    cr_assert_eq(count_of(text, " WANT all 0 message_ids\r\n"), 1, "%s", text);
     expect_confirmation_after_transfer();
 }
 
