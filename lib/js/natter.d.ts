@@ -84,6 +84,8 @@ export interface PublishOptions {
     headers?: Record<string, string>;
     /** A history ignores the message if it has had this id from the same user in the last two minutes. */
     id?: string;
+    /** Required under a versioned rule, which ignores the message unless its version is the highest so far. */
+    version?: number | bigint;
 }
 
 export interface Subscription {

@@ -601,7 +601,8 @@ class Client {
         return this.#add(sub);
     }
 
-    async publish(subject, data, { headers, id } = {}) {
+    async publish(subject, data, { headers, id, version } = {}) {
+        if (version !== undefined) headers = { ...headers, "Nats-Version": version };
         if (id !== undefined) headers = { ...headers, [ID_HEADER]: id };
         const before = this.#publishes.get(subject);
         let onsent;

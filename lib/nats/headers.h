@@ -31,6 +31,9 @@
 /* As in JetStream: a history ignores a message that repeats the id of a recent one. */
 #define MESSAGE_ID_HEADER "Nats-Msg-Id"
 
+/* natter only: the application's version of a last value. The highest wins. */
+#define VERSION_HEADER "Nats-Version"
+
 /* natter only: how long a job may wait in a work queue, such as "1500ms". JetStream would refuse "Nats-TTL". */
 #define JOB_TTL_HEADER "Natter-TTL"
 

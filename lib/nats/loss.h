@@ -73,6 +73,9 @@
     X(LOSS_ABANDONED, "abandoned",                                                                 \
       "the node has stalled, and the publisher has disconnected or may have timed out",            \
       "Have senders wait for the response and retry, and find out why the node stalled.")          \
+    X(LOSS_BAD_VERSION, "bad_version",                                                             \
+      "its subject is versioned, and it has no valid Nats-Version header",                         \
+      "Send the header Nats-Version with a whole number from 0 to 2^63 - 1.")                      \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
       "Give the node more memory.")                                                                \
     X(LOSS_SHUTDOWN, "shutdown", "the node shut down before it was delivered",                     \

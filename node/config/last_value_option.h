@@ -27,6 +27,7 @@ struct last_value_rule {
     int64_t max_count;    /* these two are for all its subjects together; -1: no limit */
     int64_t max_bytes;
     int64_t max_bytes_per_end_user; /* -1: no limit; 0: the default */
+    bool is_versioned;              /* VERSION_HEADER decides which value wins */
     bool is_presence;
     /* with <is_presence>: a value outlives its connection or its node by this time */
     int64_t grace_ns;

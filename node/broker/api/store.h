@@ -72,9 +72,11 @@ struct arrival {
     uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
     const char *refusal;    /* why they are not stored although a rule applies, or NULL */
     uint32_t ignored_count; /* see delivery_ignore_message() */
-    bool is_history;        /* readers get them from flush() */
-    bool revokes;           /* notes to all shards are on their way: see revocation_mark() */
-    bool has_lost;          /* another value stays, so subscribers need repeat() */
+    uint32_t
+        unversioned_count; /* of these: they lack the version that their rule requires, and are lost */
+    bool is_history;       /* readers get them from flush() */
+    bool revokes;          /* notes to all shards are on their way: see revocation_mark() */
+    bool has_lost;         /* another value stays, so subscribers need repeat() */
 };
 
 /* How a batch from another shard relates to the stored value of its subject. */
@@ -124,6 +126,8 @@ struct store_callbacks {
     bool (*overlaps)(const struct account *account, struct bytes pattern);
     /* Whether a rule with presence matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
+    /* Whether put() may refuse a message for lack of a version. Any shard. Safe. */
+    bool (*has_versions)(const struct account *account);
     /* Returns when the user of this subject was last revoked, since 1970; or 0. A start without the store of another
      * node revokes all users. <account> may be NULL. Any shard. */
     uint64_t (*revoked_ns)(const struct account *account, struct bytes subject);

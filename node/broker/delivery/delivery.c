@@ -478,8 +478,10 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         reached_there = service_import_forward(shard, from, event);
     if (is_js_blocked && reached + reached_there == 0)
         count_js_blocked(shard, from->account, event->subject);
-    /* Subscribers in the publisher's own account do not make up for a service that it cannot reach. */
-    if (reached_there > 0 || (reached > 0 && !crosses_accounts))
+    /* Subscribers in the publisher's own account do not make up for a service that it cannot reach. A store
+     * counts as reached even if it has refused the message. */
+    if ((reached_there > 0 || (reached > 0 && !crosses_accounts)) &&
+        d->results.refusal != LOSS_BAD_VERSION)
         d->results.refusal = LOSS_NONE;
     return reached + reached_there;
 }
@@ -511,7 +513,7 @@ bool delivery_may_refuse(struct delivery *d)
     const struct plan *p = d->current.plan;
 
     return p->crosses_accounts || p->is_js_blocked || p->has_too_many_wildcards ||
-           has_refusing_intake(d);
+           has_refusing_intake(d) || (p->is_stored && store_callbacks->has_versions(p->account));
 }
 
 /* Not inlined, to keep delivery_publish() small. */

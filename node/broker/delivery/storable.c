@@ -211,8 +211,12 @@ void storable_store_batch(struct shard *shard)
         store_callbacks->put(shard, &arrival);
     if (arrival.ignored_count > 0)
         remove_ignored_messages(&d->batch);
-    if (shard->trace != NULL)
+    if (arrival.unversioned_count > 0) {
+        delivery_lose(shard, LOSS_BAD_VERSION, arrival.unversioned_count, from->peer);
+        d->results.refusal = LOSS_BAD_VERSION;
+    } else if (shard->trace != NULL) {
         tracing_note_store(shard, d->batch.count == 0 ? "ignored" : arrival.refusal);
+    }
     /* See session/history_order.h. End users and devices are too many for one shard. */
     if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)

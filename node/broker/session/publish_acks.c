@@ -1,6 +1,7 @@
 #include "node/broker/session/publish_acks.h"
 
 #include "lib/base/clock.h"
+#include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/broker/api/history.h"
 #include "node/broker/client/waiting.h"
@@ -25,6 +26,9 @@ struct publish_error publish_error_of_refusal(enum loss loss)
     switch (loss) {
     case LOSS_PUBLISH_DENIED:
         return (struct publish_error){403, "Permissions Violation"};
+    case LOSS_BAD_VERSION:
+        return (struct publish_error){400, "the subject is versioned: send " VERSION_HEADER
+                                           " with a whole number from 0 to 2^63 - 1"};
     case LOSS_TOO_LARGE:
         return (struct publish_error){413, "the message is too large"};
     case LOSS_RATE_LIMIT:

@@ -64,6 +64,7 @@ static const struct block_key last_value_keys[] = {
     {.names = "subject"}, /* read_rule(), since an entry may also be only a subject */
     {"history", read_history, BLOCK_FIELD(last_value_rule, history_max)},
     {"presence", auth_read_flag, BLOCK_FIELD(last_value_rule, is_presence)},
+    {"versioned", auth_read_flag, BLOCK_FIELD(last_value_rule, is_versioned)},
     {"grace", read_grace, BLOCK_FIELD(last_value_rule, grace_ns)},
     {"max_age", last_value_read_age, BLOCK_FIELD(last_value_rule, max_age_ns)},
     {"max_messages", auth_read_limit, BLOCK_FIELD(last_value_rule, max_count)},
@@ -90,6 +91,9 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
     }
     if (rule.history_max > 1 && rule.is_presence) /* the history would bring ended values back */
         auth_report(r, entry->place, "last_value: an entry can have either history or presence");
+    if (rule.is_versioned && (rule.history_max > 1 || rule.is_presence))
+        auth_report(r, entry->place,
+                    "last_value: a versioned entry can have neither history nor presence");
     rule.pattern = read_pattern(r, subject);
     if (rule.pattern == NULL)
         return;

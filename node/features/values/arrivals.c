@@ -5,7 +5,7 @@
  *
  * Subscribers get each live message, even one that *loses* against the stored value because its version is lower.
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
- * broker sends the value after the message. */
+ * broker sends the value after the message. Only duplicates and the losers under a versioned rule are left out. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/store_client.h"
 
@@ -177,31 +177,54 @@ static void ignore_message(struct store *store, struct shard *shard, struct arri
         sequence->repeated_ns = pub->stored_ns;
 }
 
-/* Stores the batch; without a history, only its last message. Returns whether that message is now the value. A
- * duplicate uses no stamp, so the others remain 1 ns apart. */
+/* Whether a message that enters the cluster here is new. If not, or if it lacks its version, it is left out of the
+ * batch. */
+static bool admit_message(struct store *store, struct shard *shard, const struct rule *rule,
+                          struct arrival *arrival, uint32_t index, const struct addition *a)
+{
+    const struct subject *s = store->pinned;
+    const struct entry *known = message_id_find(store, s, a->id_digest);
+
+    if (rule->is_versioned) {
+        uint64_t version =
+            store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
+
+        if (version == 0) {
+            delivery_ignore_message(shard, index);
+            arrival->ignored_count++;
+            arrival->unversioned_count++;
+            return false;
+        }
+        if (s != nullptr && s->value != nullptr &&
+            store_read_version(entry_headers(s->value)) >= version)
+            known = s->value;
+    }
+    if (known != nullptr)
+        ignore_message(store, shard, arrival, index, known);
+    return known == nullptr;
+}
+
+/* Stores the batch; without a history or versions, only its last message. Returns whether the last message that
+ * subscribers get is now the value. */
 static bool add_messages(struct store *store, struct shard *shard, const struct rule *rule,
                          struct arrival *arrival)
 {
-    struct addition a = {0};
+    /* A message that is not admitted uses no stamp, so the others remain 1 ns apart. */
+    uint32_t stamped = arrival->is_history || rule->is_versioned ? 0 : arrival->count - 1;
     bool has_hole = false;
+    bool has_won = false;
 
-    for (uint32_t i = arrival->is_history ? 0 : arrival->count - 1; i < arrival->count; i++) {
-        struct event message = delivery_message(shard, i);
-        uint64_t id_digest = arrival->is_history && message.header_len > 0
-                                 ? message_id_digest(&message, arrival->stamp.end_user)
-                                 : 0;
-        const struct entry *original = id_digest != 0 && arrival->enters_cluster
-                                           ? message_id_find(store, store->pinned, id_digest)
-                                           : nullptr;
+    for (uint32_t i = stamped; i < arrival->count; i++) {
+        struct addition a = {.message = delivery_message(shard, i),
+                             .stamp = stamp_of_message(arrival->stamp, stamped),
+                             .publisher_cid = cid_of(arrival->client)};
 
-        if (original != nullptr) {
-            ignore_message(store, shard, arrival, i, original);
+        if (arrival->is_history && a.message.header_len > 0)
+            a.id_digest = message_id_digest(&a.message, a.stamp.end_user);
+        if ((a.id_digest != 0 || rule->is_versioned) && arrival->enters_cluster &&
+            !admit_message(store, shard, rule, arrival, i, &a))
             continue;
-        }
-        a = (struct addition){.message = message,
-                              .stamp = stamp_of_message(arrival->stamp, i - arrival->ignored_count),
-                              .id_digest = id_digest,
-                              .publisher_cid = cid_of(arrival->client)};
+        stamped++;
         if (sequence_is_history(a.stamp.sequence_id))
             dispatch_queue_message(store, arrival->is_history ? &a.message : NULL, &a.stamp);
         store_add(store, rule, &a);
@@ -210,13 +233,20 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
         if (a.refusal != NULL)
             arrival->refusal = a.refusal;
         has_hole |= a.is_missing;
+        /* Another node has accepted a version that is outdated here. */
+        if (rule->is_versioned && !a.has_won && a.refusal == nullptr &&
+            store->pinned->value != nullptr)
+            ignore_message(store, shard, arrival, i, store->pinned->value);
+        else
+            has_won = a.has_won;
     }
     /* A message that was lost for lack of memory must not count as arrived, so that the node fetches it later. */
     if (has_hole)
-        sequences_note_time(store, a.stamp.sequence_id, a.stamp.time_ns);
-    else if (arrival->ignored_count < arrival->count)
-        sequences_note_messages(store, &arrival->stamp, arrival->count - arrival->ignored_count);
-    return a.has_won;
+        sequences_note_time(store, arrival->stamp.sequence_id,
+                            arrival->stamp.time_ns + stamped - 1);
+    else if (stamped > 0)
+        sequences_note_messages(store, &arrival->stamp, stamped);
+    return has_won;
 }
 
 /* Lets the publishing client hold a presence value, and records what confirm.c needs to answer that client. */

@@ -84,6 +84,7 @@ static void set_limits(struct rule *rule, const struct last_value_rule *given,
     rule->max = max;
     rule->max_age_ns = (uint64_t)given->max_age_ns;
     rule->grace_ns = given->is_presence ? (uint64_t)given->grace_ns : 0;
+    rule->is_versioned = given->is_versioned;
     rule->history_max = given->history_max > 1 ? given->history_max : 0;
     if (!rule->is_retained) {
         rule->max_age_ns = min_of(rule->max_age_ns, (uint64_t)option->max_age_ns);
@@ -105,6 +106,7 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
         .max_age_ns = -1, .max_count = -1, .max_bytes = settings->retained_bytes_max};
     struct rule *first = NULL;
     struct rule **end = &first;
+    bool has_versions = false;
     bool is_complete = true;
 
     store->rules_digest = count > 0;
@@ -120,12 +122,14 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
         else
             set_limits(rule, i < option->rule_count ? &option->rules[i] : &for_retained, option);
         store->retains |= rule->is_retained;
+        has_versions |= rule->is_versioned;
         /* Nodes compare this digest to learn whether they store the same messages. It is odd, since 0 means no
          * rules. */
         if (!rule->is_retained) {
             store->rules_digest =
                 bytes_digest(rule->pattern, store->rules_digest + 2 * (uint64_t)rule->history_max +
-                                                rule_has_presence(rule)) |
+                                                rule_has_presence(rule) +
+                                                ((uint64_t)rule->is_versioned << 32)) |
                 1;
         }
         *end = rule;
@@ -134,6 +138,7 @@ static bool replace_rules(struct store *store, const struct last_value_option *o
     for (struct rule *rule = *end = store->rules; rule != NULL; rule = rule->next)
         rule->is_retired = true;
     store->rules = first;
+    store->has_versions = has_versions;
     if (option->rule_count > 0)
         store->max = (struct amount){(uint64_t)option->max_count, (uint64_t)option->max_bytes};
     return is_complete;

@@ -477,14 +477,21 @@ static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
  * expire at all. So a deletion with the same stamp takes its place, if memory allows. */
 static void expire_early(struct store *store, struct entry *e)
 {
-    struct entry *deletion = e->may_have_replaced ? malloc(sizeof *deletion) : NULL;
+    bool is_versioned = e->subject->rule->is_versioned;
+    unsigned size = is_versioned ? e->header_len : 0;
+    struct entry *deletion =
+        e->may_have_replaced || is_versioned ? malloc(sizeof *deletion + size) : NULL;
 
     if (deletion != NULL) {
         *deletion = (struct entry){.subject = e->subject,
                                    .time_ns = e->time_ns,
                                    .version_ns = e->version_ns,
                                    .created_ns = e->created_ns,
-                                   .sequence_id = e->sequence_id};
+                                   .sequence_id = e->sequence_id,
+                                   .end_user = is_versioned ? e->end_user : 0,
+                                   .size = size & INT32_MAX,
+                                   .header_len = size & (UINT32_MAX >> 3)};
+        memcpy(deletion->payload, e->payload, size);
         store->pinned = e->subject; /* or store_end() could free it */
     }
     store_end(store, e, VALUE_EXPIRED);
@@ -549,14 +556,33 @@ struct rule *store_open_subject(struct store *store, struct bytes name, bool is_
     return rule;
 }
 
-/* Compares a version and a body with the value of <s>, which may be NULL. Positive if these win. Bodies break a tie, so
+uint64_t store_read_version(struct bytes headers)
+{
+    uint64_t version;
+
+    return bytes_to_u64(store_read_header(headers, VERSION_HEADER), INT64_MAX, &version)
+               ? version + 1
+               : 0;
+}
+
+/* Compares a message with the value of <s>, which may be NULL. Positive if the message wins. Bodies break a tie, so
  * that all nodes choose the same value. */
-static int compare_with_value(const struct subject *s, uint64_t version_ns, struct bytes body)
+static int compare_with_value(const struct subject *s, const struct addition *a)
 {
     const struct entry *value = s == NULL ? NULL : s->value;
+    struct bytes body = bytes_after(a->message.payload, a->message.header_len);
+    uint64_t version_ns = a->stamp.version_ns;
 
     if (value == NULL)
         return 1;
+    if (s->rule->is_versioned) {
+        uint64_t version =
+            store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
+        uint64_t stored = store_read_version(entry_headers(value));
+
+        if (version != stored)
+            return version < stored ? -1 : 1;
+    }
     if (version_ns != value->version_ns)
         return version_ns < value->version_ns ? -1 : 1;
     if (body.len != entry_body(value).len)
@@ -599,7 +625,8 @@ static struct entry *new_entry(const struct store *store, const struct addition 
     static const char *const dropped[] = {LAST_VALUE_AGE_HEADER, LAST_VALUE_SUBJECT_HEADER,
                                           LAST_VALUE_DELETED_HEADER, NULL};
     struct bytes body = bytes_after(a->message.payload, a->message.header_len);
-    bool is_bare = body.len == 0 && !is_history; /* a deletion: it needs no headers and no share */
+    /* A deletion needs no headers and no share, unless it has to keep its version. */
+    bool is_bare = body.len == 0 && !is_history && !store->pinned->rule->is_versioned;
     struct bytes headers = bytes_of(a->message.payload.data, is_bare ? 0 : a->message.header_len);
     char *cleaned = headers.len == 0 ? NULL : malloc(headers_clean_room(headers));
     struct entry *e;
@@ -708,8 +735,7 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         a->message.payload = bytes_of_str("revoked");
         a->message.header_len = 0;
     }
-    order = compare_with_value(s, a->stamp.version_ns,
-                               bytes_after(a->message.payload, a->message.header_len));
+    order = compare_with_value(s, a);
     if (s == NULL) { /* store_open_subject() could not add the subject */
         a->refusal =
             a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : out_of_memory;

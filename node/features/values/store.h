@@ -140,6 +140,7 @@ struct rule {
      * or from a node with other rules. */
     uint64_t history_count;
     uint32_t history_max; /* 0: no history */
+    bool is_versioned;    /* see store_read_version() */
     bool is_retained;     /* the rule for retained messages of all other subjects */
     bool is_revocation;   /* the rule for REVOCATION_PREFIX: see revocations.c */
     bool is_retired;      /* by a reload; it still has subjects */
@@ -215,8 +216,9 @@ struct store {
     uint64_t change;        /* the last change number */
 
     struct rule *rules;
-    uint64_t rules_digest; /* equal at nodes with equal rules; 0: it has none */
-    bool retains;          /* it has the rule for retained messages */
+    uint64_t rules_digest;     /* equal at nodes with equal rules; 0: it has none */
+    _Atomic bool has_versions; /* one of its rules is versioned */
+    bool retains;              /* it has the rule for retained messages */
     /* How far the review after a reload has got: later subjects may have an outdated rule. NULL: no review runs. */
     struct subject_key *reviewed;
     struct amount max;
@@ -349,6 +351,11 @@ uint64_t store_exempt_bytes(const struct store *store);
 static inline struct bytes subject_name(const struct subject *s)
 {
     return bytes_of(s->name, s->len);
+}
+
+static inline struct bytes entry_headers(const struct entry *e)
+{
+    return bytes_of(e->payload, e->header_len);
 }
 
 static inline struct bytes entry_body(const struct entry *e)
@@ -491,6 +498,11 @@ void store_add_id(struct store *store, const struct rule *rule, const struct add
 
 /* Returns the value of the first header with this name in any case, or an empty text. It needs no lock. */
 struct bytes store_read_header(struct bytes headers, const char *name);
+
+/* Returns 1 more than the number in VERSION_HEADER, or 0 if there is no valid one. Under a versioned rule, this counts
+ * before the version of the stamp. Stamps stay the same under all rules, so nodes with other rules still understand
+ * them, and values from before a reload lose against all versions. It needs no lock. */
+uint64_t store_read_version(struct bytes headers);
 
 /* Removes the oldest history messages that exceed the rule's <history_max>, but never the value. <s> must be pinned. */
 void store_trim(struct store *store, struct subject *s);

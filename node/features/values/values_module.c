@@ -328,7 +328,7 @@ static const struct figure {
            "Stored messages that were evicted at a limit."),
     FIGURE(refused, "last_values_refused_total", "counter", "Messages that could not be stored."),
     FIGURE(ignored, "last_values_ignored_total", "counter",
-           "Messages that were ignored as duplicates."),
+           "Messages that were ignored as duplicates or outdated versions."),
     FIGURE(history, "history_messages", "gauge", "Messages in the histories of subjects."),
     FIGURE(fetched, "last_values_fetched_total", "counter",
            "Stored messages replicated from the store of another node."),
@@ -417,6 +417,13 @@ static bool is_presence(const struct account *account, struct bytes subject)
     return (rules_overlapped(store_of(account), subject) & RULES_WITH_PRESENCE) != 0;
 }
 
+static bool has_versions(const struct account *account)
+{
+    const struct store *store = store_of(account);
+
+    return store != nullptr && store->has_versions;
+}
+
 static void repeat_value(struct shard *shard, struct account *account, struct bytes subject)
 {
     dispatch_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
@@ -441,6 +448,7 @@ static const struct store_callbacks callbacks = {
     .configure = configure_store,
     .overlaps = overlaps,
     .is_presence = is_presence,
+    .has_versions = has_versions,
     .revoked_ns = revocations_find_ns,
     .put_figures = put_figures,
     .put = arrivals_put,

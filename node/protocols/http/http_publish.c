@@ -153,6 +153,13 @@ static bool add_id(struct http_exchange *x, struct bytes json)
     return is_valid;
 }
 
+/* <json> is the "version" of a line, if it has one. */
+static bool add_version(struct http_exchange *x, struct bytes json)
+{
+    return json.len == 0 || (bytes_to_u64(json, INT64_MAX, &(uint64_t){}) &&
+                             http_add_header(x, bytes_of_str(VERSION_HEADER), json));
+}
+
 /* False if <text> is invalid. A lack of memory only marks <out> as failed, which http_publish() reports. */
 static bool decode_base64(struct bytes text, struct buffer *out)
 {
@@ -171,9 +178,9 @@ static bool decode_base64(struct bytes text, struct buffer *out)
 /* Sets the message, or refuses the request. */
 static bool read_line(struct http_client *h, struct bytes line)
 {
-    enum { SUBJECT, REPLY, HEADERS, DATA, BASE64, ID, MEMBERS };
+    enum { SUBJECT, REPLY, HEADERS, DATA, BASE64, ID, VERSION, MEMBERS };
     static const char *const names[] = {"subject", "reply", "headers", "data",
-                                        "base64",  "id",    NULL};
+                                        "base64",  "id",    "version", NULL};
     struct http_exchange *x = h->exchange;
     struct bytes m[MEMBERS];
     struct bytes text;
@@ -187,7 +194,7 @@ static bool read_line(struct http_client *h, struct bytes line)
     is_valid = read_string(m[SUBJECT], &decoded, &text) && http_set_subject(&x->subject, text) &&
                (m[REPLY].len == 0 ||
                 (read_string(m[REPLY], &decoded, &text) && http_set_subject(&x->reply, text))) &&
-               add_json_headers(x, m[HEADERS]) && add_id(x, m[ID]);
+               add_json_headers(x, m[HEADERS]) && add_id(x, m[ID]) && add_version(x, m[VERSION]);
     http_end_headers(x);
     if (m[BASE64].len == 0 && read_string(m[DATA], &decoded, &text))
         buffer_put(&x->message, text);

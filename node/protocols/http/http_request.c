@@ -50,6 +50,7 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
 {
     const size_t prefix_len = sizeof HTTP_MESSAGE_HEADER - 1;
     struct bytes key = read_key(h, request);
+    struct bytes version;
     char subject[HTTP_WORD_SIZE];
 
     if (headers_mention(encoded, "%2E")) /* decoding would make two tokens of one name */
@@ -67,6 +68,9 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
     }
     if (key.len > 0 && !http_add_header(h->exchange, bytes_of_str(MESSAGE_ID_HEADER), key))
         return http_refuse(h, 400, "invalid Idempotency-Key");
+    if (http_request_header(request, VERSION_HEADER, &version) &&
+        !http_add_header(h->exchange, bytes_of_str(VERSION_HEADER), version))
+        return http_refuse(h, 400, "invalid " VERSION_HEADER);
     /* Tell a work queue how long the requester will wait, so that it does not start the job after that. */
     if (h->exchange->action == HTTP_REQUESTS &&
         !session_view(h->client).options->no_header_support) {

@@ -1,5 +1,5 @@
 "use strict";
-// Safe retries with whole nodes. NATTER_OLD_NODE names the binary that the cluster of the last test begins with.
+// Safe retries and versions with whole nodes. NATTER_OLD_NODE names the binary that the cluster of the last test begins with.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -12,9 +12,10 @@ const CONFIG = `
     drain_timeout: 1s
     accounts { WEB { users: [ { user: web, password: x } ]
                      last_value: [ { subject: "room.*", history: 20000, max_bytes_per_end_user: 16mb }
+                                   { subject: order, versioned: true }
                                    { subject: short, history: 2, max_bytes_per_end_user: 2kb } ] } }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, limits { max_messages_per_second: 100000 }
-        permissions { subscribe: [ "room.*", short, plain ], publish: [ "room.*", short, plain ] }`)} ] }`;
+        permissions { subscribe: [ "room.*", short, plain, order ], publish: [ "room.*", short, plain, order ] }`)} ] }`;
 const BACKEND = { authorization: `Basic ${btoa("web:x")}` };
 const bearer = (name) => ({ authorization: `Bearer ${tokenOf(name)}` });
 const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
@@ -154,6 +155,26 @@ it("natter.js shows a message once that two partitioned nodes have accepted", as
     await site.post("publish/room.a", "1", BACKEND);
     await until(() => ann.got.includes("1"));
     assert.deepEqual(ann.got, ["0", "1"]);
+});
+
+it("tells HTTP and natter.js about outdated and missing versions", async (t) => {
+    const site = await Site.start(t, 2);
+    const post = async (path, body, more, node) => {
+        const { status, headers } = await site.post(path, body, { ...BACKEND, ...more }, node);
+        return [status, headers.get("nats-ignored")];
+    };
+    assert.deepEqual(await post("publish/order", "5", { "Nats-Version": 5 }), [204, null]);
+    assert.deepEqual(await post("publish/order", "4", { "Nats-Version": 4 }, site.nodes[1]), [204, "1"]);
+    assert.deepEqual(await post("publish/order", "none"), [400, null]);
+    const lines = [7, 6, 7].map((version) => JSON.stringify({ subject: "order", data: `${version}`, version }));
+    assert.deepEqual(await post("publish", lines.join("\n")), [204, "2"]);
+    const ann = await site.browser("ann", "order");
+    await assert.rejects(ann.publish("order", "none"), { status: 400, message: /Nats-Version/ });
+    await ann.publish("order", "2", { version: 2 });
+    await ann.publish("order", "8", { version: 8n });
+    assert.deepEqual(ann.got, ["7", "8"]);
+    await site.addNode();
+    assert.deepEqual(await post("publish/order", "8b", { "Nats-Version": 8 }, site.nodes[2]), [204, "1"]);
 });
 
 it("delivers 10,000 messages once and in order through a rolling upgrade and three kills", async (t) => {

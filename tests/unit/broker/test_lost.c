@@ -294,6 +294,13 @@ static struct expected abandoned(void)
     return (struct expected){"$G", 1};
 }
 
+static struct expected bad_version(void)
+{
+    configure("last_value: [ {subject: foo, versioned: true} ]");
+    say(join(0), "PUB foo 1\r\n1\r\nPUB foo 1\r\n2\r\n");
+    return (struct expected){"$G", 2};
+}
+
 /* One message finds no plan, and two wait for a client that is closed. */
 static struct expected out_of_memory(void)
 {
@@ -384,6 +391,7 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_JETSTREAM_DOMAIN] = jetstream_domain,
     [LOSS_SYSTEM_BUSY] = system_busy,
     [LOSS_ABANDONED] = abandoned,
+    [LOSS_BAD_VERSION] = bad_version,
     [LOSS_OUT_OF_MEMORY] = out_of_memory,
     [LOSS_SHUTDOWN] = node_stops,
 };
