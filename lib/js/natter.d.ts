@@ -61,10 +61,30 @@ export interface SubscribeOptions {
     onlive?: () => void;
     /** Called if history messages may be missing. */
     ongap?: () => void;
+    /** Called before the first `onlive` if messages were removed from the middle of the history that has arrived. */
+    onincomplete?: () => void;
     /** Called if the node rejects the pattern, which ends the subscription. */
     onrefused?: (refusal: Refusal) => void;
     /** Called when a value is deleted. Use it only if all matching subjects are stored. */
     ondeleted?: (event: { subject: string; reason: string }) => void;
+}
+
+export interface HistoryOptions {
+    /** The id of the oldest message that you have, or `before` of the last page. By default, the page has the newest. */
+    before?: string;
+    /** The default is 50. */
+    limit?: number;
+}
+
+export interface Page {
+    /** The oldest first. */
+    messages: Message[];
+    /** Set if older messages are stored. Pass it as `before` to get them. */
+    before?: string;
+    /** Set otherwise: whether older messages have never existed, were removed, or may have been removed long ago. */
+    end?: "beginning" | "trimmed" | "unknown";
+    /** Whether messages that were newer than the oldest one of this page have been removed. */
+    incomplete: boolean;
 }
 
 export interface PresenceOptions {
@@ -102,6 +122,8 @@ export interface Client {
         options: PresenceOptions,
         onmembers: (members: Map<string, string>) => void,
     ): Subscription;
+    /** Fetches one page of a history. Rejects with a RequestError. */
+    history(pattern: string, options?: HistoryOptions): Promise<Page>;
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */

@@ -198,6 +198,23 @@ function readMessage(words, input, start, end) {
     );
 }
 
+// Takes the lines of GET /history.
+function readPage(text) {
+    const [page, recent] = [{ messages: [], incomplete: false }, new RecentMessages()];
+    if (!/"event":"live".*\n$/.test(text)) throw new Error("the history was cut off");
+    for (const line of text.trim().split("\n")) {
+        const { event, id, subject, data, base64, headers = {}, header_list: pairs } = JSON.parse(line);
+        if (event === "more") page.before = id;
+        if (["beginning", "trimmed", "unknown"].includes(event)) page.end = event;
+        page.incomplete ||= event === "incomplete" || event === "gap";
+        if (event) continue;
+        const bytes = base64 ? Uint8Array.from(atob(base64), (text) => text.charCodeAt(0)) : bytesOf(data);
+        const message = addHeaders(newMessage(subject, bytes, undefined, id), pairs ?? Object.entries(headers));
+        if (!recent.isRepeated(message)) page.messages.push(message);
+    }
+    return page;
+}
+
 // One WebSocket. <events> has onmessage(sub, message), onrevoked(sub, reason), oninput(), onleave() and onclose().
 class Connection {
     hasOpened = false;
@@ -463,6 +480,7 @@ class Subscription {
 
     takeNotice({ data: word, id }) {
         if (word === "live" || word === "id") this.#setId(id);
+        if (word === "incomplete") this.notify("onincomplete");
         if (word === "gap") this.notify("ongap");
         if (word === "live") this.#goLive();
         if (word === "reset") {
@@ -620,7 +638,14 @@ class Client {
     async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
         data = await this.#prepare(data);
         const path = `request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`;
-        return (await this.#withSubject(subject, () => this.#post(path, data, headers, timeoutMs))).text;
+        return (await this.#withSubject(subject, () => this.#send("POST", path, data, headers, timeoutMs))).text;
+    }
+
+    async history(pattern, { before, limit } = {}) {
+        const query = new URLSearchParams({ subject: pattern, before: before ?? "now" });
+        if (limit !== undefined) query.set("limit", limit);
+        const get = () => this.#send("GET", `history?${query}`, undefined, {}, 0);
+        return readPage((await this.#withSubject(pattern, get)).text);
     }
 
     close() {
@@ -683,7 +708,7 @@ class Client {
             } else if (hold) {
                 return this.#changeHold(hold, data, writeHeaders(headers));
             } else if (!usesSocket) {
-                return this.#post(`publish/${encodeURIComponent(subject)}`, data, headers, 0);
+                return this.#send("POST", `publish/${encodeURIComponent(subject)}`, data, headers, 0);
             } else if (login <= staleNumber) {
                 // This also ends the wait if token() has failed.
                 if ((await (this.#renewal ??= this.#renew())) > staleNumber) staleNumber = 0;
@@ -740,7 +765,7 @@ class Client {
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
     // After 401, the token has usually expired. Only if its successor fails too is a revocation worth a delay.
-    async #post(path, body, fields, waitMs) {
+    async #send(method, path, body, fields, waitMs) {
         const tokenNumber = this.#tokenNumber;
         for (let attempt = 1, staleNumber = 0; ; attempt++) {
             const { token, number } = await this.#tokenAfter(staleNumber);
@@ -750,7 +775,7 @@ class Client {
             ]);
             if (token) headers.push(["Authorization", `Bearer ${token}`]);
             else if (this.#options.user) headers.push(["Authorization", basicAuthorization(this.#options)]);
-            const response = await this.#fetch(path, { method: "POST", headers, body }, waitMs);
+            const response = await this.#fetch(path, { method, headers, body }, waitMs);
             if (response.ok) return { status: response.status, text: await response.text() };
             const error = await errorOf(response);
             const attemptsMax = { 401: 3, 403: 2 }[error.status] ?? 1;
@@ -762,7 +787,7 @@ class Client {
 
     // Unlike publish(), this has its own timeout, and no proxy can change the case of the message's header names.
     [POST_MESSAGE](message, timeoutMs) {
-        const post = () => this.#post("publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
+        const post = () => this.#send("POST", "publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
         return this.#withSubject(message.subject, post);
     }
 

@@ -6,7 +6,7 @@
  * the notices through its notify():
  *
  *     client_resume_after(), client_subscribe()..., client_catch_up()
- *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], history messages, NOTICE_LIVE
+ *         -->  [NOTICE_RESET, last values], [NOTICE_GAP], history messages, [NOTICE_INCOMPLETE], NOTICE_LIVE
  *
  * Each history message comes with an event id (format.h), which says how far the client has read in all its
  * subscriptions. With that id, the client can resume at any node.
@@ -45,6 +45,14 @@ void client_resume_after(struct client *client, struct bytes id);
  * up to the event id <until>. A text that is no id stands for the present. The protocol must close such a client at
  * NOTICE_LIVE. Closes the client if memory runs out. */
 void client_limit_history(struct client *client, uint64_t last, const char *until);
+
+/* In place of that: the client wants a *page*, which is a snapshot of the last <limit> history messages before the one
+ * with the id <before>. Before NOTICE_LIVE, it gets NOTICE_MORE with the id for the next page, or one of the three
+ * notices that end a history. */
+void client_read_page(struct client *client, uint64_t limit, const char *before);
+
+/* Whether <text> has an event id of the client's account. */
+bool client_is_event_id(struct client *client, struct bytes text);
 
 enum hold_request {
     HOLD_SET,   /* the subject is to have this body */

@@ -30,14 +30,27 @@ enum notice {
     NOTICE_RESET,         /* a complete list of last values follows */
     NOTICE_GAP,  /* history messages may be missing; the next two may have an id: see history.h */
     NOTICE_LIVE, /* the stored messages have ended */
-    NOTICE_ID    /* the client has reached a newer id without a message */
+    NOTICE_ID,   /* the client has reached a newer id without a message */
+    NOTICE_INCOMPLETE, /* messages that were later than the first one of a new reader had been removed */
+    /* What precedes a page: see client_read_page(). */
+    NOTICE_MORE,      /* stored messages; it has the id for the next page */
+    NOTICE_BEGINNING, /* no message */
+    NOTICE_TRIMMED,   /* messages that were removed */
+    NOTICE_UNKNOWN,   /* no stored message, and the node does not know whether any was removed */
 };
 
 /* Names the notices from NOTICE_RESET on. */
 static inline const char *notice_name(enum notice notice)
 {
-    static const char *const names[] = {
-        [NOTICE_RESET] = "reset", [NOTICE_GAP] = "gap", [NOTICE_LIVE] = "live", [NOTICE_ID] = "id"};
+    static const char *const names[] = {[NOTICE_RESET] = "reset",
+                                        [NOTICE_GAP] = "gap",
+                                        [NOTICE_LIVE] = "live",
+                                        [NOTICE_ID] = "id",
+                                        [NOTICE_INCOMPLETE] = "incomplete",
+                                        [NOTICE_MORE] = "more",
+                                        [NOTICE_BEGINNING] = "beginning",
+                                        [NOTICE_TRIMMED] = "trimmed",
+                                        [NOTICE_UNKNOWN] = "unknown"};
 
     return names[notice];
 }

@@ -158,8 +158,9 @@ struct store_callbacks {
     /* A new plain subscription, which has skipped subscribed(), becomes a reader by itself. It begins after <last_id>;
      * or, if that is NULL, with the <last> history messages, where UINT64_MAX means all. */
     bool (*read)(struct subscription *sub, const struct bytes *last_id, uint64_t last);
-    /* These two: see history.h. */
-    bool (*limit_reader)(struct client *client, uint64_t last, const char *until);
+    /* These three: see history.h. */
+    bool (*limit_reader)(struct client *client, uint64_t last, const char *until, bool is_page);
+    bool (*is_event_id)(const struct account *account, struct bytes text);
     bool (*hold)(struct client *client, enum hold_request request, struct bytes subject,
                  struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */

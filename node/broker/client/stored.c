@@ -440,8 +440,19 @@ void client_resume_after(struct client *c, struct bytes id)
 void client_limit_history(struct client *c, uint64_t last, const char *until)
 {
     if (stored_knows(c) && (last != UINT64_MAX || until != NULL) &&
-        !store_callbacks->limit_reader(c, last, until))
+        !store_callbacks->limit_reader(c, last, until, false))
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_read_page(struct client *c, uint64_t limit, const char *before)
+{
+    if (stored_knows(c) && !store_callbacks->limit_reader(c, limit, before, true))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+bool client_is_event_id(struct client *c, struct bytes text)
+{
+    return store_callbacks != nullptr && store_callbacks->is_event_id(c->account, text);
 }
 
 bool client_hold_value(struct client *c, enum hold_request request, struct bytes subject,

@@ -172,7 +172,10 @@ static void ignore_message(struct store *store, struct shard *shard, struct arri
         return;
     pub->owner->ignored_count++;
     pub->stored_ns = ++store->sequences.clock_ns;
-    pub->message_ns = max_of(pub->message_ns, known->time_ns);
+    if (known->time_ns > pub->message_ns) {
+        pub->message_ns = known->time_ns;
+        pub->message_sequence_id = known->sequence_id;
+    }
     if (sequence != nullptr)
         sequence->repeated_ns = pub->stored_ns;
 }
@@ -266,6 +269,7 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
     if (arrival->ignored_count == arrival->count)
         return;
     pub->message_ns = arrival->stamp.time_ns + arrival->count - arrival->ignored_count - 1;
+    pub->message_sequence_id = arrival->stamp.sequence_id;
     pub->stored_ns = max_of(pub->stored_ns, pub->message_ns);
 }
 

@@ -40,7 +40,7 @@ static void write_id(const struct publisher *pub, struct buffer *out)
         items[i].time_ns = min_of(store->sequences.items[i].settled_ns, pub->message_ns);
     event_id_write(
         store, &(struct version_vector){store->sequences.horizon_ns, items, store->sequences.count},
-        out);
+        pub->message_sequence_id, out);
     account_lock_read_end(&store->lock);
 }
 

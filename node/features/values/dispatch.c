@@ -428,7 +428,7 @@ static void release_messages(struct store *store, struct shard *home, struct seq
         take_from_sequence(store, sequence, n);
         sequence->released_ns = n->time_ns;
         buffer_put_str(&reply, CATCH_UP_PREFIX);
-        event_id_write(store, NULL, &reply);
+        event_id_write(store, NULL, sequence->id, &reply);
         messages[count] = event_of(n);
         messages[count++].reply = buffer_bytes(&reply);
         bytes += n->size;
@@ -481,7 +481,7 @@ void dispatch_refresh_ids(struct store *store, struct shard *home)
     if (store->refreshes_left > 0 && store->now_ns >= store->refreshed_ns + CLOCK_NS_PER_SEC) {
         store->refreshes_left--;
         store->refreshed_ns = store->now_ns;
-        event_id_write(store, NULL, &id);
+        event_id_write(store, NULL, 0, &id);
         note.id = store->released;
         note.detail = store->refresh_turn++ % DISPATCH_REFRESH_TURNS;
     }

@@ -24,8 +24,9 @@
 /* The widths of the fields, in characters of six bits. */
 enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, SEQUENCE_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };
 
-/* The field "count" also carries two flags. */
-enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128 };
+/* The field "count" also carries two flags, and the rank of the id's message (rank_of()). Version 1.0 ignores the rank,
+ * and writes 0, which is nearly always right. */
+enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128, RANK_SHIFT = 8, NO_MESSAGE = 15 };
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
@@ -35,13 +36,26 @@ struct id {
     uint64_t floor_ns;   /* it has all of the unlisted sequences that end by this time */
     uint32_t digest;     /* the sum of digest_end() of the folded sequences */
     uint32_t count;
+    uint32_t rank;
     bool is_cut; /* some sequences did not fit into <listed> */
     struct vector_item listed[EVENT_ID_SEQUENCES_MAX];
 };
 
-static uint64_t digest_account(const struct store *store)
+static uint64_t digest_account(const char *name)
 {
-    return bytes_digest(bytes_of_str(store->name), 0) >> (64 - 6 * ACCOUNT_LEN);
+    return bytes_digest(bytes_of_str(name), 0) >> (64 - 6 * ACCOUNT_LEN);
+}
+
+/* Returns how many listed pairs come after pair <index> in the order of entries, up to NO_MESSAGE. */
+static uint32_t rank_of(const struct id *id, uint32_t index)
+{
+    uint32_t rank = 0;
+
+    for (uint32_t i = 0; i < id->count; i++) {
+        rank += id->listed[i].time_ns > id->listed[index].time_ns ||
+                (id->listed[i].time_ns == id->listed[index].time_ns && i > index);
+    }
+    return rank < NO_MESSAGE ? rank : NO_MESSAGE;
 }
 
 /* Returns what a folded sequence adds to the digest. Old sequences add nothing, since other nodes may not
@@ -68,7 +82,9 @@ static void write_id(const struct id *id, struct buffer *out)
     char text[EVENT_ID_MAX];
     char *at = put_digits(text, id->account, ACCOUNT_LEN);
 
-    at = put_digits(at, id->count | (has_floor ? HAS_FLOOR : 0) | (id->is_cut ? IS_CUT : 0),
+    at = put_digits(at,
+                    id->count | (has_floor ? HAS_FLOOR : 0) | (id->is_cut ? IS_CUT : 0) |
+                        id->rank << RANK_SHIFT,
                     COUNT_LEN);
     if (has_floor) {
         at = put_digits(at, id->default_ns, TIME_LEN);
@@ -91,10 +107,11 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
 }
 
 void event_id_write(const struct store *store, const struct version_vector *position,
-                    struct buffer *out)
+                    uint32_t message_sequence_id, struct buffer *out)
 {
     const struct sequences *sequences = &store->sequences;
-    struct id id = {.account = digest_account(store),
+    struct id id = {.account = digest_account(store->name),
+                    .rank = NO_MESSAGE,
                     .default_ns = position == NULL ? sequences->horizon_ns : position->default_ns};
 
     for (uint32_t i = 0; i < sequences->count; i++) {
@@ -111,12 +128,17 @@ void event_id_write(const struct store *store, const struct version_vector *posi
          * could then mistake it for a folded one. */
         if (!sequence_is_history(sequence->id) || sequence->first_ns > max_of(time_ns, id.floor_ns))
             continue;
-        if (sequence->is_folded && time_ns >= sequence->settled_ns)
+        if (sequence->is_folded && time_ns >= sequence->settled_ns &&
+            sequence->id != message_sequence_id)
             id.digest += digest_end(sequence, &id);
         else if (id.count < EVENT_ID_SEQUENCES_MAX)
             id.listed[id.count++] = (struct vector_item){time_ns, sequence->id};
         else
             id.is_cut = true;
+    }
+    for (uint32_t i = 0; i < id.count; i++) {
+        if (id.listed[i].sequence_id == message_sequence_id)
+            id.rank = rank_of(&id, i);
     }
     write_id(&id, out);
 }
@@ -176,8 +198,10 @@ static bool take_id(struct bytes *text, struct id *id)
     uint64_t account = take_digits(text, ACCOUNT_LEN, &is_valid);
     uint64_t count = take_digits(text, COUNT_LEN, &is_valid);
 
-    *id = (struct id){
-        .account = account, .count = count & COUNT_MASK, .is_cut = (count & IS_CUT) != 0};
+    *id = (struct id){.account = account,
+                      .count = count & COUNT_MASK,
+                      .rank = (uint32_t)(count >> RANK_SHIFT),
+                      .is_cut = (count & IS_CUT) != 0};
     if (id->count > EVENT_ID_SEQUENCES_MAX)
         return false;
     if ((count & HAS_FLOOR) != 0) {
@@ -191,6 +215,23 @@ static bool take_id(struct bytes *text, struct id *id)
         id->listed[i].time_ns = take_digits(text, TIME_LEN, &is_valid);
     }
     return is_valid;
+}
+
+/* Finds the first id of this account in a text that may have several. */
+static bool find_id(const char *account, struct bytes text, struct id *id)
+{
+    while (take_id(&text, id)) {
+        if (id->account == digest_account(account))
+            return true;
+    }
+    return false;
+}
+
+bool event_id_is_valid(const struct account *account, struct bytes text)
+{
+    struct id id;
+
+    return find_id(account_view(account).name, text, &id);
 }
 
 /* Compares the listed sequences with what this node has. */
@@ -212,7 +253,7 @@ static enum id_result check_listed(const struct sequences *sequences, const stru
     return result;
 }
 
-enum id_result event_id_read(const struct store *store, struct bytes text,
+enum id_result event_id_read(const struct store *store, struct bytes text, bool omits_message,
                              struct version_vector *position)
 {
     const struct sequences *sequences = &store->sequences;
@@ -220,10 +261,14 @@ enum id_result event_id_read(const struct store *store, struct bytes text,
     struct version_vector listed;
     struct id id;
 
-    do {
-        if (!take_id(&text, &id))
-            return ID_IS_FOREIGN;
-    } while (id.account != digest_account(store));
+    if (!find_id(store->name, text, &id))
+        return ID_IS_FOREIGN;
+    for (uint32_t i = 0; omits_message && id.rank != NO_MESSAGE && i < id.count; i++) {
+        if (rank_of(&id, i) == id.rank) {
+            id.listed[i].time_ns -= id.listed[i].time_ns > 0;
+            break;
+        }
+    }
     result = check_listed(sequences, &id);
     listed = (struct version_vector){NEVER, id.listed, id.count};
     /* The default applies to sequences that the store learns of later. Those begin at the horizon, and a later default

@@ -11,6 +11,8 @@
  * has all sequences that end by the time *floor*, and has a digest of their ends. If a node knows other such
  * sequences than the id's author did, its digest differs, and the reader gets a gap.
  *
+ * The id of a message also says which of its pairs is that message, so that a page of history can end just before it.
+ *
  * Threads    The store must be locked.
  * Limits     EVENT_ID_SEQUENCES_MAX listed sequences. An id that would need more causes a gap. */
 #ifndef NATTER_NODE_FEATURES_VALUES_EVENT_ID_H
@@ -32,15 +34,19 @@ enum id_result {
 
 /* Appends an id, or nothing if it does not fit. <position> must be *aligned* by
  * version_vector_align(), so that its item i belongs to the store's sequence i. NULL stands for all that was
- * released. */
+ * released. <message_sequence_id> is the sequence of the message that gets this id, or 0. */
 void event_id_write(const struct store *store, const struct version_vector *position,
-                    struct buffer *out);
+                    uint32_t message_sequence_id, struct buffer *out);
 
 /* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. The text may have
  * several ids, as after publishes to the histories of imported services. If none is valid and for the store's account,
- * this returns ID_IS_FOREIGN and leaves the position unchanged. */
-enum id_result event_id_read(const struct store *store, struct bytes text,
+ * this returns ID_IS_FOREIGN and leaves the position unchanged. With <omits_message>, the position lacks the message
+ * that has this id. */
+enum id_result event_id_read(const struct store *store, struct bytes text, bool omits_message,
                              struct version_vector *position);
+
+/* False if event_id_read() would return ID_IS_FOREIGN. The account needs no store, and this needs no lock. */
+bool event_id_is_valid(const struct account *account, struct bytes text);
 
 /* Folds quiet sequences whose node is gone, and the quietest if there are too many. The home
  * shard. */

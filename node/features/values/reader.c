@@ -40,12 +40,21 @@ struct range {
     struct entry_key first;    /* skip_to_last_messages() has counted back to here */
     uint64_t uncounted;        /* messages that it has yet to count; ALL_MESSAGES: skip none */
     uint64_t asked_ns;         /* the time of the request; later messages are not counted */
-    char until[];              /* the event id at which a snapshot ends */
+    bool is_page;              /* see client_read_page() */
+    bool has_more;   /* earlier messages precede the page, and <until> is now the id for these */
+    bool is_trimmed; /* the subjects of the page have tombstones */
+    bool had_gap;    /* its id was unknown */
+    char until[];    /* the event id at which a snapshot ends */
 };
 
 static struct shard *shard_of(const struct reader *reader)
 {
     return client_view(reader->owner->client).shard;
+}
+
+static bool reads_page(const struct reader *reader)
+{
+    return reader->range != nullptr && reader->range->is_page;
 }
 
 /* Calls <visit> for the reader's subscription, or for those of its connection, until it returns true. */
@@ -208,14 +217,16 @@ bool reader_begin(struct client *client, const struct bytes *last_id, struct byt
     return add_reader(client, NULL, last_id, sid) != NULL;
 }
 
-static bool set_range(struct reader *reader, uint64_t last, const char *until)
+static bool set_range(struct reader *reader, uint64_t last, const char *until, bool is_page)
 {
     struct bytes text = bytes_of_str(until == NULL ? "" : until);
 
-    reader->range = calloc(1, sizeof *reader->range + text.len + 1);
+    reader->range =
+        calloc(1, sizeof *reader->range + max_of(text.len, is_page ? EVENT_ID_MAX : 0) + 1);
     if (reader->range == NULL)
         return false;
     reader->is_snapshot = until != NULL;
+    reader->range->is_page = is_page;
     reader->range->asked_ns = shard_view(shard_of(reader)).now_ns;
     memcpy(reader->range->until, text.data, text.len);
     reader->range->first = entry_key_behind(NEVER);
@@ -223,10 +234,10 @@ static bool set_range(struct reader *reader, uint64_t last, const char *until)
     return true;
 }
 
-bool reader_limit(struct client *client, uint64_t last, const char *until)
+bool reader_limit(struct client *client, uint64_t last, const char *until, bool is_page)
 {
     return store_client_of(client)->reader != NULL &&
-           set_range(store_client_of(client)->reader, last, until);
+           set_range(store_client_of(client)->reader, last, until, is_page);
 }
 
 void reader_announce_values(struct reader *reader)
@@ -311,7 +322,7 @@ bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, 
     struct subscription_view view = subscription_view(sub);
     struct reader *reader = add_reader(view.client, sub, last_id, view.sid);
 
-    if (reader == NULL || (last != ALL_MESSAGES && !set_range(reader, last, NULL)) ||
+    if (reader == NULL || (last != ALL_MESSAGES && !set_range(reader, last, NULL, false)) ||
         !replay_begin(sub, false))
         return false;
     reader_announce_values(reader);
@@ -342,7 +353,9 @@ static enum id_result set_snapshot_end(const struct reader *reader)
         return ID_IS_FOREIGN;
     for (uint32_t i = 0; i < sequences->count; i++)
         end->items[i].time_ns = sequences->items[i].released_ns;
-    result = event_id_read(reader->store, bytes_of_str(reader->range->until), end);
+    end->default_ns = sequences->horizon_ns;
+    result =
+        event_id_read(reader->store, bytes_of_str(reader->range->until), reads_page(reader), end);
     return result == ID_IS_FOREIGN ? ID_IS_KNOWN : result;
 }
 
@@ -365,7 +378,7 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
     }
     if (id != NULL) {
         result = version_vector_align(&reader->position, &store->sequences)
-                     ? event_id_read(store, bytes_of_str(id), &reader->position)
+                     ? event_id_read(store, bytes_of_str(id), false, &reader->position)
                      : ID_IS_FOREIGN;
     }
     result = result == ID_IS_KNOWN ? end_result : result;
@@ -396,6 +409,9 @@ static bool seek_reader(struct reader *reader)
     }
     if (gap != NO_GAP)
         send_gap(reader, gap);
+    if (reads_page(reader))
+        reader->range->had_gap = gap != NO_GAP;
+    reader->review = reader->last_id == nullptr ? REVIEW_AWAITS_MESSAGE : REVIEW_NONE;
     free(reader->last_id);
     reader->last_id = NULL;
     reader->state = READER_BEHIND;
@@ -436,19 +452,39 @@ static bool interest_wants(const struct sub_interest *interest, void *arg)
     return true;
 }
 
-/* Whether the reader lacks this message, and would receive it. If so, chunk->sub is the subscription for it. */
-static bool lacks_message(struct chunk *chunk, const struct subject *s, uint32_t sequence_id,
-                          uint64_t time_ns)
+/* Whether the reader receives this subject. If so, chunk->sub is the subscription for it. */
+static bool wants_subject(struct chunk *chunk, const struct subject *s)
 {
-    if (time_ns <= version_vector_time(&chunk->reader->position, sequence_id))
-        return false;
     if (s != chunk->subject) {
         chunk->subject = s;
         chunk->sub = NULL;
         find_interest(chunk->reader, interest_wants, chunk);
     }
-    chunk->scan.hits += chunk->sub != NULL;
     return chunk->sub != NULL;
+}
+
+/* Whether the reader lacks this message, and wants its subject. */
+static bool lacks_message(struct chunk *chunk, const struct subject *s, uint32_t sequence_id,
+                          uint64_t time_ns)
+{
+    if (time_ns <= version_vector_time(&chunk->reader->position, sequence_id) ||
+        !wants_subject(chunk, s))
+        return false;
+    chunk->scan.hits++;
+    return true;
+}
+
+/* Whether the reader has to find out if its subjects have any tombstone, however old. */
+static bool reviews_last_page(const struct reader *reader)
+{
+    return reader->review == REVIEW_RUNS && reads_page(reader) && !reader->range->has_more;
+}
+
+static bool lacks_removed_message(struct chunk *chunk, const struct tombstone *tombstone)
+{
+    if (reviews_last_page(chunk->reader))
+        chunk->reader->range->is_trimmed |= wants_subject(chunk, tombstone->subject);
+    return lacks_message(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns);
 }
 
 /* Whether the reader has had each message that was removed, whatever its subject. */
@@ -475,7 +511,7 @@ static enum gap_cause find_gap(struct chunk *chunk)
     const struct tombstone *tombstone;
 
     /* If messages after the position are gone without a tombstone, they may have been for this reader. */
-    for (uint32_t i = 0; i < store->sequences.count; i++) {
+    for (uint32_t i = 0; i < store->sequences.count && reader->review != REVIEW_RUNS; i++) {
         const struct sequence *sequence = &store->sequences.items[i];
 
         if (sequence_is_history(sequence->id) && sequence->forgotten_change > reader->checked &&
@@ -484,7 +520,7 @@ static enum gap_cause find_gap(struct chunk *chunk)
     }
 
     /* A reader that is nearly up to date usually needs to look at no tombstone. */
-    if (is_past_all_tombstones(reader))
+    if (is_past_all_tombstones(reader) && !reviews_last_page(reader))
         reader->checked = store->change;
 
     /* If a search has listed the reader's subjects, check only their tombstones. */
@@ -497,9 +533,7 @@ static enum gap_cause find_gap(struct chunk *chunk)
         s = scan_subject(&chunk->scan, search->checked_count++);
         for (tombstone = s == NULL ? NULL : s->tombstones; tombstone != NULL;
              tombstone = tombstone->next) {
-            if (tombstone->change > reader->checked &&
-                lacks_message(chunk, tombstone->subject, tombstone->sequence_id,
-                              tombstone->time_ns))
+            if (tombstone->change > reader->checked && lacks_removed_message(chunk, tombstone))
                 return GAP_REMOVED;
         }
     }
@@ -511,11 +545,50 @@ static enum gap_cause find_gap(struct chunk *chunk)
          reader->checked = tombstone->change) {
         if (++chunk->visits > VISITS_MAX)
             return NO_GAP;
-        if (lacks_message(chunk, tombstone->subject, tombstone->sequence_id, tombstone->time_ns))
+        if (lacks_removed_message(chunk, tombstone))
             return GAP_REMOVED;
     }
     reader->checked = store->change;
     return NO_GAP;
+}
+
+/* The review is a search for a gap among all tombstones, from a position just before the first message. */
+static void begin_review(struct chunk *chunk)
+{
+    chunk->reader->review = REVIEW_RUNS;
+    chunk->reader->checked = 0;
+    if (chunk->scan.search != nullptr)
+        chunk->scan.search->checked_count = 0;
+}
+
+/* Calls find_gap(). What a review finds is no gap, since the reader has had no message yet, and reloading would not
+ * bring the removed ones back. */
+static enum gap_cause check_removals(struct chunk *chunk)
+{
+    struct reader *reader = chunk->reader;
+    enum gap_cause gap = find_gap(chunk);
+
+    if (reader->review != REVIEW_RUNS)
+        return gap;
+    reader->is_incomplete = gap != NO_GAP;
+    if (reader->is_incomplete || reader->checked == reader->store->change) {
+        reader->review = REVIEW_NONE;
+        reader->checked = reader->store->change;
+    }
+    return NO_GAP;
+}
+
+/* Returns the time after which the reader wants no message. */
+static uint64_t find_end_ns(const struct reader *reader)
+{
+    uint64_t end_ns;
+
+    if (!reader->is_snapshot)
+        return NEVER;
+    end_ns = reader->range->end.default_ns;
+    for (uint32_t i = 0; i < reader->range->end.count; i++)
+        end_ns = max_of(end_ns, reader->range->end.items[i].time_ns);
+    return reads_page(reader) ? end_ns : max_of(end_ns, reader->store->sequences.horizon_ns);
 }
 
 /* Returns how far this chunk may read, or NULL for all that was released. */
@@ -576,6 +649,16 @@ static void advance_position(struct chunk *chunk, struct entry_key key)
         max_of(reader->position.default_ns, min_of(key.time_ns, sequences->horizon_ns));
 }
 
+/* Moves the position up to just before the entry with this key, which a key with a lower sequence precedes. */
+static void advance_to_before(struct chunk *chunk, struct entry_key key)
+{
+    struct version_vector *position = &chunk->reader->position;
+    uint64_t default_ns = position->default_ns;
+
+    advance_position(chunk, (struct entry_key){key.time_ns, key.sequence_id - 1, 0});
+    position->default_ns = max_of(default_ns, min_of(position->default_ns, key.time_ns - 1));
+}
+
 /* For a reader that wants only the last N messages: counts back from the newest, and moves the position past the
  * earlier ones. Returns false if that needs another chunk. */
 static bool skip_to_last_messages(struct chunk *chunk)
@@ -586,11 +669,15 @@ static bool skip_to_last_messages(struct chunk *chunk)
 
     if (range == NULL || range->uncounted == ALL_MESSAGES)
         return true;
+    if (range->first.time_ns == NEVER)
+        range->first = entry_key_behind(find_end_ns(reader));
     scan_begin(&chunk->scan, range->first, SCAN_BACKWARD);
     for (; (e = scan_next(&chunk->scan)) != NULL; range->first = entry_key_of(e)) {
-        bool existed_at_request = (int64_t)(e->created_ns - range->asked_ns) <= 0;
+        bool existed_at_request = range->is_page || (int64_t)(e->created_ns - range->asked_ns) <= 0;
 
-        if (existed_at_request && range->uncounted == 0)
+        /* A page looks for one more message, to tell whether it is the last page. */
+        if (existed_at_request && range->uncounted == 0 &&
+            (!range->is_page || wants_entry(chunk, e)))
             break;
         if (++chunk->visits > VISITS_MAX)
             return false;
@@ -598,10 +685,15 @@ static bool skip_to_last_messages(struct chunk *chunk)
     }
     if (chunk->scan.is_paused)
         return false;
-    /* With a lower sequence, the key comes just before the first message. */
     if (e != NULL)
-        advance_position(chunk,
-                         (struct entry_key){range->first.time_ns, range->first.sequence_id - 1, 0});
+        advance_to_before(chunk, range->first);
+    range->has_more = range->is_page && e != nullptr;
+    if (range->has_more) {
+        struct buffer id = buffer_over(range->until, EVENT_ID_MAX);
+
+        event_id_write(reader->store, &reader->position, 0, &id);
+        range->until[id.len] = '\0';
+    }
     reader->checked = reader->store->change;
     range->uncounted = ALL_MESSAGES;
     return true;
@@ -614,7 +706,7 @@ static void send_entry(struct chunk *chunk, const struct entry *e)
 
     buffer_put_str(&reply, CATCH_UP_PREFIX);
     advance_position(chunk, entry_key_of(e));
-    event_id_write(chunk->reader->store, &chunk->reader->position, &reply);
+    event_id_write(chunk->reader->store, &chunk->reader->position, e->sequence_id, &reply);
     store_client_send_entry(
         chunk->sub,
         (struct outgoing){.subject = subject_name(e->subject), .reply = buffer_bytes(&reply)}, e,
@@ -629,12 +721,20 @@ static bool send_entries(struct chunk *chunk)
     struct reader *reader = chunk->reader;
     const struct sequences *sequences = &reader->store->sequences;
     uint64_t start_ns = version_vector_start(&reader->position, sequences, true, read_limit(chunk));
+    uint64_t end_ns = find_end_ns(reader);
     const struct entry *e;
 
     scan_begin(&chunk->scan, entry_key_behind(start_ns), SCAN_FORWARD);
-    while ((e = scan_next(&chunk->scan)) != NULL) {
-        if (wants_entry(chunk, e))
+    while ((e = scan_next(&chunk->scan)) != NULL && e->time_ns <= end_ns) {
+        if (wants_entry(chunk, e)) {
+            if (reader->review == REVIEW_AWAITS_MESSAGE && reader->store->tombstones != nullptr) {
+                advance_to_before(chunk, entry_key_of(e));
+                begin_review(chunk);
+                return false;
+            }
+            reader->review = REVIEW_NONE;
             send_entry(chunk, e);
+        }
         /* The next chunk may begin a nanosecond before <e> (see advance_position()). So stop for the visits only if
          * that is later than this chunk began, or the reader might never get past entries with equal times. */
         if ((++chunk->visits > VISITS_MAX && e->time_ns > start_ns + 1) ||
@@ -649,24 +749,30 @@ static bool send_entries(struct chunk *chunk)
         reader->is_full_scan = !chunk->scan.is_paused;
         return false;
     }
+    if (reader->review == REVIEW_AWAITS_MESSAGE && reads_page(reader)) { /* an empty page */
+        begin_review(chunk);
+        return false;
+    }
     reader->released = reader->store->released; /* live messages go on from here */
     return true;
 }
 
 /* Sends one chunk. Returns true if the reader has all that the store has released. A gap must
- * precede the messages after it, but cannot be sent under the lock. So a second round follows if the first finds a
- * gap. */
+ * precede the messages after it, but cannot be sent under the lock. So another round follows if one finds a gap, or
+ * begins the review. */
 static bool send_chunk(struct reader *reader)
 {
     struct store *store = reader->store;
     enum gap_cause gap = NO_GAP;
     bool is_done = false;
+    bool goes_on = true;
     struct chunk chunk; /* too large to clear */
 
     chunk.reader = reader;
     chunk.visits = 0;
     chunk.now_ns = shard_view(shard_of(reader)).now_ns;
-    for (int round = 0; round == 0 || (round == 1 && gap != NO_GAP); round++) {
+    for (int round = 0; round < 3 && goes_on; round++) {
+        bool awaited_message = reader->review == REVIEW_AWAITS_MESSAGE;
         bool is_aligned;
         bool is_positioned;
 
@@ -674,11 +780,11 @@ static bool send_chunk(struct reader *reader)
         chunk.subject = NULL;
         open_scan(&chunk);
         is_aligned = version_vector_align(&reader->position, &store->sequences);
-        if (round > 0) /* the gap stands for all removals so far */
+        if (gap != NO_GAP) /* the gap stands for all removals so far */
             reader->checked = store->change;
         /* Three steps, each of which can use up the chunk: skip unwanted messages, look for a gap, and send. */
         is_positioned = is_aligned && skip_to_last_messages(&chunk);
-        gap = is_positioned ? find_gap(&chunk) : NO_GAP;
+        gap = is_positioned ? check_removals(&chunk) : NO_GAP;
         is_done = is_positioned && gap == NO_GAP && reader->checked == store->change &&
                   send_entries(&chunk);
         reader->search = scan_end(&chunk.scan);
@@ -687,6 +793,7 @@ static bool send_chunk(struct reader *reader)
             client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
         if (gap != NO_GAP)
             send_gap(reader, gap);
+        goes_on = gap != NO_GAP || (awaited_message && reader->review == REVIEW_RUNS);
     }
     shard_count_work(shard_of(reader), min_of(chunk.visits + chunk.scan.visits, VISITS_MAX));
     if (is_done || reader->is_full_scan)
@@ -695,19 +802,45 @@ static bool send_chunk(struct reader *reader)
     return is_done;
 }
 
+/* Returns what precedes a page. Needs the lock. */
+static enum notice find_page_start(const struct reader *reader)
+{
+    const struct sequences *sequences = &reader->store->sequences;
+    bool has_forgotten = reader->range->had_gap || sequences->horizon_ns > 0;
+
+    if (reader->range->has_more)
+        return NOTICE_MORE;
+    if (reader->range->is_trimmed)
+        return NOTICE_TRIMMED;
+    for (uint32_t i = 0; i < sequences->count; i++)
+        has_forgotten |=
+            sequence_is_history(sequences->items[i].id) && sequences->items[i].forgotten_ns > 0;
+    return has_forgotten ? NOTICE_UNKNOWN : NOTICE_BEGINNING;
+}
+
 /* Tells the client that it has caught up, and with which id. Frees a reader that has no live messages to expect. */
 static void go_live(struct reader *reader)
 {
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
+    enum notice page_start = NOTICE_UNKNOWN;
 
     if (reader->store != NULL) {
         account_lock_read(&reader->store->lock);
+        if (reads_page(reader))
+            page_start = find_page_start(reader);
         if (version_vector_align(&reader->position, &reader->store->sequences))
-            event_id_write(reader->store, &reader->position, &id);
+            event_id_write(reader->store, &reader->position, 0, &id);
         account_lock_read_end(&reader->store->lock);
     }
     version_vector_clear(&reader->position);
+    if (reader->is_incomplete)
+        notify(reader, NOTICE_INCOMPLETE, bytes_of("", 0));
+    if (reads_page(reader))
+        notify(reader, page_start,
+               bytes_of_str(page_start == NOTICE_MORE ? reader->range->until : ""));
+    reader->review = REVIEW_NONE;
+    reader->is_incomplete = false;
     if (!reader->was_live || reader->needs_id)
         notify(reader, reader->was_live ? NOTICE_ID : NOTICE_LIVE, buffer_bytes(&id));
     QUEUE_REMOVE(&reader->owner->reader_queue, reader);

@@ -28,11 +28,16 @@ enum reader_state {
     READER_LIVE         /* see dispatch.h */
 };
 
+/* Before a new reader gets its first message, it looks for removed messages that are later than that one. */
+enum __attribute__((packed)) review { REVIEW_NONE, REVIEW_AWAITS_MESSAGE, REVIEW_RUNS };
+
 struct reader {
     struct subscription *sub; /* NULL: it is that of the connection */
     struct store *store;      /* NULL: it has not started, or its subjects have no history */
     uint64_t released;        /* it has the messages up to this release number */
     enum reader_state state;
+    enum review review;
+    bool is_incomplete;   /* the review has found a removed message */
     bool has_missed;      /* it matches a message of the coming rewind */
     bool is_full_scan;    /* it begins no further search until it has caught up */
     uint8_t refresh_turn; /* see dispatch_refresh_ids() */
@@ -60,7 +65,7 @@ struct reader {
  * limit_reader(), start_reader(), end_reader(), is_reader() and reader_takes(). */
 bool reader_begin(struct client *client, const struct bytes *last_id, struct bytes sid);
 bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, uint64_t last);
-bool reader_limit(struct client *client, uint64_t last, const char *until);
+bool reader_limit(struct client *client, uint64_t last, const char *until, bool is_page);
 void reader_start(struct client *client);
 void reader_end_sid(struct client *client, struct bytes sid);
 bool reader_reads(struct client *client, const struct subscription *sub);

@@ -24,10 +24,11 @@ struct publisher {
     struct publisher *sibling; /* the next publisher of the same client */
     struct store *store;
     struct store_client *owner;
-    struct holder *holder; /* the subjects that it holds (presence.h), or NULL */
-    uint64_t stored_ns;    /* it awaits a check that begins at this time or later; 0: none */
-    uint64_t message_ns;   /* the time of its latest unconfirmed message */
-    bool has_history;      /* an unconfirmed message is a history message */
+    struct holder *holder;        /* the subjects that it holds (presence.h), or NULL */
+    uint64_t stored_ns;           /* it awaits a check that begins at this time or later; 0: none */
+    uint64_t message_ns;          /* the time of its latest unconfirmed message */
+    uint32_t message_sequence_id; /* of that message */
+    bool has_history;             /* an unconfirmed message is a history message */
 };
 
 struct store_client {

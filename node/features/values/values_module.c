@@ -460,6 +460,7 @@ static const struct store_callbacks callbacks = {
     .begin_reader = reader_begin,
     .read = reader_begin_single,
     .limit_reader = reader_limit,
+    .is_event_id = event_id_is_valid,
     .hold = arrivals_hold,
     .start_reader = reader_start,
     .end_reader = reader_end_sid,

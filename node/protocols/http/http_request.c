@@ -131,7 +131,7 @@ static bool read_action(struct http_client *h, const struct http_request *reques
 
     if (bytes_equal_str(path, "/natter.js"))
         return send_js_client(h);
-    if (bytes_equal_str(path, "/subscribe"))
+    if (bytes_equal_str(path, "/subscribe") || bytes_equal_str(path, "/history"))
         x->action = HTTP_SUBSCRIBES;
     else if (bytes_equal_str(path, "/publish"))
         x->action = HTTP_PUBLISHES_LINES;
@@ -146,6 +146,8 @@ static bool read_action(struct http_client *h, const struct http_request *reques
         buffer_printf(&x->fields, "Allow: %s\r\n", x->action == HTTP_SUBSCRIBES ? "GET" : "POST");
         return http_refuse(h, 405, http_reason(405));
     }
+    if (bytes_equal_str(request->path, "/history"))
+        return http_read_page(h, request);
     if (x->action == HTTP_SUBSCRIBES)
         return http_read_stream(h, request);
     if (x->action == HTTP_PUBLISHES_LINES) {

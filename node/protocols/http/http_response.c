@@ -288,7 +288,7 @@ static void put_content(const struct outgoing *m, struct buffer *out)
  * browser would mistake it for an event of the node or of EventSource. */
 static bool is_reserved_name(struct bytes name)
 {
-    struct bytes rest = bytes_of_str("live reset gap id deleted closed open error");
+    struct bytes rest = bytes_of_str("live reset gap id incomplete deleted closed open error");
 
     for (struct bytes word; bytes_take_word(&rest, &word);) {
         if (bytes_equal(word, name))

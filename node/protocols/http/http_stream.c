@@ -1,6 +1,7 @@
-/* http_stream: opens the stream of GET /subscribe. http_request.c calls http_read_stream() before the login, which only
- * checks the parameters, and http_open_stream() after it. That publishes the presence, subscribes, and starts the timer
- * of the parameter "lifetime". http_response.c writes the events, and docs/reference/http.md describes the parameters.
+/* http_stream: opens the stream of GET /subscribe or GET /history. http_request.c calls http_read_stream() or
+ * http_read_page() before the login, which only check the parameters, and http_open_stream() after it. That publishes
+ * the presence, subscribes, and starts the timer of the parameter "lifetime". http_response.c writes the events, and
+ * docs/reference/http.md describes the parameters.
  *
  * Unless their comment or name says otherwise, functions return false if the request waits, or was refused. */
 #include "lib/base/suggest.h"
@@ -14,6 +15,7 @@
 
 #define BAD_PATTERN "invalid subject: it must have no spaces or empty tokens, and > only at its end"
 #define BAD_PRESENCE "invalid presence: " HTTP_NO_WILDCARDS
+#define PAGE_MESSAGES 50 /* by default */
 #define PRESENCES_MAX 100
 #define LIFETIME_SECONDS_MAX 86400
 
@@ -210,6 +212,25 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
     return true;
 }
 
+bool http_read_page(struct http_client *h, const struct http_request *request)
+{
+    static const char *const names[] = {"subject", "before", "limit", nullptr};
+    static const char *const of_streams[] = {"queue", "presence", "last", "until"};
+    struct http_stream_options *o = &h->exchange->stream;
+    char text[HTTP_WORD_SIZE];
+
+    *o = (struct http_stream_options){.last = PAGE_MESSAGES, .is_page = true, .skips_values = true};
+    h->ends_when_live = true;
+    for (size_t i = 0; i < sizeof of_streams / sizeof of_streams[0]; i++) {
+        if (http_request_parameter(request, of_streams[i], text, sizeof text) !=
+            HTTP_PARAMETER_MISSING)
+            return http_refuse(h, 400, "/history has the parameters subject, before and limit");
+    }
+    return http_check_spelling(h, request->query, names) &&
+           http_read_number(h, request->query, "limit", 1, INT32_MAX, &o->last) &&
+           read_subjects(h, request);
+}
+
 /* --- opening ---------------------------------------------------------------------------------- */
 
 /* Holds one presence, and publishes it if necessary. If a browser reconnects, the value of its previous stream is still
@@ -269,6 +290,12 @@ static void begin_reader(struct http_client *h, const struct http_request *reque
     char text[HTTP_WORD_SIZE];
     struct bytes id;
 
+    if (h->exchange->stream.is_page) {
+        http_request_parameter(request, "before", text, sizeof text);
+        client_resume_after(h->client, bytes_of("", 0));
+        client_read_page(h->client, h->exchange->stream.last, text);
+        return;
+    }
     /* The header wins, since EventSource reconnects with the same URL. Its polyfills add lastEventId to that URL. */
     if (!http_request_header(request, "Last-Event-ID", &id)) {
         bool is_polyfill = http_request_parameter(request, "lastEventId", text, sizeof text) !=
@@ -327,13 +354,28 @@ static bool check_before_presence(struct http_client *h, const struct http_reque
     return !has_presence || subscribe_all(h, request, true);
 }
 
+/* Refuses an end of the history that is neither "now" nor an id. That takes the login, since ids belong to accounts. */
+static bool check_end(struct http_client *h, const struct http_request *request)
+{
+    const char *name = h->exchange->stream.is_page ? "before" : "until";
+    char text[HTTP_WORD_SIZE];
+
+    if (http_request_parameter(request, name, text, sizeof text) == HTTP_PARAMETER_MISSING ||
+        strcmp(text, "now") == 0 || client_is_event_id(h->client, bytes_of_str(text)))
+        return true;
+    snprintf(text, sizeof text, "%s must be now, or the id of a message or event of this account",
+             name);
+    return http_refuse(h, 400, text);
+}
+
 /* Presence is published before the subscriptions begin, so the reader finds its own value among the stored ones. */
 void http_open_stream(struct http_client *h, const struct http_request *request)
 {
     struct http_stream_options *o = &h->exchange->stream;
 
-    o->is_checked = o->is_checked || ((h->ends_when_live || client_may_stay(h->client)) &&
-                                      check_before_presence(h, request));
+    o->is_checked = o->is_checked ||
+                    ((h->ends_when_live ? check_end(h, request) : client_may_stay(h->client)) &&
+                     check_before_presence(h, request));
     if (!o->is_checked || !hold_presences(h, request->query))
         return;
     begin_reader(h, request);

@@ -111,7 +111,7 @@ static void set_id_in_sequence(uint32_t sequence_id, unsigned at)
 
     buffer_put_str(&text, CATCH_UP_PREFIX);
     event_id_write(&(struct store){.name = "$G", .sequences = {.items = &sequence, .count = 1}},
-                   NULL, &text);
+                   NULL, 0, &text);
     id[text.len] = '\0';
 }
 
@@ -655,7 +655,7 @@ Test(catch_up, refused_message_ends_the_value_but_leaves_the_history)
     say_large(feed, "c.a", 'x', 1000);
     probe_check(feed->account);
     cr_expect_str_eq(probe_value(feed->account, "c.a"), "");
-    cr_expect_str_eq(visit("c.*"), "a b live ");
+    cr_expect_str_eq(visit("c.*"), "a b incomplete live ");
 }
 
 Test(catch_up, subject_that_is_too_long_gives_other_readers_no_gap)

@@ -131,7 +131,7 @@ Test(sequences, hole_that_nobody_can_fill_gives_a_gap_and_a_later_node_fills_it)
     fake_route_say(later, entry_in(OF_GONE, "c.a", at(2), "2"));
     done(later, progress(OF_GONE, at(3)));
     last_reply = CATCH_UP_SUBJECT;
-    cr_expect_str_eq(bodies(reader()), "1 2 3 live ");
+    cr_expect_str_eq(bodies(reader()), "1 2 3 incomplete live ");
 }
 
 Test(sequences, node_that_leaves_while_it_is_asked_blocks_no_reader)

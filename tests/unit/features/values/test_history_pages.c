@@ -1,0 +1,204 @@
+/* Scrolling back with GET /history, and the notice "incomplete". */
+#include "tests/unit/features/values/value_lines.h"
+
+#define ROOMS                                                                                      \
+    "last_value: [ {subject: \"c.>\", history: 5}, {subject: \"long.*\", history: 100000} ]\n"
+
+static char before[EVENT_ID_MAX + 1]; /* of the last page that has had "more" */
+
+TestSuite(history_pages, .fini = fixture_close);
+
+/* Publishes each letter as a message. */
+static void publish(const char *subject, const char *letters)
+{
+    struct client *c = join(0);
+
+    for (; *letters != '\0'; letters++)
+        sayf(c, "PUB %s 1\r\n%c\r\n", subject, *letters);
+    leave(c);
+}
+
+static struct client *send_get(const char *target)
+{
+    struct client *c;
+
+    fixture.port_kind = PORT_HTTP;
+    c = join_saying(0, nullptr);
+    fixture.port_kind = PORT_NATS;
+    sayf(c, "GET %s HTTP/1.1\r\nHost: a\r\n\r\n", target);
+    return c;
+}
+
+static const char *member_of(const char *line, const char *name)
+{
+    const char *at = strstr(line, text_of("\"%s\":\"", name));
+
+    if (at == nullptr)
+        return "";
+    at += strlen(name) + 4;
+    return text_of("%.*s", (int)strcspn(at, "\""), at);
+}
+
+/* Returns the payloads and the events of a page, apart from the last event, which must be "live". */
+static const char *page(const char *pattern, const char *id, int limit)
+{
+    struct client *c =
+        send_get(text_of("/history?subject=%s&before=%s&limit=%d", pattern, id, limit));
+    const char *response = "";
+    const char *words = "";
+
+    for (int i = 0; i < 1000 && count_of(response, "\"live\"") == 0; i++) {
+        response = text_of("%s%s", response, heard(c));
+        pass(0.001);
+    }
+    for (struct bytes rest = bytes_of_str(strstr(response, "\r\n\r\n") + 4); rest.len > 0;) {
+        struct bytes text = bytes_take_until(&rest, '\n');
+        const char *line = text_of("%.*s", BYTES_ARG(text));
+        const char *event = member_of(line, "event");
+
+        if (strcmp(event, "live") == 0)
+            return words;
+        if (strcmp(event, "more") == 0)
+            snprintf(before, sizeof before, "%s", member_of(line, "id"));
+        words = text_of("%s%s%s ", words, event, member_of(line, "data"));
+    }
+    return response;
+}
+
+static const char *last_id(void)
+{
+    return last_reply + strlen(CATCH_UP_PREFIX);
+}
+
+Test(history_pages, pages_neither_overlap_nor_skip_while_others_publish)
+{
+    begin(1, ROOMS);
+    publish("long.a", "123");
+    publish("c.other", "xxxxxxx");
+    publish("long.b", "456");
+    cr_expect_str_eq(page("long.*", "now", 2), "5 6 more ");
+    publish("long.a", "7");
+    cr_expect_str_eq(page("long.*", before, 2), "3 4 more ");
+    publish("long.b", "8");
+    cr_expect_str_eq(page("long.*", before, 2), "1 2 beginning ");
+    cr_expect_str_eq(page("long.empty", "now", 2), "beginning ");
+    cr_expect_str_eq(page("plain", "now", 2), "unknown ");
+}
+
+Test(history_pages, page_ends_before_a_message_but_includes_all_before_an_event)
+{
+    struct client *c;
+
+    begin(1, ROOMS);
+    publish("long.a", "12");
+    c = join(0);
+    say(c, "SUB $SYS.READ.LAST.0.long.a 1\r\n");
+    cr_expect_str_eq(bodies(c), "live ");
+    cr_expect_str_eq(page("long.a", last_id(), 9), "1 2 beginning ");
+    publish("long.a", "3");
+    cr_expect_str_eq(bodies(c), "3 ");
+    cr_expect_str_eq(page("long.a", last_id(), 9), "1 2 beginning ");
+}
+
+/* The message of b arrives after a later one of this node, so it is not the latest in its own id. */
+Test(history_pages, page_ends_before_a_message_that_has_arrived_late)
+{
+    unsigned long long early_ns;
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, ROOMS);
+    b = met_node("b");
+    early_ns = in(-SECOND);
+    publish("long.a", "1");
+    c = subscriber(0, "SUB $SYS.READ.LAST.0.long.a 1\r\n");
+    fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G long.a 1\r\nb\r\n", early_ns,
+                    sequence_of("b", SEQUENCE_HISTORY), early_ns);
+    cr_expect_str_eq(bodies(c), "b ");
+    cr_expect_str_eq(page("long.a", last_id(), 9), "1 beginning ");
+}
+
+Test(history_pages, last_page_says_whether_the_history_was_trimmed)
+{
+    begin(1, ROOMS);
+    publish("c.a", "1234567");
+    publish("c.b", "8");
+    cr_expect_str_eq(page("c.a", "now", 3), "5 6 7 more ");
+    cr_expect_str_eq(page("c.a", before, 3), "3 4 trimmed ");
+    cr_expect_str_eq(page("c.b", "now", 3), "8 beginning ");
+    publish("c.a", "xxxxx");
+    cr_expect_str_eq(page("c.a", before, 3), "incomplete trimmed ");
+    pass(25 * 3600);
+    cr_expect_str_eq(page("c.b", "now", 3), "8 unknown ");
+}
+
+Test(history_pages, new_reader_learns_of_messages_that_were_removed_from_the_middle)
+{
+    static const char *const cases[][2] = {{"ALL.c.*", "a 2 3 4 5 6 incomplete live "},
+                                           {"LAST.6.c.*", "a 2 3 4 5 6 incomplete live "},
+                                           {"LAST.5.c.*", "2 3 4 5 6 live "},
+                                           {"ALL.c.bob", "2 3 4 5 6 live "}};
+
+    begin(1, ROOMS);
+    publish("c.ann", "a");
+    publish("c.bob", "123456");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct client *c = join(0);
+
+        sayf(c, "SUB $SYS.READ.%s 1\r\n", cases[i][0]);
+        cr_expect_str_eq(bodies(c), cases[i][1], "%s", cases[i][0]);
+    }
+    cr_expect_str_eq(page("c.*", "now", 5), "2 3 4 5 6 more ");
+    cr_expect_str_eq(page("c.*", before, 5), "a incomplete trimmed ");
+}
+
+Test(history_pages, many_subjects_are_paged_completely)
+{
+    const char *last = "";
+    size_t count = 0;
+    struct client *c;
+
+    begin(1, ROOMS);
+    c = join(0);
+    for (int i = 0; i < 3000; i++)
+        sayf(c, "PUB c.%d.%d 1\r\nx\r\n", i % 5 == 0, i % 1500);
+    snprintf(before, sizeof before, "now");
+    for (int i = 0; i < 6; i++)
+        count += count_of(last = page("c.1.*", before, 100), "x ");
+    cr_expect_eq(count, 600);
+    cr_expect_eq(count_of(last, "beginning"), 1);
+}
+
+/* A chunk has far fewer visits than there are later messages, and the client gets one chunk at once. */
+Test(history_pages, old_page_does_not_visit_later_messages)
+{
+    struct client *c;
+
+    begin(1, ROOMS);
+    publish("long.a", "123");
+    page("long.a", "now", 1);
+    c = join(0);
+    for (int i = 0; i < 20000; i++)
+        say(c, "PUB long.a 1\r\nx\r\n");
+    fixture.port_kind = PORT_HTTP;
+    c = join_saying(0, nullptr);
+    turn_input(&c->peer,
+               bytes_of_str(text_of(
+                   "GET /history?subject=long.a&before=%s HTTP/1.1\r\nHost: a\r\n\r\n", before)),
+               nullptr, fixture.now_ns);
+    cr_expect(c->peer.is_closing);
+    cr_expect_eq(count_of(heard(c), "\"beginning\""), 1);
+}
+
+Test(history_pages, invalid_parameters_are_refused)
+{
+    static const char *const targets[] = {
+        "/subscribe?subject=c.a&until=garbage", "/subscribe?subject=c.a&until=",
+        "/history?subject=c.a&before=garbage",  "/history?subject=c.a&before=AAAAA",
+        "/history?subject=c.a&limit=0",         "/history?subject=c.a&presence=a",
+        "/history?subject=c.a&last=5",          "/history?before=now"};
+
+    begin(1, ROOMS);
+    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++)
+        cr_expect_eq(count_of(heard(send_get(targets[i])), "HTTP/1.1 400 "), 1, "%s", targets[i]);
+}
