@@ -122,6 +122,9 @@ export interface Client {
         options: PresenceOptions,
         onmembers: (members: Map<string, string>) => void,
     ): Subscription;
+    /** Reports the number of stored values that match, and each change, at most once per second. */
+    count(pattern: string, oncount: (count: number) => void): Subscription;
+    count(pattern: string, options: PresenceOptions, oncount: (count: number) => void): Subscription;
     /** Fetches one page of a history. Rejects with a RequestError. */
     history(pattern: string, options?: HistoryOptions): Promise<Page>;
     /** Rejects with a RequestError. */

@@ -448,6 +448,8 @@ class Subscription {
     begun = new Promise((resolve) => (this.begin = resolve)); // a publish need not wait for it any more
     #id; // it has all its history up to this one
     #values; // subject -> { content, isMissing }; undefined: no subject of its pattern can have a last value
+    #count;
+    #liveAfter; // the <confirmed> for which a count has last arrived
     #recent = new RecentMessages();
     #timer;
 
@@ -458,7 +460,8 @@ class Subscription {
     }
 
     get subject() {
-        const { last } = this.options;
+        const { last, oncount } = this.options;
+        if (oncount) return `$SYS.READ.COUNT.${this.pattern}`;
         const start = this.#id ? `AFTER.${this.#id}` : Number.isInteger(last) ? `LAST.${last}` : "ALL";
         return `$SYS.READ.${start}.${this.pattern}`;
     }
@@ -480,6 +483,7 @@ class Subscription {
 
     takeNotice({ data: word, id }) {
         if (word === "live" || word === "id") this.#setId(id);
+        if (word.startsWith("count ")) this.#takeCount(Number(word.slice("count ".length)));
         if (word === "incomplete") this.notify("onincomplete");
         if (word === "gap") this.notify("ongap");
         if (word === "live") this.#goLive();
@@ -503,6 +507,13 @@ class Subscription {
         } else if (id || message.reply || !this.#values || this.#noteValue(message)) {
             this.notify("onmessage", message);
         }
+    }
+
+    // A node sends the count again after each reconnect.
+    #takeCount(count) {
+        if (this.#liveAfter !== this.confirmed) this.#goLive();
+        this.#liveAfter = this.confirmed;
+        if (count !== this.#count) this.notify("oncount", (this.#count = count));
     }
 
     // If the first id comes after an interruption, the rule has got history meanwhile. The subscription had no id to
@@ -587,7 +598,7 @@ class Client {
         if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
         if (!/^[\w-]{0,600}$/.test(options?.after ?? ""))
             throw new TypeError("after must be the id of a history message");
-        return this.#add(new Subscription(pattern, { ...options, as: undefined, onmessage }));
+        return this.#add(new Subscription(pattern, { ...options, as: undefined, oncount: undefined, onmessage }));
     }
 
     presence(pattern, options, onmembers) {
@@ -617,6 +628,12 @@ class Client {
             },
         });
         return this.#add(sub);
+    }
+
+    count(pattern, options, oncount) {
+        if (typeof options === "function") return this.count(pattern, {}, options);
+        if (typeof oncount !== "function") throw new TypeError("count() needs a callback");
+        return this.#add(new Subscription(pattern, { ...options, oncount }));
     }
 
     async publish(subject, data, { headers, id, version } = {}) {

@@ -54,6 +54,10 @@ void client_read_page(struct client *client, uint64_t limit, const char *before)
 /* Whether <text> has an event id of the client's account. */
 bool client_is_event_id(struct client *client, struct bytes text);
 
+/* Asks how many stored values match <pattern>, which must be valid. The client gets one NOTICE_COUNT, perhaps before
+ * this returns. No batch may be pending. Closes the client if memory runs out. */
+void client_count_values(struct client *client, struct bytes pattern);
+
 enum hold_request {
     HOLD_SET,   /* the subject is to have this body */
     HOLD_RENEW, /* the same, but a value that somebody else has published meanwhile stays */

@@ -37,6 +37,7 @@ enum notice {
     NOTICE_BEGINNING, /* no message */
     NOTICE_TRIMMED,   /* messages that were removed */
     NOTICE_UNKNOWN,   /* no stored message, and the node does not know whether any was removed */
+    NOTICE_COUNT, /* has the number in place of an id, or nothing if the client may not subscribe to the pattern */
 };
 
 /* Names the notices from NOTICE_RESET on. */
@@ -50,7 +51,8 @@ static inline const char *notice_name(enum notice notice)
                                         [NOTICE_MORE] = "more",
                                         [NOTICE_BEGINNING] = "beginning",
                                         [NOTICE_TRIMMED] = "trimmed",
-                                        [NOTICE_UNKNOWN] = "unknown"};
+                                        [NOTICE_UNKNOWN] = "unknown",
+                                        [NOTICE_COUNT] = "count"};
 
     return names[notice];
 }

@@ -19,6 +19,7 @@
 #include "node/broker/api/protocol.h"
 
 #define LAST_VALUE_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
+#define COUNT_REQUEST_SUBJECT "$SYS.REQ.COUNT"
 
 /* Interest in exactly this subject asks for all messages with the retain flag. Permissions apply to the subjects of
  * these messages, and not to this interest. */
@@ -116,6 +117,15 @@ struct reader_offer {
     bool is_slow;       /* the client's rule of slow_subscribers would let messages wait */
 };
 
+/* A client asks how many stored values match a pattern. */
+struct count_request {
+    struct bytes pattern; /* any bytes */
+    /* With <inbox>, the reply subject of a request to COUNT_REQUEST_SUBJECT. Otherwise the sid of a NATS client. */
+    struct bytes address;
+    struct subscription *inbox; /* NULL: the answer is for client_send_count() */
+    bool is_watched;            /* the client also gets each change, until end_reader() */
+};
+
 /* None may be NULL. */
 struct store_callbacks {
     /* Applies the account's new <options>. <retains>: it may have retained messages. Runs on the thread of the home
@@ -147,12 +157,14 @@ struct store_callbacks {
      * entered. */
     void (*flush)(struct shard *home, struct account *account);
 
-    /* --- clients. False means a lack of memory in the first five --- */
+    /* --- clients. False means a lack of memory in the first six --- */
 
     /* A plain subscription is new, or wants its stored messages again. Sends nothing yet. */
     bool (*subscribed)(struct subscription *sub, bool is_repeated);
     /* A request to LAST_VALUE_REQUEST_SUBJECT for <pattern>, which may be any bytes. <inbox> gets the answers. */
     bool (*request)(struct subscription *inbox, struct bytes reply, struct bytes pattern);
+    /* Refuses the request at once, or leaves the answer to refill(). */
+    bool (*count)(struct client *client, const struct count_request *request);
     /* The client becomes a reader. <last_id> may be any bytes, or NULL. <sid> is for client_notify(). */
     bool (*begin_reader)(struct client *client, const struct bytes *last_id, struct bytes sid);
     /* A new plain subscription, which has skipped subscribed(), becomes a reader by itself. It begins after <last_id>;
@@ -164,7 +176,8 @@ struct store_callbacks {
     bool (*hold)(struct client *client, enum hold_request request, struct bytes subject,
                  struct bytes body);
     void (*start_reader)(struct client *client); /* its subscriptions are complete */
-    void (*end_reader)(struct client *client, struct bytes sid); /* if it has this sid */
+    void (*end_reader)(struct client *client,
+                       struct bytes sid); /* or a count, if it has this sid */
     /* Whether <sub> must not get the history messages of its account on their ordinary way. Within a delivery. */
     bool (*is_reader)(struct client *client, const struct subscription *sub);
     /* Whether it gets a batch of STORED_FOR_READERS. Within a delivery. */
@@ -266,6 +279,10 @@ bool subscription_deliver(struct subscription *sub, const struct outgoing *messa
  * with an event id unless <id> is empty. */
 void client_ask_for_refill(struct client *client);
 void client_notify(struct client *client, struct bytes sid, enum notice notice, struct bytes id);
+
+/* Answers a request without an inbox: with <count> if <st> is STATUS_OK, and otherwise with a refusal. */
+void client_send_count(struct client *client, const struct count_request *request, enum status st,
+                       uint64_t count);
 
 /* Call it when the store has a new revocation (client/revocation.h), and then have each shard call the second function.
  * That closes the shard's clients that have been revoked since its last call, and takes the lock of the store. */

@@ -431,6 +431,39 @@ void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes patte
 
 /* --- the calls of sessions and protocols: see api/history.h ----------------------------------- */
 
+void client_send_count(struct client *c, const struct count_request *request, enum status st,
+                       uint64_t count)
+{
+    char text[sizeof "count " + BYTES_U64_MAX];
+    struct buffer notice = buffer_over(text, sizeof text);
+
+    if (c->peer.kind->format != nullptr) {
+        client_notify(c, request->address, NOTICE_COUNT,
+                      bytes_of(text, st == STATUS_OK ? bytes_put_u64(text, count) : 0));
+    } else if (st != STATUS_OK) {
+        stored_refuse_reader(c, request->address, request->pattern, st);
+    } else {
+        buffer_printf(&notice, "%s ", notice_name(NOTICE_COUNT));
+        buffer_put_u64(&notice, count);
+        stored_send_notice(c, request->address, bytes_of("", 0), buffer_bytes(&notice));
+    }
+}
+
+void stored_count(struct client *c, const struct count_request *request)
+{
+    if (store_callbacks == nullptr)
+        client_send_count(c, request, STATUS_OK, 0);
+    else if (waiting_begin(c) && store_callbacks->count(c, request))
+        peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
+    else
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+}
+
+void client_count_values(struct client *c, struct bytes pattern)
+{
+    stored_count(c, &(struct count_request){.pattern = pattern, .address = bytes_of("", 0)});
+}
+
 void client_resume_after(struct client *c, struct bytes id)
 {
     if (!stored_begin_reader(c, id.len > 0 ? &id : NULL, bytes_of("", 0)))

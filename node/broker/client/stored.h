@@ -68,4 +68,7 @@ void stored_follow_client(struct client *c);
 void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes pattern,
                           enum status why);
 
+/* Passes the request to the store. No batch may be pending. Closes the client if memory runs out. */
+void stored_count(struct client *c, const struct count_request *request);
+
 #endif

@@ -3,6 +3,7 @@
 #include "lib/json/put.h"
 #include "lib/nats/server_event.h"
 #include "node/broker/client/client.h"
+#include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/tracing.h"
@@ -28,7 +29,8 @@ enum system_service system_service_find(const struct broker *broker, const struc
 {
     if (!bytes_start_with(subject, bytes_of_str("$SYS.")))
         return SYSTEM_SERVICE_NONE;
-    if (store_callbacks != NULL && bytes_equal_str(subject, LAST_VALUE_REQUEST_SUBJECT))
+    if (store_callbacks != NULL && (bytes_equal_str(subject, LAST_VALUE_REQUEST_SUBJECT) ||
+                                    bytes_equal_str(subject, COUNT_REQUEST_SUBJECT)))
         return SYSTEM_SERVICE_CLIENT;
     if (!broker->has_system)
         return SYSTEM_SERVICE_NONE;
@@ -129,8 +131,12 @@ static void send_user_info(const struct client *c, struct bytes reply)
 
 static void request_values(struct client *c, struct subscription *inbox, const struct event *e)
 {
-    if (waiting_begin(c) &&
-        store_callbacks->request(inbox, e->reply, bytes_after(e->payload, e->header_len)))
+    struct bytes pattern = bytes_after(e->payload, e->header_len);
+
+    if (bytes_equal_str(e->subject, COUNT_REQUEST_SUBJECT))
+        stored_count(
+            c, &(struct count_request){.pattern = pattern, .address = e->reply, .inbox = inbox});
+    else if (waiting_begin(c) && store_callbacks->request(inbox, e->reply, pattern))
         peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
     else
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);

@@ -1,7 +1,7 @@
 /* system_service: recognizes requests that the node answers in every account.
  *
  *     in every account        $SYS.REQ.USER.INFO is answered by the shard of the client
- *                             and so is $SYS.REQ.LAST_VALUE (api/store.h)
+ *                             and so are $SYS.REQ.LAST_VALUE and $SYS.REQ.COUNT (api/store.h)
  *     outside of $SYS         $SYS.REQ.SERVER.PING.CONNZ, $SYS.REQ.ACCOUNT.PING.CONNZ and .STATZ become requests about
  *                             this account only, in the system account: $SYS.REQ.ACCOUNT.SHOP.CONNZ
  *

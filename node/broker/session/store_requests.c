@@ -22,10 +22,12 @@
 
 /* --- stored messages -------------------------------------------------------------------------- */
 
-/* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern" or "AFTER.id.pattern". */
+/* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern", "AFTER.id.pattern" or
+ * "COUNT.pattern". */
 static enum status on_read(struct client *c, const struct event *e, struct bytes rest)
 {
-    bool is_all = bytes_skip(&rest, "ALL.");
+    bool is_count = bytes_skip(&rest, "COUNT.");
+    bool is_all = is_count || bytes_skip(&rest, "ALL.");
     bool is_after = !is_all && bytes_skip(&rest, "AFTER.");
     bool is_last = !is_all && !is_after && bytes_skip(&rest, "LAST.");
     struct bytes start = is_all ? bytes_of("", 0) : bytes_take_until(&rest, '.');
@@ -42,6 +44,12 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
         end_user_check_sid(c->login.user, e->sid) == NULL)
         st = subscribe_check(c, rest, e->queue, client_subscription_count(c), false);
+    /* A count needs no messages, and so is no subscription. */
+    if (st == STATUS_OK && is_count) {
+        stored_count(
+            c, &(struct count_request){.pattern = rest, .address = e->sid, .is_watched = true});
+        return STATUS_OK;
+    }
     if (st == STATUS_OK)
         st = client_add_subscription(c, &request);
     c->has_subscribed = true;

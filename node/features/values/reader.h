@@ -62,7 +62,7 @@ struct reader {
 };
 
 /* For struct store_callbacks (api/store.h), which describes them. In this order, they are begin_reader(), read(),
- * limit_reader(), start_reader(), end_reader(), is_reader() and reader_takes(). */
+ * limit_reader(), start_reader(), a part of end_reader(), is_reader() and reader_takes(). */
 bool reader_begin(struct client *client, const struct bytes *last_id, struct bytes sid);
 bool reader_begin_single(struct subscription *sub, const struct bytes *last_id, uint64_t last);
 bool reader_limit(struct client *client, uint64_t last, const char *until, bool is_page);

@@ -12,19 +12,14 @@
  *   It is served like a request, but without a reply subject or a status.
  *
  * docs/reference/protocol.md says what clients see. */
-#include "node/config/permissions.h"
 #include "node/features/values/reader.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
 
 /* The end of the answers to a request. The numbers are those of JetStream's direct get. */
-#define STATUS_LINE(text) HEADERS_VERSION " " text "\r\n\r\n"
 #define END_OF_VALUES STATUS_LINE("204 EOB")
-#define BAD_PATTERN STATUS_LINE("400 Expected A Subject As Payload")
-#define DENIED STATUS_LINE("403 Permissions Violation")
 #define NO_VALUE STATUS_LINE("404 Message Not Found")
-#define TOO_MANY STATUS_LINE("429 Too Many Requests")
 
 #define VISITS_MAX 500      /* values that one refill looks at */
 #define VISITS_PER_REPLAY 4 /* what it costs to turn to the next replay */
@@ -190,21 +185,6 @@ static bool count_visit(struct chunk *chunk)
     return chunk->visits++ < VISITS_MAX && client_has_room(chunk->owner->client);
 }
 
-/* Whether <s>, which may be NULL, has a value for this kind of client. Maintenance removes values only some time
- * after they have expired or a reload has taken their rule, so this function checks both itself. Retained messages
- * go only to protocols that know them. */
-static bool is_visible(const struct chunk *chunk, const struct subject *s)
-{
-    const struct rule *rule = subject_has_value(s) ? s->rule : NULL;
-
-    if (rule != NULL && chunk->replay->store->reviewed != NULL)
-        rule = rules_find(chunk->replay->store, subject_name(s));
-    return rule != NULL && !rule->is_revocation &&
-           entry_age_ns(s->value, chunk->now_ns) <
-               min_of(rule->max_age_ns, entry_expiry_ns(s->value)) &&
-           (!rule->is_retained || (chunk->interest.takes_retained && rule == s->rule));
-}
-
 /* Whether a reader is going to send the history to this subscription. The history includes the values that are history
  * messages, so the replay must leave these out. */
 static bool gets_history(const struct chunk *chunk)
@@ -232,7 +212,9 @@ static bool send_value(struct chunk *chunk, const struct subject *s)
     const struct request *request = chunk->replay->request;
     bool is_answer = request != NULL && request->reply.len > 0;
 
-    if (!is_visible(chunk, s) || !subject_matches(chunk->interest.pattern, subject_name(s)))
+    if (!subject_is_visible(chunk->replay->store, s, chunk->now_ns,
+                            chunk->interest.takes_retained) ||
+        !subject_matches(chunk->interest.pattern, subject_name(s)))
         return false;
     chunk->matches++;
     if (!is_answer && s->value->is_history && s->rule->history_max > 0 && gets_history(chunk))
@@ -276,43 +258,26 @@ static bool send_by_time(struct chunk *chunk)
 
 /* --- a request -------------------------------------------------------------------------------- */
 
-static bool may_subscribe(struct client *client, struct bytes pattern)
-{
-    const struct permissions *p = client_view(client).permissions;
-
-    return p == NULL || permissions_may_subscribe(p, pattern, bytes_of("", 0)) != SUBSCRIBE_DENIED;
-}
-
 static const char *last_status(struct bytes pattern)
 {
     return subject_has_wildcard(pattern) ? END_OF_VALUES : NO_VALUE;
-}
-
-/* Returns the status that answers a request at once, or NULL if the request needs a replay. */
-static const char *find_refusal(struct client *client, struct store *store, struct bytes pattern)
-{
-    const struct store_client *sc = store_client_of(client);
-
-    if (pattern.len > session_view(client).control_line_max || !bytes_is_word(pattern) ||
-        subject_check_subscription(pattern) != STATUS_OK)
-        return BAD_PATTERN;
-    if (!may_subscribe(client, pattern))
-        return DENIED;
-    if (store == NULL || (rules_overlapped(store, pattern) & ~(1U << SEQUENCE_RETAINED)) == 0 ||
-        pattern.len > LAST_VALUE_SUBJECT_MAX)
-        return last_status(pattern);
-    return sc != NULL && sc->request_count == REPLAY_REQUESTS_MAX ? TOO_MANY : NULL;
 }
 
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern)
 {
     struct client *client = subscription_view(inbox).client;
     struct store *store = store_of(client_view(client).account);
-    const char *refusal = find_refusal(client, store, pattern);
+    enum status refusal = store_client_check_request(client, pattern);
 
-    if (refusal != NULL) {
+    if (refusal != STATUS_OK) {
+        store_client_refuse_request(inbox, reply, refusal);
+        return true;
+    }
+    if ((rules_overlapped(store, pattern) & ~(1U << SEQUENCE_RETAINED)) == 0 ||
+        pattern.len > LAST_VALUE_SUBJECT_MAX) {
         subscription_deliver(
-            inbox, &(struct outgoing){.subject = reply, .headers = bytes_of_str(refusal)});
+            inbox,
+            &(struct outgoing){.subject = reply, .headers = bytes_of_str(last_status(pattern))});
         return true;
     }
     return add_request((struct replay){.sub = inbox, .store = store}, pattern, reply);
@@ -328,7 +293,8 @@ static bool send_by_subject(struct chunk *chunk)
     struct bytes pattern = chunk->interest.pattern = r->request->pattern;
     struct bytes prefix = subject_literal_prefix(pattern);
     /* A reload may have changed the permissions. */
-    bool is_allowed = r->request->reply.len == 0 || may_subscribe(chunk->owner->client, pattern);
+    bool is_allowed =
+        r->request->reply.len == 0 || store_client_may_subscribe(chunk->owner->client, pattern);
     const struct subject *s;
 
     if (r->request->reply.len == 0 && gets_history(chunk) && history_has_all_values(chunk))

@@ -26,6 +26,18 @@ struct rule *rules_find(const struct store *store, struct bytes subject)
     return NULL;
 }
 
+bool subject_is_visible(const struct store *store, const struct subject *s, uint64_t now_ns,
+                        bool takes_retained)
+{
+    const struct rule *rule = subject_has_value(s) ? s->rule : NULL;
+
+    if (rule != NULL && store->reviewed != NULL)
+        rule = rules_find(store, subject_name(s));
+    return rule != NULL && !rule->is_revocation &&
+           entry_age_ns(s->value, now_ns) < min_of(rule->max_age_ns, entry_expiry_ns(s->value)) &&
+           (!rule->is_retained || (takes_retained && rule == s->rule));
+}
+
 unsigned rules_overlapped(struct store *store, struct bytes pattern)
 {
     unsigned kinds = 0;

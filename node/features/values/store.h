@@ -243,6 +243,7 @@ struct store {
     uint64_t spared_change; /* tombstone_choose_victim() has skipped the tombstones up to here */
     uint64_t spared_bytes;  /* of these tombstones */
     struct sequences sequences;
+    struct table counters;     /* by pattern: see count.c */
     struct presence *presence; /* NULL until a subject is held */
 
     /* see dispatch.h */
@@ -548,6 +549,12 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
 
 /* Returns NULL if no rule matches. */
 struct rule *rules_find(const struct store *store, struct bytes subject);
+
+/* Whether <s>, which may be NULL, has a value for a client. Maintenance removes values only some time after they have
+ * expired or a reload has taken their rule, so this function checks both itself. Retained messages go only to protocols
+ * that know them. */
+bool subject_is_visible(const struct store *store, const struct subject *s, uint64_t now_ns,
+                        bool takes_retained);
 
 /* Returns the kinds (1 << enum sequence_kind) of the rules that <pattern> overlaps. Takes the lock itself. Accepts
  * NULL. */

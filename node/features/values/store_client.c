@@ -1,5 +1,6 @@
 #include "node/features/values/store_client.h"
 
+#include "node/config/permissions.h"
 #include "node/features/values/reader.h"
 
 #include <stdlib.h>
@@ -59,6 +60,13 @@ void store_client_forget(struct client *client, const struct subscription *sub)
 {
     replay_forget(store_client_of(client), sub);
     readers_forget(store_client_of(client), sub);
+    count_forget(store_client_of(client), sub);
+}
+
+void store_client_end_sid(struct client *client, struct bytes sid)
+{
+    reader_end_sid(client, sid);
+    count_end_sid(store_client_of(client), sid);
 }
 
 void store_client_moved(struct client *client)
@@ -104,6 +112,42 @@ void store_client_send_entry(struct subscription *sub, struct outgoing to, const
     subscription_send_stored(sub, to, fields);
 }
 
+bool store_client_may_subscribe(struct client *client, struct bytes pattern)
+{
+    const struct permissions *p = client_view(client).permissions;
+
+    return p == NULL || permissions_may_subscribe(p, pattern, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+}
+
+enum status store_client_check_request(struct client *client, struct bytes pattern)
+{
+    const struct store_client *sc = store_client_of(client);
+
+    if (pattern.len > session_view(client).control_line_max || !bytes_is_word(pattern) ||
+        subject_check_subscription(pattern) != STATUS_OK)
+        return STATUS_BAD_SUBJECT;
+    if (!store_client_may_subscribe(client, pattern))
+        return STATUS_DENIED;
+    return sc != NULL && sc->request_count == STORE_REQUESTS_MAX ? STATUS_TOO_MANY_SUBSCRIPTIONS
+                                                                 : STATUS_OK;
+}
+
+struct bytes store_client_refusal_headers(enum status refusal)
+{
+    if (refusal == STATUS_BAD_SUBJECT)
+        return bytes_of_str(STATUS_LINE("400 Expected A Subject As Payload"));
+    return bytes_of_str(refusal == STATUS_DENIED ? STATUS_LINE("403 Permissions Violation")
+                                                 : STATUS_LINE("429 Too Many Requests"));
+}
+
+void store_client_refuse_request(struct subscription *inbox, struct bytes reply,
+                                 enum status refusal)
+{
+    subscription_deliver(
+        inbox,
+        &(struct outgoing){.subject = reply, .headers = store_client_refusal_headers(refusal)});
+}
+
 uint64_t store_client_refill(struct client *client)
 {
     struct store_client *sc = store_client_of(client);
@@ -116,8 +160,10 @@ uint64_t store_client_refill(struct client *client)
         wait_ns = readers_refill(sc);
         wait_ns = sc->replay_queue.oldest != NULL ? 0 : wait_ns;
     }
-    if (sc->reader == NULL && table_count(&sc->readers) == 0 && sc->replay_queue.oldest == NULL &&
-        sc->publishers == NULL)
+    if (sc->counts != nullptr)
+        wait_ns = min_of(wait_ns, count_refill(sc));
+    if (sc->counts == nullptr && sc->reader == NULL && table_count(&sc->readers) == 0 &&
+        sc->replay_queue.oldest == NULL && sc->publishers == NULL)
         store_client_free(client);
     return wait_ns;
 }

@@ -1,13 +1,14 @@
 /* store_client: the state that this module keeps for one client connection.
  *
- * A client can use the stores in three roles at once:
+ * A client can use the stores in four roles at once:
  *
  *     store_client --> replays      last values that a new subscription or a request has yet to get (replay.c)
  *                  --> readers      subscriptions that follow a history of messages (reader.h)
+ *                  --> counts       numbers of values that it has asked for, or watches (count.c)
  *                  --> publishers   for each store, the values that the client holds and its unconfirmed messages
  *
  * The broker calls most of these functions through struct store_callbacks (api/store.h). This header also declares
- * the functions of arrivals.c and replay.c, which serve publishers and subscribers.
+ * the functions of arrivals.c, replay.c and count.c, which serve publishers and subscribers.
  *
  * Ownership  The client owns its store_client, in the module's slot. The slot is NULL until a role needs it, so
  *            other clients pay nothing.
@@ -39,10 +40,11 @@ struct store_client {
     struct {
         struct replay *oldest;
         struct replay *newest;
-    } replay_queue;         /* in the order in which they are served */
-    struct table replays;   /* the same replays, by subscription */
-    uint32_t replay_bytes;  /* their memory */
-    uint16_t request_count; /* of replays that have a struct request */
+    } replay_queue;             /* in the order in which they are served */
+    struct table replays;       /* the same replays, by subscription */
+    uint32_t replay_bytes;      /* their memory, and that of <counts> */
+    uint16_t request_count;     /* of replays that have a struct request, and of <counts> */
+    struct count_watch *counts; /* count.c */
 
     /* reader.h */
     struct table readers;  /* of single subscriptions, by their address */
@@ -74,7 +76,22 @@ struct publisher *store_client_get_publisher(struct client *client, struct store
 void store_client_send_entry(struct subscription *sub, struct outgoing to, const struct entry *e,
                              uint64_t now_ns, struct headers_field added);
 
-/* The next five functions require that the client has a store_client. */
+#define STORE_REQUESTS_MAX                                                                         \
+    256 /* unfinished ones of a client, including the counts that it watches */
+#define STATUS_LINE(text) HEADERS_VERSION " " text "\r\n\r\n" /* the headers of an empty answer */
+
+bool store_client_may_subscribe(struct client *client, struct bytes pattern);
+
+/* Checks a request for the values that match <pattern>, or for their number. Accepts any bytes. Returns STATUS_OK,
+ * STATUS_BAD_SUBJECT, STATUS_DENIED or STATUS_TOO_MANY_SUBSCRIPTIONS. */
+enum status store_client_check_request(struct client *client, struct bytes pattern);
+
+/* The first returns the status line for one of these refusals. The second sends it at once, outside a refill. */
+struct bytes store_client_refusal_headers(enum status refusal);
+void store_client_refuse_request(struct subscription *inbox, struct bytes reply,
+                                 enum status refusal);
+
+/* The next six functions require that the client has a store_client. */
 
 /* Sends the next chunk of stored messages, while the client's outbox has room. Returns the nanoseconds after which
  * the broker should call again: 0 if more is ready, NEVER if nothing is left. Frees the store_client if no role
@@ -83,6 +100,9 @@ uint64_t store_client_refill(struct client *client);
 
 /* Cancels the replays and the reader of a subscription that ends, or all of them if <sub> is NULL. */
 void store_client_forget(struct client *client, const struct subscription *sub);
+
+/* Ends the connection's reader, or a watched count, if it has this sid. */
+void store_client_end_sid(struct client *client, struct bytes sid);
 
 /* The broker may have moved the client to another shard. Moves it into the lists of that shard. */
 void store_client_moved(struct client *client);
@@ -116,8 +136,6 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
 
 /* --- last values: replay.c -------------------------------------------------------------------- */
 
-#define REPLAY_REQUESTS_MAX 256 /* unfinished ones of a client */
-
 /* Queues the last values for <sub>, and pauses its live messages until they are sent. <is_repeated>: the
  * subscription is not new, but wants the values again. Sends nothing yet. False when out of memory. */
 bool replay_begin(struct subscription *sub, bool is_repeated);
@@ -134,5 +152,17 @@ void replay_refill(struct store_client *sc);
 
 /* Cancels the replays of a subscription that ends, or all if <sub> is NULL. Does not resume live messages. */
 void replay_forget(struct store_client *sc, const struct subscription *sub);
+
+/* --- numbers of values: count.c --------------------------------------------------------------- */
+
+/* This is count() of struct store_callbacks. */
+bool count_begin(struct client *client, const struct count_request *request);
+
+/* Counts for one chunk, and sends the numbers that are due. Returns the same as store_client_refill(). */
+uint64_t count_refill(struct store_client *sc);
+
+/* Cancel the requests whose answers go to <inbox>, or everything if that is NULL; and the watches with this sid. */
+void count_forget(struct store_client *sc, const struct subscription *inbox);
+void count_end_sid(struct store_client *sc, struct bytes sid);
 
 #endif

@@ -93,6 +93,7 @@ static void free_store(void *state)
     dispatch_free(store->bulk.first);
     LIST_REMOVE(store);
     account_view(store->account).states[values_slot] = NULL;
+    table_fini(&store->counters);
     free(store->reviewed);
     free(store);
 }
@@ -457,13 +458,14 @@ static const struct store_callbacks callbacks = {
     .flush = flush_history,
     .subscribed = replay_begin,
     .request = replay_request,
+    .count = count_begin,
     .begin_reader = reader_begin,
     .read = reader_begin_single,
     .limit_reader = reader_limit,
     .is_event_id = event_id_is_valid,
     .hold = arrivals_hold,
     .start_reader = reader_start,
-    .end_reader = reader_end_sid,
+    .end_reader = store_client_end_sid,
     .is_reader = reader_reads,
     .reader_takes = reader_takes,
     .refill = store_client_refill,

@@ -53,6 +53,7 @@ enum http_action {
     HTTP_PUBLISHES,
     HTTP_PUBLISHES_LINES,
     HTTP_REQUESTS,
+    HTTP_COUNTS,
     HTTP_GETS_JS_CLIENT
 };
 
@@ -139,12 +140,13 @@ void http_fail_publish(struct http_client *h, struct publish_error error);
 
 /* --- http_stream.c --- */
 
-/* These four return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number
+/* These five return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number
  * as it is. */
 bool http_check_spelling(struct http_client *h, struct bytes query, const char *const *names);
 bool http_read_number(struct http_client *h, struct bytes query, const char *name, unsigned min,
                       unsigned max, uint64_t *number);
 bool http_read_stream(struct http_client *h, const struct http_request *request);
+bool http_read_count(struct http_client *h, const struct http_request *request);
 bool http_read_page(struct http_client *h, const struct http_request *request);
 
 /* After the login. If the client has to wait, call it again. */

@@ -303,6 +303,8 @@ bool http_read_body(struct http_client *h, struct bytes *in)
             return http_refuse(h, http_parse_status(x->parse), "invalid request");
         x->has_body = result == HTTP_PARSE_WHOLE;
     }
+    if (x->action == HTTP_COUNTS)
+        return x->message.len > 0 ? http_refuse(h, 400, "a GET has no body") : x->has_body;
     if (x->body.len <= body_max && is_abandoned(h)) {
         if (x->has_body) {
             http_drop_body(h);

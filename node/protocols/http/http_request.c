@@ -128,11 +128,14 @@ static bool read_action(struct http_client *h, const struct http_request *reques
 {
     struct http_exchange *x = h->exchange;
     struct bytes path = request->path;
+    bool is_get;
 
     if (bytes_equal_str(path, "/natter.js"))
         return send_js_client(h);
     if (bytes_equal_str(path, "/subscribe") || bytes_equal_str(path, "/history"))
         x->action = HTTP_SUBSCRIBES;
+    else if (bytes_equal_str(path, "/count"))
+        x->action = HTTP_COUNTS;
     else if (bytes_equal_str(path, "/publish"))
         x->action = HTTP_PUBLISHES_LINES;
     else if (bytes_skip(&path, "/publish/"))
@@ -140,12 +143,16 @@ static bool read_action(struct http_client *h, const struct http_request *reques
     else if (bytes_skip(&path, "/request/"))
         x->action = HTTP_REQUESTS;
     else
-        return http_refuse(h, 404,
-                           "use GET /subscribe, POST /publish/SUBJECT or POST /request/SUBJECT");
-    if (request->method != (x->action == HTTP_SUBSCRIBES ? HTTP_GET : HTTP_POST)) {
-        buffer_printf(&x->fields, "Allow: %s\r\n", x->action == HTTP_SUBSCRIBES ? "GET" : "POST");
+        return http_refuse(
+            h, 404,
+            "use GET /subscribe, /history or /count, or POST /publish/SUBJECT or /request/SUBJECT");
+    is_get = x->action == HTTP_SUBSCRIBES || x->action == HTTP_COUNTS;
+    if (request->method != (is_get ? HTTP_GET : HTTP_POST)) {
+        buffer_printf(&x->fields, "Allow: %s\r\n", is_get ? "GET" : "POST");
         return http_refuse(h, 405, http_reason(405));
     }
+    if (x->action == HTTP_COUNTS)
+        return http_read_count(h, request);
     if (bytes_equal_str(request->path, "/history"))
         return http_read_page(h, request);
     if (x->action == HTTP_SUBSCRIBES)
@@ -370,6 +377,10 @@ static bool finish_body(struct http_client *h)
     x->due_ns = http_now_ns(h) +
                 (x->action == HTTP_REQUESTS ? x->timeout_ms * CLOCK_NS_PER_MS : INTAKE_CONFIRM_NS);
     client_confirm_messages(h->client);
+    if (x->action == HTTP_COUNTS) {
+        client_count_values(h->client, buffer_bytes(&x->subject));
+        http_forget_message(x);
+    }
     return true;
 }
 
@@ -382,7 +393,7 @@ static bool await_work_queues(struct http_client *h)
         return false;
     x->is_last |= loss == LOSS_UNCONFIRMED;
     http_fail_publish(h, client_take_publish_error(h->client, loss));
-    if (x->action != HTTP_REQUESTS && x->status == 0)
+    if (x->action != HTTP_REQUESTS && x->action != HTTP_COUNTS && x->status == 0)
         x->status = 204;
     return true;
 }
@@ -431,6 +442,8 @@ static bool await_reply(struct http_client *h)
     client_watch_for_close(h->client, false);
     if ((inbox != NULL && !client_unsubscribe(h->client, inbox)) || !await_other_nodes(h))
         return false;
+    x->is_last |=
+        x->action == HTTP_COUNTS && x->status == 0; /* or the next request would get this count */
     /* This does nothing if the status is already set. */
     http_fail(h, 504, "no reply in time");
     http_respond(h);

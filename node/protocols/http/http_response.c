@@ -108,6 +108,7 @@ void http_respond(struct http_client *h)
 {
     struct http_exchange *x = h->exchange;
     const char *type = x->action == HTTP_GETS_JS_CLIENT ? "text/javascript; charset=utf-8"
+                       : x->action == HTTP_COUNTS       ? "application/json"
                                                         : "application/octet-stream";
     struct buffer out = {.max = SIZE_MAX / 2};
 
@@ -425,6 +426,13 @@ void http_notify(struct client *c, enum notice notice, struct bytes id)
         x->is_last = true;
     } else if (notice == NOTICE_NO_RESPONDERS) {
         x->has_no_responders = true;
+        client_wake(c);
+    } else if (notice == NOTICE_COUNT) {
+        if (id.len == 0)
+            http_fail(h, 403, "Permissions Violation for Subscription");
+        else
+            x->status = 200;
+        BUFFER_FORMAT(&x->body, "%\n", id);
         client_wake(c);
     } else if (notice == NOTICE_IDLE && x->phase != HTTP_IN_REPLY && http_now_ns(h) >= x->due_ns) {
         http_refuse(h, 408, NULL); /* await_reply() answers its own timeout, with 504 */

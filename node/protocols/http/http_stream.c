@@ -231,6 +231,20 @@ bool http_read_page(struct http_client *h, const struct http_request *request)
            read_subjects(h, request);
 }
 
+bool http_read_count(struct http_client *h, const struct http_request *request)
+{
+    struct bytes rest = request->query;
+    char text[HTTP_WORD_SIZE];
+    char next[HTTP_WORD_SIZE];
+
+    if (!take_parameter(&rest, "subject", text) || take_parameter(&rest, "subject", next))
+        return http_refuse(h, 400, "give the parameter subject once");
+    buffer_put_str(&h->exchange->subject, text);
+    if (h->exchange->subject.has_failed)
+        return http_refuse(h, 503, "out of memory");
+    return is_pattern(text) || http_refuse(h, 400, BAD_PATTERN);
+}
+
 /* --- opening ---------------------------------------------------------------------------------- */
 
 /* Holds one presence, and publishes it if necessary. If a browser reconnects, the value of its previous stream is still

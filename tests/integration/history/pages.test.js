@@ -1,5 +1,5 @@
 "use strict";
-// natter.js with two nodes: pages of a history.
+// natter.js with two nodes: pages of a history, and counts.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -72,4 +72,18 @@ it("tells a later reader that a quota has removed messages from the middle of a 
     assert.deepEqual(events, ["incomplete"]);
     assert.equal((await ann.history("room.a", { limit: 2 })).incomplete, false);
     assert.equal((await ann.history("room.a")).incomplete, true);
+});
+
+it("keeps the count of the members at both nodes current", async (t) => {
+    const connect = await startCluster(t);
+    const [ann, bob, counts] = [connect(0, "ann"), connect(1, "bob"), []];
+    ann.count("online.*", { as: "online.ann" }, (count) => counts.push(count));
+    await ann.publish("room.a", "a count does not hold up a publish");
+    const member = bob.count("online.*", { as: "online.bob" }, () => {});
+    await until(() => counts.length === 2);
+    member.close();
+    await until(() => counts.length === 3);
+    assert.deepEqual(counts, [1, 2, 1]);
+    const refusal = await new Promise((onrefused) => ann.count("secret.*", { onrefused }, assert.fail));
+    assert.match(refusal.reason, /^Permissions Violation/);
 });

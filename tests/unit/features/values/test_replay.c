@@ -351,7 +351,7 @@ Test(replay, unfinished_requests_have_a_limit)
     begin(PRICES);
     publish_many();
     say(reader, "SUB in 1\r\n");
-    for (int i = 0; i < REPLAY_REQUESTS_MAX + 2; i++)
+    for (int i = 0; i < STORE_REQUESTS_MAX + 2; i++)
         say(reader, "PUB " LAST_VALUE_REQUEST_SUBJECT " in 3\r\np.*\r\n");
     say(reader, "UNSUB 1\r\n");
     cr_expect_eq(count_of(heard(reader), "NATS/1.0 429 "), 2);
