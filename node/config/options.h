@@ -106,6 +106,11 @@ struct port_settings {
 #define FEATURES_MAX 2
 #define MODULE_OPTIONS_BYTES_MAX ((size_t)512)
 
+/* The range of <max_store_percent>. It ends there because the holes that small messages leave in the heap do not fit
+ * large ones, so a store can occupy twice its size. */
+#define STORE_PERCENT_DEFAULT 25
+#define STORE_PERCENT_MAX 50
+
 struct options {
     /* identity and client port */
     char *server_name; /* empty: use the server id */
@@ -149,9 +154,10 @@ struct options {
     bool no_traffic_stats; /* see shard/traffic.h */
 
     /* threads and memory */
-    int64_t shards;           /* 0: one for each available CPU */
-    int64_t max_memory_bytes; /* for the whole node; 0: 3/4 of the cgroup's limit, or none */
-    bool no_polling;          /* see runtime/loop/polling.h */
+    int64_t shards;            /* 0: one for each available CPU */
+    int64_t max_memory_bytes;  /* for the whole node; 0: 3/4 of the cgroup's limit, or none */
+    int64_t max_store_percent; /* of that, for stored messages */
+    bool no_polling;           /* see runtime/loop/polling.h */
 
     struct process_settings process; /* log and files */
     bool trace_verbose;              /* implies process.trace */

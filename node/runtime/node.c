@@ -84,6 +84,7 @@ void node_make_accounts(struct node *node)
     struct accounts *accounts = &node->broker.accounts;
 
     accounts->store_settings.retained_bytes_max = options->retained_bytes_max;
+    accounts->store_settings.percent = (unsigned)options->max_store_percent;
     if (options->auth == NULL ? !account_configure(&node->broker.global, NULL)
                               : !accounts_configure(accounts, options->auth))
         log_event(LOG_ERROR, "accounts.missing",

@@ -610,7 +610,7 @@ static void apply_limit(struct run *run, struct sim_node *node)
 {
     if (run->limit == NODE_BYTES) {
         node->broker.accounts.store_settings.memory_bytes =
-            (uint64_t)FULL_BYTES * STORE_MEMORY_PART;
+            (uint64_t)FULL_BYTES * 100 / STORE_PERCENT_DEFAULT;
     } else if (node != run->plain && node->options.auth != run->limited.auth) {
         sim_node_reload(node, run->limited.auth);
     }

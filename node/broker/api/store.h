@@ -88,20 +88,25 @@ enum freshness {
     FRESHNESS_ENDED /* the same: the value has ended, and its notice may have come first */
 };
 
-/* All stores together may use this part of the node's memory. The node keeps it free for them. It is no larger because
- * the holes that small messages leave in the heap do not fit large ones, so a store can occupy twice its size. */
-#define STORE_MEMORY_PART 4
-
 struct store_settings {
     /* set by the runtime */
     int64_t retained_bytes_max;    /* of each account; -1: no limit; 0: the node retains nothing */
     _Atomic uint64_t memory_bytes; /* the budget of the node; 0: it has none */
+    _Atomic unsigned percent;      /* see store_percent(); 0: the default */
 
     /* set by the feature */
     _Atomic bool has_stores;
     _Atomic uint64_t stored_bytes; /* in all stores */
     _Atomic bool wants_trim;       /* it has freed much memory */
 };
+
+/* All stores together may use this percentage of the node's memory. The node keeps it free for them. */
+static inline unsigned store_percent(const struct store_settings *settings)
+{
+    unsigned percent = atomic_load_explicit(&settings->percent, memory_order_relaxed);
+
+    return percent == 0 ? STORE_PERCENT_DEFAULT : percent;
+}
 
 enum link_event {
     LINK_OPENED,

@@ -30,7 +30,7 @@ void revocations_set_limits(struct rule *rule)
 /* Other stored messages do not count, because they are evicted to make room. */
 static bool has_room(const struct store *store)
 {
-    uint64_t memory = values_memory(store->node, STORE_MEMORY_PART);
+    uint64_t memory = values_budget(store->node);
 
     return store->pinned->rule->sets[MESSAGES].used.bytes <
            min_of(REVOCATIONS_BYTES_MAX, memory / REVOCATIONS_PART);

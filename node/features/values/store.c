@@ -24,7 +24,7 @@
 
 /* The memory budget. A constant whose name ends in _PART is a divisor: 8 means an eighth.
  *
- * All stores together get a quarter of the node's memory (STORE_MEMORY_PART), for example 256 MiB of 1 GiB. Above
+ * By default, all stores together get a quarter of the node's memory, for example 256 MiB of 1 GiB. Above
  * that, the home shard evicts from the store with the most evictable bytes. With this budget, the thresholds are:
  *
  *     192 MiB  in the retained messages of one account   its clients cannot add retained subjects at this node
@@ -152,16 +152,24 @@ uint64_t values_memory(const struct values *node, uint64_t part)
     return bytes == 0 ? UINT64_MAX : bytes / part;
 }
 
+uint64_t values_budget(const struct values *node)
+{
+    uint64_t bytes = values_memory(node, 1);
+    unsigned percent = store_percent(node->settings);
+
+    return bytes == UINT64_MAX ? bytes : bytes / 100 * percent + bytes % 100 * percent / 100;
+}
+
 uint64_t values_excess_bytes(const struct values *node)
 {
     uint64_t bytes = node->settings->stored_bytes;
 
-    return bytes - min_of(bytes, values_memory(node, STORE_MEMORY_PART));
+    return bytes - min_of(bytes, values_budget(node));
 }
 
 uint64_t store_exempt_bytes(const struct store *store)
 {
-    uint64_t budget = values_memory(store->node, STORE_MEMORY_PART);
+    uint64_t budget = values_budget(store->node);
     uint64_t protected_max = budget - budget / ORDINARY_RESERVE_PART;
 
     return store->node->protected_bytes <= protected_max ? store->protected_bytes : 0;
@@ -327,8 +335,15 @@ bool store_evict_for_memory(struct store *store)
 
     /* Tombstones go only if they have used up their reserve, or if no entry can go. */
     if (store->tombstones == NULL ||
-        (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONE_RESERVE_PART))
+        (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONE_RESERVE_PART)) {
+        if (e != nullptr && entry_body(e).len > 0)
+            store_report(
+                store,
+                "Stored messages are evicted, because the stores of all accounts have filled "
+                "their memory. Raise max_memory or max_store_percent, or lower the limits of the "
+                "rules.");
         return evict(store, e, "max_memory");
+    }
     tombstone_forget(store, tombstone_choose_victim(store));
     return true;
 }
@@ -410,7 +425,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     struct amount unevictable_in_share = own_size;
     struct amount unevictable_in_rule = own_size;
     struct amount unevictable_in_account = own_size;
-    uint64_t budget = values_memory(store->node, STORE_MEMORY_PART);
+    uint64_t budget = values_budget(store->node);
     const char *limit;
 
     /* A value that does not grow always fits, and a retained message can always be deleted. revocations_admit() has

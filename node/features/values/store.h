@@ -340,7 +340,10 @@ void store_report(struct store *store, const char *problem);
 /* Returns the node's memory budget divided by <part>, or UINT64_MAX if it has no budget. */
 uint64_t values_memory(const struct values *node, uint64_t part);
 
-/* Returns by how much all stores together exceed STORE_MEMORY_PART. It needs no lock. */
+/* Returns the bytes that all stores together may use, or UINT64_MAX. It needs no lock. */
+uint64_t values_budget(const struct values *node);
+
+/* Returns by how much they exceed that. It needs no lock. */
 uint64_t values_excess_bytes(const struct values *node);
 
 /* Returns the bytes that are exempt from eviction for the node's memory: the store's <protected_bytes>, or 0 if those

@@ -181,7 +181,7 @@ static unsigned base_percent(const struct pressure_end *end, const struct store_
 
     bytes = bytes - min_of(bytes, others) + atomic_load(&pressure->kernel_object_bytes);
     return (unsigned)(bytes * 100 / end->budget.bytes) +
-           (stores->has_stores ? 100 / STORE_MEMORY_PART : 0);
+           (stores->has_stores ? store_percent(stores) : 0);
 }
 
 /* Updates broker->base_memory_percent, which decides whether new clients are refused. Resident memory overstates it:

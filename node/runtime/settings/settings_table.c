@@ -218,6 +218,11 @@ static const struct option options_table[] = {
      .help = "Memory limit of the whole node, such as 2gb. Near the limit, the node rejects new "
              "clients, applies backpressure to publishers, or disconnects the slowest consumers. 0 "
              "means the default, which follows changes of that memory"},
+    {"max_store_percent", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_INTEGER,
+     FIELD(max_store_percent), .default_number = STORE_PERCENT_DEFAULT, .min = 1,
+     .max = STORE_PERCENT_MAX, .is_reloadable = true,
+     .help = "Percentage of max_memory that is reserved for last values, history and retained "
+             "messages. A larger one leaves less room for connections"},
 
     /* logging */
     LOG_LEVEL_OPTIONS(SECTION_LOG),

@@ -324,3 +324,24 @@ Test(store_memory, retained_messages_and_presence_together_cannot_exceed_the_bou
     retain("A", 70);
     cr_expect_leq(probe_node_bytes(&fixture.broker.global), STORED_BYTES_MAX + MEMORY_BYTES / 32);
 }
+
+Test(store_memory, eviction_for_the_nodes_memory_is_a_problem_that_a_larger_share_avoids)
+{
+    const struct module *module = modules[values_slot].module;
+    struct client *c;
+
+    begin(1, RULES);
+    fixture.broker.accounts.store_settings.memory_bytes = MEMORY_BYTES;
+    fixture.broker.accounts.store_settings.percent = 50;
+    c = join(0);
+    for (int i = 0; i < 150; i++)
+        sayf(c, "PUB c.a 1000\r\n%01000d\r\n", i);
+    settle();
+    cr_expect_eq(figures().evicted, 0);
+    cr_expect_null(module->problem(fixture.shards[0]));
+    fixture.broker.accounts.store_settings.percent = 25;
+    settle();
+    cr_expect_leq(figures().bytes, STORED_BYTES_MAX);
+    cr_assert_not_null(module->problem(fixture.shards[0]));
+    cr_expect_eq(count_of(module->problem(fixture.shards[0]), "max_store_percent"), 1);
+}
