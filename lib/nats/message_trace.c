@@ -65,6 +65,8 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
     json_put_number_if(out, "pending", e->pending);
     json_put_number_if(out, "dropped", e->dropped);
     json_put_number_if(out, "count", e->count);
+    if (e->is_store)
+        json_put_flag(out, "store", true);
     put_error(out, e);
     if (e->is_hidden)
         json_put_flag(out, "hidden", true);

@@ -65,6 +65,7 @@ struct trace_entry {
     uint64_t dropped;     /* messages of the account so far, because such connections were full */
     uint64_t count;       /* members of the queue group behind another server */
     bool is_hidden;       /* the other account does not allow tracing */
+    bool is_store;        /* the receiver is the node's store of last values, and no subscriber */
 };
 
 struct account;

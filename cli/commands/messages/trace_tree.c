@@ -199,7 +199,7 @@ static void append_receiver(char text[TEXT_SIZE], const json_t *entry)
         append(text, "leaf connection to %.100s", name);
         break;
     default:
-        append(text, "the server itself");
+        append(text, has(entry, "store") ? "the server's store" : "the server itself");
     }
     if (has(entry, "acc"))
         append(text, " in account %.100s", json_read_text(entry, "acc"));
@@ -311,6 +311,9 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
     } else if (mark == MARK_MISSED) {
         append(text, ": ");
         append_reason(t, text, entry);
+    } else if (has(entry, "store")) {
+        append(text, ", which is no subscriber");
+        mark = MARK_NONE;
     } else if (has(entry, "outcome")) {
         append(text, ": %.300s", json_read_text(entry, "outcome"));
     }

@@ -259,6 +259,7 @@ void tracing_note_store(struct shard *shard, const char *refusal)
 {
     struct trace_entry entry = {.step = TRACE_EGRESS,
                                 .kind = TRACE_SYSTEM,
+                                .is_store = true,
                                 .name = bytes_of_str(shard->broker->server_name)};
 
     if (refusal != NULL)

@@ -69,3 +69,9 @@ test("top and the report of connections show rules only if a client has one", { 
         ),
     );
 });
+
+test("trace does not count the store as a subscriber", { skip }, async () => {
+    const trace = await broker.run(["trace", "prices.tea"]);
+    assert.match(trace.stdout, /the server's store, which is no subscriber.*The message would reach nobody/s);
+    assert.notEqual(trace.status, 0);
+});
