@@ -40,6 +40,8 @@ before(() => {
         cwd: root,
         encoding: "utf8",
     }).trim();
+    const [, release] = fs.readFileSync(`${source}/../nats/version.h`, "utf8").match(/define NATTER_RELEASE "(.*)"/);
+    assert.equal(archive, `natter-client-${release}.tgz`);
     fs.mkdirSync(installed, { recursive: true });
     execFileSync("tar", ["-xzf", archive, "--strip-components=1", "-C", installed], { cwd: root });
     for (const name of ["react", "react-dom", "@babel"])
