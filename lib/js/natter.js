@@ -198,7 +198,7 @@ function readMessage(words, input, start, end) {
     );
 }
 
-// Takes the lines of GET /history.
+// Takes the lines of GET /subscribe?before=.
 function readPage(text) {
     const [page, recent] = [{ messages: [], incomplete: false }, new RecentMessages()];
     if (!/"event":"live".*\n$/.test(text)) throw new Error("the history was cut off");
@@ -661,7 +661,7 @@ class Client {
     async history(pattern, { before, limit } = {}) {
         const query = new URLSearchParams({ subject: pattern, before: before ?? "now" });
         if (limit !== undefined) query.set("limit", limit);
-        const get = () => this.#send("GET", `history?${query}`, undefined, {}, 0);
+        const get = () => this.#send("GET", `subscribe?${query}`, undefined, {}, 0);
         return readPage((await this.#withSubject(pattern, get)).text);
     }
 

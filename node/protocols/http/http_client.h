@@ -63,7 +63,7 @@ enum http_stream_format { HTTP_FORMAT_JSON, HTTP_FORMAT_RAW, HTTP_FORMAT_NAMED }
 struct http_stream_options {
     uint64_t last;             /* how many messages of the history to send; UINT64_MAX: all */
     uint64_t lifetime_seconds; /* 0: none */
-    bool is_page;              /* of GET /history */
+    bool is_page;              /* the request has the parameter "before" */
     uint8_t skips_values;
     bool is_checked;    /* its subjects are permitted, and the node has room for it */
     uint8_t held_count; /* the presences that it already holds */
@@ -140,14 +140,13 @@ void http_fail_publish(struct http_client *h, struct publish_error error);
 
 /* --- http_stream.c --- */
 
-/* These five return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number
+/* These four return false if they have refused the request. <names> end with NULL. A missing parameter leaves *number
  * as it is. */
 bool http_check_spelling(struct http_client *h, struct bytes query, const char *const *names);
 bool http_read_number(struct http_client *h, struct bytes query, const char *name, unsigned min,
                       unsigned max, uint64_t *number);
 bool http_read_stream(struct http_client *h, const struct http_request *request);
 bool http_read_count(struct http_client *h, const struct http_request *request);
-bool http_read_page(struct http_client *h, const struct http_request *request);
 
 /* After the login. If the client has to wait, call it again. */
 void http_open_stream(struct http_client *h, const struct http_request *request);

@@ -132,7 +132,7 @@ static bool read_action(struct http_client *h, const struct http_request *reques
 
     if (bytes_equal_str(path, "/natter.js"))
         return send_js_client(h);
-    if (bytes_equal_str(path, "/subscribe") || bytes_equal_str(path, "/history"))
+    if (bytes_equal_str(path, "/subscribe"))
         x->action = HTTP_SUBSCRIBES;
     else if (bytes_equal_str(path, "/count"))
         x->action = HTTP_COUNTS;
@@ -144,8 +144,7 @@ static bool read_action(struct http_client *h, const struct http_request *reques
         x->action = HTTP_REQUESTS;
     else
         return http_refuse(
-            h, 404,
-            "use GET /subscribe, /history or /count, or POST /publish/SUBJECT or /request/SUBJECT");
+            h, 404, "use GET /subscribe or /count, or POST /publish/SUBJECT or /request/SUBJECT");
     is_get = x->action == HTTP_SUBSCRIBES || x->action == HTTP_COUNTS;
     if (request->method != (is_get ? HTTP_GET : HTTP_POST)) {
         buffer_printf(&x->fields, "Allow: %s\r\n", is_get ? "GET" : "POST");
@@ -153,8 +152,6 @@ static bool read_action(struct http_client *h, const struct http_request *reques
     }
     if (x->action == HTTP_COUNTS)
         return http_read_count(h, request);
-    if (bytes_equal_str(request->path, "/history"))
-        return http_read_page(h, request);
     if (x->action == HTTP_SUBSCRIBES)
         return http_read_stream(h, request);
     if (x->action == HTTP_PUBLISHES_LINES) {

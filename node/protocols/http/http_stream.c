@@ -1,7 +1,6 @@
-/* http_stream: opens the stream of GET /subscribe or GET /history. http_request.c calls http_read_stream() or
- * http_read_page() before the login, which only check the parameters, and http_open_stream() after it. That publishes
- * the presence, subscribes, and starts the timer of the parameter "lifetime". http_response.c writes the events, and
- * docs/reference/http.md describes the parameters.
+/* http_stream: opens the stream of GET /subscribe. http_request.c calls http_read_stream() before the login, which only
+ * checks the parameters, and http_open_stream() after it. That publishes the presence, subscribes, and starts the timer
+ * of the parameter "lifetime". http_response.c writes the events, and docs/reference/http.md describes the parameters.
  *
  * Unless their comment or name says otherwise, functions return false if the request waits, or was refused. */
 #include "lib/base/suggest.h"
@@ -183,6 +182,27 @@ static bool read_subjects(struct http_client *h, const struct http_request *requ
     return subjects + presences > 0 || http_refuse(h, 400, "the parameter subject is missing");
 }
 
+/* A page has the path of a stream, because proxies often forward only the paths that they know. */
+static bool read_page(struct http_client *h, const struct http_request *request)
+{
+    static const char *const names[] = {"subject", "before", "limit", nullptr};
+    static const char *const of_streams[] = {"queue", "presence", "last", "until"};
+    struct http_stream_options *o = &h->exchange->stream;
+    char text[HTTP_WORD_SIZE];
+
+    *o = (struct http_stream_options){.last = PAGE_MESSAGES, .is_page = true, .skips_values = true};
+    h->ends_when_live = true;
+    for (size_t i = 0; i < sizeof of_streams / sizeof of_streams[0]; i++) {
+        if (http_request_parameter(request, of_streams[i], text, sizeof text) !=
+            HTTP_PARAMETER_MISSING)
+            return http_refuse(h, 400,
+                               "with before, the only other parameters are subject and limit");
+    }
+    return http_check_spelling(h, request->query, names) &&
+           http_read_number(h, request->query, "limit", 1, INT32_MAX, &o->last) &&
+           read_subjects(h, request);
+}
+
 bool http_read_stream(struct http_client *h, const struct http_request *request)
 {
     static const char *const names[] = {"subject", "queue",         "presence",    "presence_value",
@@ -192,6 +212,8 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
     struct bytes query = request->query;
     char text[HTTP_WORD_SIZE];
 
+    if (http_request_parameter(request, "before", text, sizeof text) != HTTP_PARAMETER_MISSING)
+        return read_page(h, request);
     *o = (struct http_stream_options){.last = UINT64_MAX};
     h->is_sse = http_header_mentions(request, "Accept", "text/event-stream");
     h->ends_when_live =
@@ -210,25 +232,6 @@ bool http_read_stream(struct http_client *h, const struct http_request *request)
         return false;
     h->is_sse |= h->format != HTTP_FORMAT_JSON;
     return true;
-}
-
-bool http_read_page(struct http_client *h, const struct http_request *request)
-{
-    static const char *const names[] = {"subject", "before", "limit", nullptr};
-    static const char *const of_streams[] = {"queue", "presence", "last", "until"};
-    struct http_stream_options *o = &h->exchange->stream;
-    char text[HTTP_WORD_SIZE];
-
-    *o = (struct http_stream_options){.last = PAGE_MESSAGES, .is_page = true, .skips_values = true};
-    h->ends_when_live = true;
-    for (size_t i = 0; i < sizeof of_streams / sizeof of_streams[0]; i++) {
-        if (http_request_parameter(request, of_streams[i], text, sizeof text) !=
-            HTTP_PARAMETER_MISSING)
-            return http_refuse(h, 400, "/history has the parameters subject, before and limit");
-    }
-    return http_check_spelling(h, request->query, names) &&
-           http_read_number(h, request->query, "limit", 1, INT32_MAX, &o->last) &&
-           read_subjects(h, request);
 }
 
 bool http_read_count(struct http_client *h, const struct http_request *request)

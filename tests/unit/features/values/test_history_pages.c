@@ -1,4 +1,4 @@
-/* Scrolling back with GET /history, and the notice "incomplete". */
+/* Scrolling back with the parameter "before", and the notice "incomplete". */
 #include "tests/unit/features/values/value_lines.h"
 
 #define ROOMS                                                                                      \
@@ -43,7 +43,7 @@ static const char *member_of(const char *line, const char *name)
 static const char *page(const char *pattern, const char *id, int limit)
 {
     struct client *c =
-        send_get(text_of("/history?subject=%s&before=%s&limit=%d", pattern, id, limit));
+        send_get(text_of("/subscribe?subject=%s&before=%s&limit=%d", pattern, id, limit));
     const char *response = "";
     const char *words = "";
 
@@ -184,7 +184,7 @@ Test(history_pages, old_page_does_not_visit_later_messages)
     c = join_saying(0, nullptr);
     turn_input(&c->peer,
                bytes_of_str(text_of(
-                   "GET /history?subject=long.a&before=%s HTTP/1.1\r\nHost: a\r\n\r\n", before)),
+                   "GET /subscribe?subject=long.a&before=%s HTTP/1.1\r\nHost: a\r\n\r\n", before)),
                nullptr, fixture.now_ns);
     cr_expect(c->peer.is_closing);
     cr_expect_eq(count_of(heard(c), "\"beginning\""), 1);
@@ -193,10 +193,10 @@ Test(history_pages, old_page_does_not_visit_later_messages)
 Test(history_pages, invalid_parameters_are_refused)
 {
     static const char *const targets[] = {
-        "/subscribe?subject=c.a&until=garbage", "/subscribe?subject=c.a&until=",
-        "/history?subject=c.a&before=garbage",  "/history?subject=c.a&before=AAAAA",
-        "/history?subject=c.a&limit=0",         "/history?subject=c.a&presence=a",
-        "/history?subject=c.a&last=5",          "/history?before=now"};
+        "/subscribe?subject=c.a&until=garbage",      "/subscribe?subject=c.a&until=",
+        "/subscribe?subject=c.a&before=garbage",     "/subscribe?subject=c.a&before=AAAAA",
+        "/subscribe?subject=c.a&before=now&limit=0", "/subscribe?subject=c.a&before=now&presence=a",
+        "/subscribe?subject=c.a&before=now&last=5",  "/subscribe?before=now"};
 
     begin(1, ROOMS);
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++)
