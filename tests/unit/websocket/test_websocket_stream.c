@@ -456,6 +456,37 @@ Test(websocket_stream, partly_written_frame_is_continued)
     cr_expect_eq(memcmp(sent, got, sizeof sent), 0);
 }
 
+/* The socket takes pieces of about half its buffer, so some of these sizes end a write within a later header. */
+Test(websocket_stream, frames_of_one_write_are_continued_at_any_byte)
+{
+    static unsigned char sent[70000], raw[71000];
+
+    for (size_t i = 0; i < sizeof sent; i++)
+        sent[i] = (unsigned char)(i ^ i >> 8);
+    accept_client();
+    for (int size = 16430; size < 16470; size++) {
+        size_t written = 0, raw_len = 0, checked = 0;
+
+        cr_assert_eq(setsockopt(server.fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size), 0);
+        while (written < sizeof sent) {
+            ssize_t n =
+                stream_write(&server, &(struct iovec){sent + written, sizeof sent - written}, 1);
+
+            cr_assert(n > 0 || n == STREAM_AGAIN);
+            written += n > 0 ? (size_t)n : 0;
+            while ((n = read(client, raw + raw_len, sizeof raw - raw_len)) > 0)
+                raw_len += (size_t)n;
+        }
+        for (size_t at = 0, len; at < raw_len; at += 4 + len, checked += len) {
+            len = (size_t)raw[at + 2] << 8 | raw[at + 3];
+            cr_assert(raw[at] == (FIN | BINARY) && raw[at + 1] == 126 && len <= 16380 &&
+                      checked + len <= sizeof sent);
+            cr_assert_arr_eq(raw + at + 4, sent + checked, len);
+        }
+        cr_assert_eq(checked, sizeof sent);
+    }
+}
+
 Test(websocket_stream, pong_waits_for_the_end_of_a_partly_written_frame)
 {
     static char sent[1 << 20], received[1 << 21];
