@@ -209,7 +209,7 @@ void routes_close(struct routes *routes)
     tls_context_replace(&routes->tls, NULL);
     for (struct server_session *s = routes->registry->sessions; s != NULL; s = s->next) {
         s->wake = NULL;
-        s->reason = "stopped";
+        s->reason = DEPARTURE_STOPPED;
     }
     while (routes->registry->sessions != NULL)
         server_session_free(routes->registry->sessions);

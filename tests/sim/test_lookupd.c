@@ -63,7 +63,7 @@ static const char *tombstone_reason(struct sim *sim, unsigned number, const char
 
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next) {
         if (strcmp(t->name, name) == 0)
-            return t->reason;
+            return departure_name(t->reason);
     }
     return "";
 }

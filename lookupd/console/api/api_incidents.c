@@ -111,8 +111,7 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
     const char *by = incident->texts[INCIDENT_BY];
 
     if (incident->kind == INCIDENT_LOST)
-        reason = strcmp(reason, "silent") == 0 ? "it stopped responding"
-                                               : "it disconnected without notice";
+        reason = incident->is_silent ? "it stopped responding" : "it disconnected without notice";
     if (incident->kind == INCIDENT_LOST && incident_is_of_leaf(incident))
         snprintf(out, WORDS_SIZE, "was lost as a leaf node: %s", reason);
     else if (incident->kind == INCIDENT_DRAINED && by[0] != '\0')

@@ -135,7 +135,7 @@ static void put_lost_nodes(struct buffer *out, const struct registry *registry)
         metrics_put_label(out, DAEMON "lost_node_time_seconds{node=", t->name);
         metrics_put_label(out, ",id=", t->id);
         metrics_put_label(out, ",cluster=", t->cluster);
-        metrics_put_label(out, ",reason=", t->reason);
+        metrics_put_label(out, ",reason=", departure_name(t->reason));
         buffer_printf(out, "} %llu\n", (unsigned long long)(t->since_wall_ns / CLOCK_NS_PER_SEC));
     }
     metrics_put_head(out, DAEMON "crashed_node", "gauge",

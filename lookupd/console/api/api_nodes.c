@@ -76,7 +76,7 @@ static void put_tombstone(struct buffer *out, const struct tombstone *t)
     json_put_str(out, "cluster", t->cluster);
     json_put_str_if(out, "account", t->account);
     json_put_str(out, "zone", t->zone);
-    json_put_str(out, "reason", t->reason);
+    json_put_str(out, "reason", departure_name(t->reason));
     json_put_flag(out, "lost", t->is_lost);
     json_put_flag(out, "missing", tombstone_is_missing(t));
     json_put_time(out, "since", t->since_wall_ns);

@@ -44,7 +44,7 @@ static void check_any_node(struct problems *problems)
 static void find_lost_nodes(struct problems *problems, bool wants_leafs)
 {
     for (const struct tombstone *t = problems->registry->tombstones.first; t != NULL; t = t->next) {
-        bool is_silent = strcmp(t->reason, "silent") == 0;
+        bool is_silent = t->reason == DEPARTURE_SILENT;
         bool is_leaf = tombstone_is_leaf(t);
         const struct problem problem = {.severity = is_leaf || !tombstone_is_missing(t) ? WARNING
                                                                                         : CRITICAL,

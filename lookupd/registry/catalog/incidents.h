@@ -62,6 +62,7 @@ struct incident {
     uint64_t at_ns; /* wall clock, in whole milliseconds */
     uint64_t cid;   /* INCIDENT_CUT_OFF */
     uint32_t nodes; /* INCIDENT_LOST: the size of the cluster before; 0: no node is missing */
+    bool is_silent; /* INCIDENT_LOST: it has stopped responding, and not closed its connection */
     bool is_hung;   /* INCIDENT_LOST: as in struct server_session */
     /* INCIDENT_LOST: when the node was last heard, by the wall clock. 0 if its connection ended without an error or a
      * timeout, as it does when a process ends. */

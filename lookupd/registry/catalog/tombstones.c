@@ -132,3 +132,14 @@ void tombstones_fini(struct tombstones *tombstones)
     while (tombstones->first != NULL)
         tombstones_remove(tombstones, tombstones->first);
 }
+
+const char *departure_name(enum departure reason)
+{
+    static const char *const names[] = {[DEPARTURE_CLOSED] = "closed",
+                                        [DEPARTURE_SILENT] = "silent",
+                                        [DEPARTURE_LEFT] = "left",
+                                        [DEPARTURE_TOMBSTONED] = "tombstoned",
+                                        [DEPARTURE_STOPPED] = "stopped"};
+
+    return names[reason];
+}

@@ -14,6 +14,18 @@
 #define TOMBSTONES_MAX 1000
 #define TOMBSTONES_LEAFS_MAX 10
 
+/* Why a node is no longer registered. */
+enum departure {
+    DEPARTURE_CLOSED, /* its connection has ended without notice */
+    DEPARTURE_SILENT,
+    DEPARTURE_LEFT,
+    DEPARTURE_TOMBSTONED,
+    DEPARTURE_STOPPED /* the daemon itself stops */
+};
+
+/* For the API and the log: "closed", "silent", "left", "tombstoned" or "stopped". */
+const char *departure_name(enum departure reason);
+
 struct tombstone {
     struct tombstone *next; /* the next older one */
     char *id;
@@ -21,7 +33,7 @@ struct tombstone {
     char *cluster; /* for a leaf node, that of its hub */
     char *account; /* of a leaf node, at its hub; "" for a node */
     char zone[64];
-    const char *reason;    /* "left", "closed", "silent" or "tombstoned"; a string constant */
+    enum departure reason;
     bool is_lost;          /* it left without notice */
     uint32_t nodes_before; /* of its cluster, while that has fewer; otherwise 0 */
     uint64_t since_wall_ns;

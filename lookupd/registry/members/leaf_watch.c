@@ -80,7 +80,9 @@ void leaf_watch_lost(struct member *hub, struct bytes json)
     incident.texts[INCIDENT_NODE_ID] = leaf.id;
     incident.texts[INCIDENT_ACCOUNT] = leaf.account;
     incident.texts[INCIDENT_ZONE] = "";
-    incident.texts[INCIDENT_REASON] = is_silent ? "silent" : "closed";
+    incident.is_silent = is_silent;
+    incident.texts[INCIDENT_REASON] =
+        departure_name(is_silent ? DEPARTURE_SILENT : DEPARTURE_CLOSED);
     if (incident_is_of_leaf(&incident) && !has_many_losses(registry, leaf.account) &&
         !is_known_as_node(hub, leaf.name))
         lost_nodes_leaf_lost(registry, &incident);

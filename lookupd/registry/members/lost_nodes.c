@@ -71,7 +71,7 @@ static void forget_namesakes(struct registry *registry, const struct incident *i
 
 /* <duration_ns> counts from the incident, which is not longer ago. */
 static void add_tombstone(struct registry *registry, const struct incident *incident,
-                          const char *reason, uint64_t duration_ns)
+                          enum departure reason, uint64_t duration_ns)
 {
     struct tombstone tombstone = {
         .id = (char *)(uintptr_t)incident->texts[INCIDENT_NODE_ID],
@@ -135,10 +135,10 @@ static void find_replaced(struct registry *registry, const char *cluster,
 /* Includes <lost> and the nodes that are missing already. It takes seconds to notice that a node is silent, and its
  * replacement may have registered by then. */
 static uint32_t count_nodes_before(const struct registry *registry, const struct member *lost,
-                                   const char *reason)
+                                   enum departure reason)
 {
     const char *cluster = member_cluster(lost);
-    uint64_t by_ns = strcmp(reason, "silent") == 0 ? lost->session->heard_ns : UINT64_MAX;
+    uint64_t by_ns = reason == DEPARTURE_SILENT ? lost->session->heard_ns : UINT64_MAX;
     uint32_t count = 1 + count_members(registry, cluster, by_ns, lost);
 
     for (const struct tombstone *t = registry->tombstones.first; t != NULL; t = t->next)
@@ -218,10 +218,10 @@ void lost_nodes_joined(struct registry *registry, const struct member *member)
     find_replaced(registry, member_cluster(member), NULL);
 }
 
-void lost_nodes_left(struct registry *registry, const struct member *member, const char *reason)
+void lost_nodes_left(struct registry *registry, const struct member *member, enum departure reason)
 {
     bool is_tombstoned = member_state(registry, member) == MEMBER_TOMBSTONED;
-    bool is_lost = !is_tombstoned && strcmp(reason, "left") != 0;
+    bool is_lost = !is_tombstoned && reason != DEPARTURE_LEFT;
     struct incident incident =
         incident_watch_about(member, is_lost ? INCIDENT_LOST : INCIDENT_LEFT);
     bool is_back = has_namesake(registry, &incident, member);
@@ -231,7 +231,8 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
         return;
     incident.texts[INCIDENT_ZONE] = member->zone;
     if (is_lost) {
-        incident.texts[INCIDENT_REASON] = reason;
+        incident.texts[INCIDENT_REASON] = departure_name(reason);
+        incident.is_silent = reason == DEPARTURE_SILENT;
         incident.nodes = is_back ? 0 : count_nodes_before(registry, member, reason);
         incident.is_hung = member->session->is_hung;
         if (member->session->status != STATUS_OK)
@@ -242,7 +243,7 @@ void lost_nodes_left(struct registry *registry, const struct member *member, con
     incident_watch_record(registry, incident);
     if (is_back)
         return;
-    add_tombstone(registry, &incident, is_tombstoned ? "tombstoned" : reason,
+    add_tombstone(registry, &incident, is_tombstoned ? DEPARTURE_TOMBSTONED : reason,
                   is_lost ? LOST_NODES_SHOWN_NS : (uint64_t)registry->options->tombstone_for_ns);
     if (is_lost)
         find_replaced(registry, member_cluster(member), member);
@@ -256,7 +257,8 @@ void lost_nodes_leaf_lost(struct registry *registry, const struct incident *inci
     if (tombstones_find(&registry->tombstones, id) != NULL)
         return;
     incident_watch_record(registry, *incident);
-    add_tombstone(registry, incident, incident->texts[INCIDENT_REASON], LOST_NODES_SHOWN_NS);
+    add_tombstone(registry, incident, incident->is_silent ? DEPARTURE_SILENT : DEPARTURE_CLOSED,
+                  LOST_NODES_SHOWN_NS);
     own = tombstones_find(&registry->tombstones, id);
     if (own != NULL)
         events_leaf(registry, own, "leafnode.lost");
@@ -395,22 +397,24 @@ static void recall_outage(struct registry *registry, const struct member *witnes
                           const json_t *outage)
 {
     bool is_silent = strcmp(json_read_text(outage, "cause"), status_reason(STATUS_STALE)) == 0;
+    enum departure reason = is_silent ? DEPARTURE_SILENT : DEPARTURE_CLOSED;
     struct incident loss = incident_watch_about(witness, INCIDENT_LOST);
 
     loss.at_ns = json_read_time_ns(outage, "start");
     loss.heard_ns = is_silent ? loss.at_ns : 0;
     loss.texts[INCIDENT_NODE] = loss.texts[INCIDENT_NODE_ID] = json_read_text(outage, "node");
     loss.texts[INCIDENT_ZONE] = "";
-    loss.texts[INCIDENT_REASON] = is_silent ? "silent" : "closed";
+    loss.is_silent = is_silent;
+    loss.texts[INCIDENT_REASON] = departure_name(reason);
     if (!json_is_false(json_object_get(outage, "is_back")) ||
         loss.at_ns >= witness->since_wall_ns ||
         loss.at_ns + LOST_NODES_SHOWN_NS <= registry->wall_ns ||
         strlen(loss.texts[INCIDENT_NODE]) > INCIDENT_TEXT_MAX || may_be_replaced(registry, &loss) ||
         has_namesake(registry, &loss, NULL) || has_incident(&registry->incidents, &loss))
         return;
-    loss.nodes = count_nodes_before(registry, witness, "closed") + 1;
+    loss.nodes = count_nodes_before(registry, witness, DEPARTURE_CLOSED) + 1;
     incident_watch_record(registry, loss);
-    add_tombstone(registry, &loss, loss.texts[INCIDENT_REASON], LOST_NODES_SHOWN_NS);
+    add_tombstone(registry, &loss, reason, LOST_NODES_SHOWN_NS);
 }
 
 void lost_nodes_read(struct registry *registry, struct member *witness, const json_t *own)

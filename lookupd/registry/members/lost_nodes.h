@@ -21,11 +21,11 @@
 #define LOST_NODES_RECALLED_MAX 64 /* from one answer */
 #define LOST_NODES_DEPTHS_MAX 64   /* the latest nodes whose depths are kept */
 
-/* The member is registered when these are called. <reason> is that of struct tombstone. */
+/* The member is registered when these are called. */
 void lost_nodes_joined(struct registry *registry, const struct member *member);
-void lost_nodes_left(struct registry *registry, const struct member *member, const char *reason);
+void lost_nodes_left(struct registry *registry, const struct member *member, enum departure reason);
 
-/* <incident> is INCIDENT_LOST of a leaf node. Its reason is a constant. Does nothing if that is missing already. */
+/* <incident> is INCIDENT_LOST of a leaf node. Does nothing if that is missing already. */
 void lost_nodes_leaf_lost(struct registry *registry, const struct incident *incident);
 
 /* The leaf node with this ID is connected. Does nothing unless it is missing. */

@@ -298,14 +298,14 @@ bool registry_shed(struct registry *registry, struct member *member)
                            REGISTRY_SHED_SUBJECTS, report_lost_interest, registry);
 }
 
-void registry_part(struct registry *registry, struct member *member, const char *reason)
+void registry_part(struct registry *registry, struct member *member, enum departure reason)
 {
-    bool has_left = strcmp(reason, "left") == 0;
+    bool has_left = reason == DEPARTURE_LEFT;
 
     registry->counts.left += has_left;
     registry->counts.lost += !has_left;
     lost_nodes_left(registry, member, reason);
-    events_left(registry, member, reason);
+    events_left(registry, member, departure_name(reason));
     if (member->needs_reset)
         events_reset(registry, member);
     requests_cancel(registry, member);

@@ -211,8 +211,8 @@ bool registry_join(struct registry *registry, struct member *member);
 #define REGISTRY_SHED_SUBJECTS 500 /* less than a millisecond of work */
 bool registry_shed(struct registry *registry, struct member *member);
 
-/* Removes and frees <member>, after registry_shed() has returned true. <reason> is that of struct tombstone. */
-void registry_part(struct registry *registry, struct member *member, const char *reason);
+/* Removes and frees <member>, after registry_shed() has returned true. */
+void registry_part(struct registry *registry, struct member *member, enum departure reason);
 
 /* Notes when the state of <member> changed, and reports it. Call it after each change. */
 void registry_state_changed(struct registry *registry, struct member *member);

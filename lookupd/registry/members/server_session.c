@@ -55,7 +55,7 @@ void server_session_close(struct server_session *session, enum status status)
         return; /* the error text did not fit, and that closed the session */
     session->is_closing = true;
     session->status = status;
-    session->reason = status == STATUS_STALE ? "silent" : "closed";
+    session->reason = status == STATUS_STALE ? DEPARTURE_SILENT : DEPARTURE_CLOSED;
     timers_cancel(&session->registry->timers, &session->timer);
     if (session->member == NULL)
         log_ratelimited(LOG_INFO, "node.refused", "ip=%s port=%u status=%s", session->ip,
@@ -473,7 +473,7 @@ struct server_session *server_session_open(struct registry *registry, const char
     snprintf(session->ip, sizeof session->ip, "%s", ip);
     session->port = port;
     buffer_init(&session->out, SERVER_SESSION_GREETING_MAX);
-    session->reason = "closed";
+    session->reason = DEPARTURE_CLOSED;
     session->opened_ns = session->heard_ns = registry->now_ns;
     if (!timers_set(&registry->timers, &session->timer, next_due(session))) {
         free(session);
@@ -488,7 +488,7 @@ void server_session_part(struct server_session *session)
     struct member *member = session->member;
     bool has_left = member->is_shutting_down || member->is_lame_duck;
 
-    registry_part(session->registry, member, has_left ? "left" : session->reason);
+    registry_part(session->registry, member, has_left ? DEPARTURE_LEFT : session->reason);
 }
 
 static void count_failed_attempt(const struct server_session *session)

@@ -13,6 +13,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/timers.h"
 #include "lib/nats/status.h"
+#include "lookupd/registry/catalog/tombstones.h"
 #include "lookupd/registry/members/registry.h"
 
 /* Bytes of unsent output after which a server is disconnected. Before it registers,
@@ -42,9 +43,9 @@ struct server_session {
     struct member *member; /* NULL until it is registered */
     char ip[64];
     uint16_t port;
-    struct buffer out;  /* written and emptied by the runtime */
-    bool is_closing;    /* ignores all input: write <out>, close, and free the session */
-    const char *reason; /* such as "closed" or "silent", for the tombstone */
+    struct buffer out;     /* written and emptied by the runtime */
+    bool is_closing;       /* ignores all input: write <out>, close, and free the session */
+    enum departure reason; /* for the tombstone */
     enum status status;
     bool is_encrypted; /* set by the runtime */
     bool is_hung;   /* set by the runtime: it was silent, but its machine acknowledged the PINGs */

@@ -322,7 +322,7 @@ Test(lost_nodes, node_that_gave_up_on_a_suspended_daemon_has_not_crashed)
 
 Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
 {
-    struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = "left"};
+    struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = DEPARTURE_LEFT};
 
     server_leaves(server_registers("a"));
     left.since_wall_ns = fixture.wall_ns + 1;

@@ -260,7 +260,7 @@ Test(registration, first_connection_is_closed_without_pong)
     cr_expect(!is_closed(a));
     pass(0.2);
     cr_expect(is_closed(a));
-    cr_expect_str_eq(a->session->reason, "silent");
+    cr_expect_eq(a->session->reason, DEPARTURE_SILENT);
 }
 
 Test(registration, suspension_restarts_the_wait_for_pong)

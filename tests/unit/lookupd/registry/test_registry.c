@@ -40,7 +40,7 @@ Test(registry, server_that_sent_shutdown_has_left)
     server_leaves(a);
     cr_expect_eq(count_of(new_events(), "\"reason\":\"left\""), 1);
     cr_expect_eq(fixture.registry.counts.left, 1);
-    cr_expect_str_eq(fixture.registry.tombstones.first->reason, "left");
+    cr_expect_eq(fixture.registry.tombstones.first->reason, DEPARTURE_LEFT);
 }
 
 Test(registry, lame_duck_has_left)
@@ -60,7 +60,7 @@ Test(registry, silent_server_is_counted_as_lost)
     server_leaves(a);
     cr_expect_eq(count_of(new_events(), "\"reason\":\"silent\""), 1);
     cr_expect_eq(fixture.registry.counts.lost, 1);
-    cr_expect_str_eq(fixture.registry.tombstones.first->reason, "silent");
+    cr_expect_eq(fixture.registry.tombstones.first->reason, DEPARTURE_SILENT);
 }
 
 Test(registry, tombstones_expire)
@@ -220,7 +220,7 @@ Test(registry, tombstone_has_reason_tombstoned)
 
     registry_tombstone(&fixture.registry, member_of(a));
     server_leaves(a);
-    cr_expect_str_eq(fixture.registry.tombstones.first->reason, "tombstoned");
+    cr_expect_eq(fixture.registry.tombstones.first->reason, DEPARTURE_TOMBSTONED);
 }
 
 Test(registry, registering_again_ends_the_tombstoned_state)

@@ -146,7 +146,7 @@ Test(server_session, silent_server_is_closed_after_two_pings)
     pass(0.2);
     cr_expect(is_closed(a));
     cr_expect_str_eq(hears(a), "-ERR 'Stale Connection'\r\n");
-    cr_expect_str_eq(a->session->reason, "silent");
+    cr_expect_eq(a->session->reason, DEPARTURE_SILENT);
 }
 
 Test(server_session, active_server_receives_no_ping)

@@ -25,10 +25,11 @@ static void add(const char *of, uint64_t until_ns)
 
     snprintf(id, sizeof id, "%s", of);
     snprintf(name, sizeof name, "name-%s", of);
-    tombstones_add(
-        &tombstones,
-        &(struct tombstone){
-            .id = id, .name = name, .cluster = cluster, .reason = "left", .until_ns = until_ns});
+    tombstones_add(&tombstones, &(struct tombstone){.id = id,
+                                                    .name = name,
+                                                    .cluster = cluster,
+                                                    .reason = DEPARTURE_LEFT,
+                                                    .until_ns = until_ns});
     memset(id, 'x', sizeof id - 1);
     memset(name, 'x', sizeof name - 1);
     memset(cluster, 'x', sizeof cluster - 1);
@@ -57,7 +58,7 @@ Test(tombstones, newest_comes_first_with_copied_texts)
     cr_expect_str_eq(list_ids(), "b a");
     cr_expect_str_eq(tombstones.first->name, "name-b");
     cr_expect_str_eq(tombstones.first->cluster, "shop");
-    cr_expect_str_eq(tombstones.first->reason, "left");
+    cr_expect_eq(tombstones.first->reason, DEPARTURE_LEFT);
 }
 
 Test(tombstones, each_expires_at_its_time)
