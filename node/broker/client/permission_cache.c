@@ -8,6 +8,20 @@
 #include <assert.h>
 #include <stdlib.h>
 
+/* The cached result for one text. */
+struct verdict {
+    uint8_t len;     /* 0: there is none */
+    bool is_checked; /* only for <inboxes>: <is_allowed> is valid */
+    bool is_allowed;
+    char text[PERMISSION_CACHE_SUBJECT_MAX];
+};
+
+/* Requests usually repeat their subject, and their inboxes differ only in the last token. */
+struct verdicts {
+    struct verdict subject;
+    struct verdict inboxes; /* for a prefix such as "_INBOX.x7Kq." */
+};
+
 /* A reply subject that the client may publish to. */
 struct allowed_reply {
     struct allowed_reply *older;
@@ -32,7 +46,8 @@ struct permission_cache {
     struct reply_queue unanswered; /* by the time of the request */
     struct reply_queue answered;   /* by the time of the last response */
     uint32_t answered_count;
-    bool sends_parts; /* it has responded more than once to a request */
+    bool sends_parts;       /* it has responded more than once to a request */
+    struct verdicts *known; /* NULL until the client publishes: most readers never do */
 };
 
 struct permission_cache *permission_cache_new(const struct permissions *permissions)
@@ -46,7 +61,7 @@ struct permission_cache *permission_cache_new(const struct permissions *permissi
 
 size_t permission_cache_bytes(const struct permission_cache *cache)
 {
-    return sizeof *cache + cache->reply_bytes +
+    return sizeof *cache + (cache->known == NULL ? 0 : sizeof *cache->known) + cache->reply_bytes +
            table_count(&cache->replies) * (sizeof(struct allowed_reply) + 2 * sizeof(void *));
 }
 
@@ -167,9 +182,11 @@ void permission_cache_take_replies(struct permission_cache *cache, struct permis
         p->responses_expires_ns < 0 ? UINT64_MAX : now_ns + (uint64_t)p->responses_expires_ns;
     struct allowed_reply *allowed;
 
-    assert(table_count(&cache->replies) == 0);
+    assert(table_count(&cache->replies) == 0 && cache->known == NULL);
     if (!p->has_responses)
         return;
+    free(before->known);
+    before->known = NULL;
     *cache = *before;
     cache->permissions = p;
     *before = (struct permission_cache){.permissions = before->permissions};
@@ -219,18 +236,81 @@ static bool use_reply(struct permission_cache *cache, struct bytes subject, uint
     return true;
 }
 
+/* --- cached results -------------------------------------------------------------------------- */
+
+/* Whether a result for <text> and one more character can be kept. */
+static bool has_room_for(struct permission_cache *cache, struct bytes text)
+{
+    return text.len > 0 && text.len < PERMISSION_CACHE_SUBJECT_MAX &&
+           (cache->known != NULL || (cache->known = calloc(1, sizeof *cache->known)) != NULL);
+}
+
+/* Makes <v> the verdict on <text>. Returns true if it was not, so that the caller must set <is_allowed>. */
+static bool replace_verdict(struct verdict *v, struct bytes text)
+{
+    if (bytes_equal(bytes_of(v->text, v->len), text))
+        return false;
+    memcpy(v->text, text.data, text.len);
+    v->len = (uint8_t)text.len;
+    return true;
+}
+
+static bool check_publish(struct permission_cache *cache, struct bytes subject)
+{
+    if (!has_room_for(cache, subject))
+        return permissions_may_publish(cache->permissions, subject);
+    if (replace_verdict(&cache->known->subject, subject))
+        cache->known->subject.is_allowed = permissions_may_publish(cache->permissions, subject);
+    return cache->known->subject.is_allowed;
+}
+
 bool permission_cache_may_publish(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns)
 {
-    return permissions_may_publish(cache->permissions, subject) ||
-           use_reply(cache, subject, now_ns);
+    return check_publish(cache, subject) || use_reply(cache, subject, now_ns);
 }
 
 bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns)
 {
-    return permissions_may_publish(cache->permissions, subject) ||
-           find_valid_reply(cache, subject, now_ns) != NULL;
+    return check_publish(cache, subject) || find_valid_reply(cache, subject, now_ns) != NULL;
+}
+
+static enum subscribe_verdict may_subscribe(const struct permission_cache *cache,
+                                            struct bytes pattern)
+{
+    return permissions_may_subscribe(cache->permissions, pattern, bytes_of("", 0));
+}
+
+/* Whether the client may subscribe to <prefix> with any last token. False if that is not known. */
+static bool may_read_all_of(struct permission_cache *cache, struct bytes prefix)
+{
+    struct verdict *v;
+
+    if (!has_room_for(cache, prefix))
+        return false;
+    v = &cache->known->inboxes;
+    /* A pattern with a wildcard is compared with every rule, which only pays if the prefix comes again. */
+    if (replace_verdict(v, prefix)) {
+        v->is_checked = false;
+        return false;
+    }
+    if (!v->is_checked) {
+        v->text[prefix.len] = '*';
+        v->is_allowed =
+            may_subscribe(cache, bytes_of(v->text, prefix.len + 1)) == SUBSCRIBE_ALLOWED;
+        v->is_checked = true;
+    }
+    return v->is_allowed;
+}
+
+bool permission_cache_may_read_inbox(struct permission_cache *cache, struct bytes inbox)
+{
+    const char *dot = memrchr(inbox.data, '.', inbox.len);
+
+    return (dot != NULL &&
+            may_read_all_of(cache, bytes_of(inbox.data, (size_t)(dot + 1 - inbox.data)))) ||
+           may_subscribe(cache, inbox) != SUBSCRIBE_DENIED;
 }
 
 bool permission_cache_is_steady(const struct permission_cache *cache)
@@ -246,6 +326,7 @@ void permission_cache_free(struct permission_cache *cache)
         return;
     evict_replies(cache, 0);
     table_fini(&cache->replies);
+    free(cache->known);
     free(cache);
 }
 

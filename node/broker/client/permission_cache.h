@@ -1,12 +1,14 @@
 /* permission_cache: whether one client may publish to a subject, by its permissions or as a response.
  *
- * It keeps the reply subjects to which allow_responses lets the client publish.
+ * It keeps the results for the last subject and the last inbox prefix, and the reply subjects to which allow_responses
+ * lets the client publish.
  *
- * Ownership  Owns the reply subjects. The permissions belong to the auth configuration.
+ * Ownership  Owns the results and reply subjects. The permissions belong to the auth configuration.
  * Threads    The client's shard.
  * Limits     See the constants. Answered reply subjects are evicted first, beginning with the least recently used one,
  *            and then the oldest unanswered ones.
- * Memory     Allocates for each allowed reply. If memory runs out, the reply is not allowed. */
+ * Memory     Allocates for the first result, and for each allowed reply. If memory runs out, the result is not kept,
+ *            or the reply is not allowed. */
 #ifndef NATTER_NODE_BROKER_CLIENT_PERMISSION_CACHE_H
 #define NATTER_NODE_BROKER_CLIENT_PERMISSION_CACHE_H
 
@@ -17,6 +19,9 @@
 
 struct permissions;
 struct permission_cache;
+
+/* Only results for shorter subjects are kept. */
+#define PERMISSION_CACHE_SUBJECT_MAX 64
 
 /* Reply subjects that one client may use at the same time, normally and under memory pressure. Fewer fit if their
  * average length exceeds PERMISSION_CACHE_BYTES_PER_REPLY. */
@@ -42,6 +47,9 @@ bool permission_cache_may_publish(struct permission_cache *cache, struct bytes s
 /* The same, but a response does not count. */
 bool permission_cache_would_allow(struct permission_cache *cache, struct bytes subject,
                                   uint64_t now_ns);
+
+/* Whether the client may subscribe to <inbox>, without a queue group. */
+bool permission_cache_may_read_inbox(struct permission_cache *cache, struct bytes inbox);
 
 /* Whether the result for a subject never changes. False with allow_responses. */
 bool permission_cache_is_steady(const struct permission_cache *cache);

@@ -29,7 +29,8 @@ static bool may_read(struct client *c, const struct permissions *p, struct bytes
     const struct subscription *own;
 
     if (!permissions_reserve_inbox(p, inbox))
-        return permissions_may_subscribe(p, inbox, bytes_of("", 0)) != SUBSCRIBE_DENIED;
+        return c != NULL ? permission_cache_may_read_inbox(c->permission_cache, inbox)
+                         : permissions_may_subscribe(p, inbox, bytes_of("", 0)) != SUBSCRIBE_DENIED;
     own = c == NULL ? NULL : no_responders_find_inbox(c, inbox);
     return own != NULL && bytes_equal(subscription_pattern(own), inbox);
 }

@@ -66,6 +66,20 @@ Test(cache, results_match_the_permissions)
     }
 }
 
+Test(cache, inboxes_with_one_prefix_keep_their_own_results)
+{
+    static struct permission_entry denied[] = {{.subject = {"_INBOX.a.secret", 15}},
+                                               {.subject = {"_INBOX.c.>", 10}}};
+    static const char *const inboxes[] = {"_INBOX.b.1", "_INBOX.b.2",     "_INBOX.b.3",
+                                          "_INBOX.c.1", "_INBOX.c.2",     "_INBOX.a.1",
+                                          "_INBOX.a.2", "_INBOX.a.secret"};
+
+    permissions.subscribe_deny = (struct permission_list){.entries = denied, .count = 2};
+    for (size_t i = 0; i < sizeof inboxes / sizeof *inboxes; i++)
+        cr_expect_eq(permission_cache_may_read_inbox(cache, bytes_of_str(inboxes[i])),
+                     i != 3 && i != 4 && i != 7, "%s", inboxes[i]);
+}
+
 Test(cache, response_is_allowed_once)
 {
     cr_expect_not(may_publish("inbox"));
