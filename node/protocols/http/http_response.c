@@ -298,34 +298,45 @@ static bool is_reserved_name(struct bytes name)
     return !bytes_is_word(name);
 }
 
+/* Returns the position of the next <byte> from <at> on, or the length of the text. */
+static size_t find_byte(struct bytes text, size_t at, char byte)
+{
+    const char *found = at < text.len ? memchr(text.data + at, byte, text.len - at) : nullptr;
+
+    return found == nullptr ? text.len : (size_t)(found - text.data);
+}
+
 /* Writes the payload itself as the event's data. CR, LF and CR LF all end a line (HTML, 9.2.5). Each line gets the
  * prefix "data: ", so a payload cannot inject fields such as "event:". */
 static void put_raw(const struct outgoing *m, struct buffer *out)
 {
-    static const char next_line[] = "\ndata: ";
+    static const char prefix[] = "data: ";
     struct bytes text = m->payload;
-    size_t lines = 1;
-    char *room;
-    char *at;
+    size_t cr = find_byte(text, 0, '\r');
+    size_t lf = find_byte(text, 0, '\n');
 
     if (m->id.len > 0)
         BUFFER_FORMAT(out, "id: %\n", m->id);
     if ((m->variant & HTTP_FORMAT_NAMED) != 0 && !is_reserved_name(m->subject))
         BUFFER_FORMAT(out, "event: %\n", m->subject);
-    for (size_t i = 0; i < text.len; i++)
-        lines += text.data[i] == '\r' || text.data[i] == '\n';
-    buffer_put_str(out, "data: ");
-    at = room = buffer_reserve(out, text.len + lines * strlen(next_line));
-    if (room == NULL)
-        return;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] != '\r' && text.data[i] != '\n')
-            *at++ = text.data[i];
-        else if (i == 0 || text.data[i - 1] != '\r' || text.data[i] != '\n')
-            at = mempcpy(at, next_line, strlen(next_line));
+    for (size_t at = 0; at <= text.len;) {
+        size_t end = cr < lf ? cr : lf;
+        size_t len = strlen(prefix) + end - at + 1;
+        char *room = buffer_reserve(out, len);
+
+        if (room == nullptr)
+            return;
+        memcpy(room, prefix, strlen(prefix));
+        if (end > at)
+            memcpy(room + strlen(prefix), text.data + at, end - at);
+        room[len - 1] = '\n';
+        buffer_commit(out, len);
+        /* Each kind of line end is searched again only once it is passed, which keeps the cost linear. */
+        at = (lf == end + 1 && lf < text.len ? lf : end) + 1;
+        cr = cr < at ? find_byte(text, at, '\r') : cr;
+        lf = lf < at ? find_byte(text, at, '\n') : lf;
     }
-    buffer_commit(out, (size_t)(at - room));
-    buffer_put_str(out, "\n\n");
+    buffer_put_str(out, "\n");
 }
 
 /* Whether the message reports that a last value was deleted; *reason then says why. An empty message in a history (it

@@ -105,6 +105,17 @@ Test(http_stream, no_payload_or_subject_forges_an_event)
         "data: \n\n");
 }
 
+Test(http_stream, raw_payload_may_end_with_any_line_end)
+{
+    struct client *c = get("/subscribe?subject=a&format=raw");
+
+    heard(c);
+    publish("a", "1\r");
+    publish("a", "2\r\n");
+    publish("a", "\n\r3");
+    cr_expect_str_eq(heard(c), "data: 1\ndata: \n\ndata: 2\ndata: \n\ndata: \ndata: \ndata: 3\n\n");
+}
+
 Test(http_stream, empty_history_message_is_no_deletion_unless_it_rolls_up)
 {
     struct client *c = stream("subject=c.a");
