@@ -233,47 +233,72 @@ static struct amount sum_of(struct amount a, struct amount b)
     return (struct amount){a.count + b.count, a.bytes + b.bytes};
 }
 
-/* Each returns the option that <used> exceeds, or NULL. */
-static const char *exceeded_in_account(const struct store *store, struct amount used)
+/* Why a message is evicted or refused. */
+enum limit {
+    LIMIT_NONE,
+    LIMIT_MAX_LAST_VALUES,
+    LIMIT_MAX_LAST_VALUE_BYTES,
+    LIMIT_MAX_MESSAGES,
+    LIMIT_MAX_BYTES,
+    LIMIT_MAX_RETAINED_BYTES,
+    LIMIT_MAX_BYTES_PER_END_USER,
+    LIMIT_MAX_MEMORY,
+    LIMIT_SUBJECT_TOO_LONG,
+    LIMIT_OUT_OF_MEMORY,
+};
+
+static const char *const limit_names[] = {
+    [LIMIT_MAX_LAST_VALUES] = "max_last_values",
+    [LIMIT_MAX_LAST_VALUE_BYTES] = "max_last_value_bytes",
+    [LIMIT_MAX_MESSAGES] = "max_messages",
+    [LIMIT_MAX_BYTES] = "max_bytes",
+    [LIMIT_MAX_RETAINED_BYTES] = "max_retained_bytes",
+    [LIMIT_MAX_BYTES_PER_END_USER] = "max_bytes_per_end_user",
+    [LIMIT_MAX_MEMORY] = "max_memory",
+    [LIMIT_SUBJECT_TOO_LONG] = "subject_too_long",
+    [LIMIT_OUT_OF_MEMORY] = "out_of_memory",
+};
+
+/* Each returns the option that <used> exceeds, or LIMIT_NONE. */
+static enum limit exceeded_in_account(const struct store *store, struct amount used)
 {
     if (used.count > store->max.count)
-        return "max_last_values";
-    return used.bytes > store->max.bytes ? "max_last_value_bytes" : NULL;
+        return LIMIT_MAX_LAST_VALUES;
+    return used.bytes > store->max.bytes ? LIMIT_MAX_LAST_VALUE_BYTES : LIMIT_NONE;
 }
 
-static const char *exceeded_in_rule(const struct rule *rule, struct amount used)
+static enum limit exceeded_in_rule(const struct rule *rule, struct amount used)
 {
     if (used.count > rule->max.count)
-        return "max_messages";
+        return LIMIT_MAX_MESSAGES;
     if (used.bytes > rule->max.bytes)
-        return rule->is_retained ? "max_retained_bytes" : "max_bytes";
-    return NULL;
+        return rule->is_retained ? LIMIT_MAX_RETAINED_BYTES : LIMIT_MAX_BYTES;
+    return LIMIT_NONE;
 }
 
-static const char share_limit[] = "max_bytes_per_end_user";
-
-static const char *exceeded_in_share(const struct rule *rule, struct amount used)
+static enum limit exceeded_in_share(const struct rule *rule, struct amount used)
 {
-    return used.count > rule->share_max.count || used.bytes > rule->share_max.bytes ? share_limit
-                                                                                    : NULL;
+    return used.count > rule->share_max.count || used.bytes > rule->share_max.bytes
+               ? LIMIT_MAX_BYTES_PER_END_USER
+               : LIMIT_NONE;
 }
 
 /* Evicts <e> because of the option <limit>. False if <e> is NULL. The rule remembers the version, so that the node
  * does not fetch the evicted message from other nodes again. */
-static bool evict(struct store *store, struct entry *e, const char *limit)
+static bool evict(struct store *store, struct entry *e, enum limit limit)
 {
     if (e == NULL)
         return false;
     if (e->is_id) {
         log_ratelimited(LOG_WARN, "last_value.id_evicted",
                         "account=\"%s\" subject=\"%.*s\" limit=%s", store->name,
-                        BYTES_ARG(subject_name(e->subject)), limit);
-        message_id_evict(store, e, limit == share_limit);
+                        BYTES_ARG(subject_name(e->subject)), limit_names[limit]);
+        message_id_evict(store, e, limit == LIMIT_MAX_BYTES_PER_END_USER);
         return true;
     }
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
-                    store->name, BYTES_ARG(subject_name(e->subject)), limit);
-    if (limit != share_limit && entry_body(e).len > 0)
+                    store->name, BYTES_ARG(subject_name(e->subject)), limit_names[limit]);
+    if (limit != LIMIT_MAX_BYTES_PER_END_USER && entry_body(e).len > 0)
         e->subject->rule->evicted_ns = max_of(e->subject->rule->evicted_ns, e->version_ns);
     store->figures.evicted++;
     store_end(store, e, VALUE_EVICTED);
@@ -342,7 +367,7 @@ bool store_evict_for_memory(struct store *store)
                 "Stored messages are evicted, because the stores of all accounts have filled "
                 "their memory. Raise max_memory or max_store_percent, or lower the limits of the "
                 "rules.");
-        return evict(store, e, "max_memory");
+        return evict(store, e, LIMIT_MAX_MEMORY);
     }
     tombstone_forget(store, tombstone_choose_victim(store));
     return true;
@@ -366,11 +391,11 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
     const struct entry_set *share =
         rule_has_presence(rule) ? NULL : share_find(&rule->shares, end_user);
     struct amount used_by_rule = rule->sets[MESSAGES].used;
-    const char *limit;
+    enum limit limit;
 
     /* An end user who exceeds the share loses only their own messages. */
-    if (share != NULL && exceeded_in_share(rule, share->used) != NULL)
-        return evict(store, oldest_of(share, IN_SHARE), share_limit);
+    if (share != NULL && exceeded_in_share(rule, share->used) != LIMIT_NONE)
+        return evict(store, oldest_of(share, IN_SHARE), LIMIT_MAX_BYTES_PER_END_USER);
 
     /* Each evicted history message can leave a tombstone, so tombstones need a limit of their own. */
     if (store->tombstone_bytes > TOMBSTONE_BYTES_MAX) {
@@ -381,7 +406,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
     /* The rule's deletions count towards its bytes, but not towards its number of messages. */
     used_by_rule.bytes += rule->sets[DELETIONS].used.bytes;
     limit = exceeded_in_rule(rule, used_by_rule);
-    if (limit != NULL) {
+    if (limit != LIMIT_NONE) {
         struct candidates own = {.is_count_limit = used_by_rule.count > rule->max.count};
         struct entry *e;
 
@@ -394,7 +419,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
 
     /* For the account's limits, any rule may lose an entry. Retained messages do not count towards these limits. */
     limit = exceeded_in_account(store, store->used);
-    if (limit != NULL) {
+    if (limit != LIMIT_NONE) {
         struct candidates all = {.is_count_limit = store->used.count > store->max.count};
 
         for (const struct rule *r = store->rules; r != NULL; r = r->next) {
@@ -406,11 +431,11 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
     return false;
 }
 
-/* Returns the name of a limit that <e> would exceed even after all possible evictions, or NULL if it may be added.
+/* Returns a limit that <e> would exceed even after all possible evictions, or LIMIT_NONE if it may be added.
  *
  * For each limit, it works out what would remain after these evictions: <e> itself, and the protected entries that
  * count towards the same limit. */
-static const char *find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
+static enum limit find_refusal(const struct store *store, const struct entry *e, bool is_fetched)
 {
     const struct rule *rule = e->subject->rule;
     /* The value that <e> replaces, or NULL. A history message is added beside the earlier ones. */
@@ -426,21 +451,21 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     struct amount unevictable_in_rule = own_size;
     struct amount unevictable_in_account = own_size;
     uint64_t budget = values_budget(store->node);
-    const char *limit;
+    enum limit limit;
 
     /* A value that does not grow always fits, and a retained message can always be deleted. revocations_admit() has
      * decided about a revocation. */
     if (rule->is_revocation || (old != NULL && e->size <= old->size) ||
         (rule->is_retained && e->size == 0))
-        return NULL;
+        return LIMIT_NONE;
 
     /* The memory budget refuses a message that exceeds it alone. Presence values would grow without bound, so it also
      * refuses them when the store should evict, but has nothing left that can go. */
     if (own_size.bytes > budget)
-        return "max_memory";
+        return LIMIT_MAX_MEMORY;
     if (rule_has_presence(rule) && must_evict_for_memory(store) &&
         choose_victim_for_memory(store) == NULL)
-        return "max_memory";
+        return LIMIT_MAX_MEMORY;
 
     /* A retained message must fit beside all others of the account. Shares and the account's limits do not apply. */
     if (rule->is_retained) {
@@ -448,7 +473,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
         if (is_update || is_fetched)
             unevictable_in_rule.bytes -= unevictable_in_rule.bytes / RETAINED_UPDATE_HEADROOM_PART;
         else if (unevictable_in_rule.bytes > budget - budget / NON_RETAINED_RESERVE_PART)
-            return "max_memory";
+            return LIMIT_MAX_MEMORY;
         return exceeded_in_rule(rule, unevictable_in_rule);
     }
 
@@ -465,7 +490,7 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     }
 
     /* In a full account, any message with a body must fit beside the presence values of all rules. */
-    if (has_body && exceeded_in_account(store, sum_of(store->used, own_size)) != NULL) {
+    if (has_body && exceeded_in_account(store, sum_of(store->used, own_size)) != LIMIT_NONE) {
         for (const struct rule *r = store->rules; r != NULL; r = r->next) {
             if (rule_has_presence(r))
                 unevictable_in_account = sum_of(unevictable_in_account, r->sets[MESSAGES].used);
@@ -473,9 +498,9 @@ static const char *find_refusal(const struct store *store, const struct entry *e
     }
 
     /* Name the narrowest limit that is exceeded. */
-    limit = e->end_user == 0 ? NULL : exceeded_in_share(rule, unevictable_in_share);
-    limit = limit != NULL ? limit : exceeded_in_rule(rule, unevictable_in_rule);
-    return limit != NULL ? limit : exceeded_in_account(store, unevictable_in_account);
+    limit = e->end_user == 0 ? LIMIT_NONE : exceeded_in_share(rule, unevictable_in_share);
+    limit = limit != LIMIT_NONE ? limit : exceeded_in_rule(rule, unevictable_in_rule);
+    return limit != LIMIT_NONE ? limit : exceeded_in_account(store, unevictable_in_account);
 }
 
 /* --- expiry ----------------------------------------------------------------------------------- */
@@ -670,26 +695,26 @@ static struct entry *new_entry(const struct store *store, const struct addition 
     return e;
 }
 
-static const char out_of_memory[] = "out_of_memory";
-
 /* Counts and reports a refused message. If the message would have become the value, the old value is dropped: a new
  * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value or a
  * revocation, or if only the publisher's own share is full. */
-static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a)
+static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a,
+                            enum limit limit)
 {
     struct subject *s = store->pinned;
     struct bytes name = a->message.subject;
-    bool ends_value =
-        !rule_has_presence(rule) && !rule->is_revocation && a->has_won && a->refusal != share_limit;
+    bool ends_value = !rule_has_presence(rule) && !rule->is_revocation && a->has_won &&
+                      limit != LIMIT_MAX_BYTES_PER_END_USER;
 
+    a->refusal = limit_names[limit];
     /* A message of another node that only lacks memory here can be fetched again. */
-    a->is_missing = a->refusal == out_of_memory &&
+    a->is_missing = limit == LIMIT_OUT_OF_MEMORY &&
                     (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
     store->figures.refused++;
     log_ratelimited(LOG_WARN, "last_value.refused",
                     "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
                     (int)min_of(name.len, 200), name.data, a->message.payload.len, a->refusal);
-    if (a->refusal != share_limit && (s != NULL || a->stamp.end_user == 0))
+    if (limit != LIMIT_MAX_BYTES_PER_END_USER && (s != NULL || a->stamp.end_user == 0))
         store_report(store, "Messages were delivered, but not stored. Raise the limit that "
                             "last_value.refused in the log names.");
 
@@ -752,9 +777,9 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     }
     order = compare_with_value(s, a);
     if (s == NULL) { /* store_open_subject() could not add the subject */
-        a->refusal =
-            a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? "subject_too_long" : out_of_memory;
-        refuse_addition(store, rule, a);
+        refuse_addition(store, rule, a,
+                        a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? LIMIT_SUBJECT_TOO_LONG
+                                                                        : LIMIT_OUT_OF_MEMORY);
         return;
     }
 
@@ -775,10 +800,11 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     /* Step 2: refuse it if memory runs out, or if it cannot fit. */
     e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_history)
                                                                : NULL;
-    a->refusal = e == NULL ? out_of_memory : find_refusal(store, e, a->is_fetched);
-    if (a->refusal != NULL) {
+    enum limit limit = e == NULL ? LIMIT_OUT_OF_MEMORY : find_refusal(store, e, a->is_fetched);
+
+    if (limit != LIMIT_NONE) {
         free(e);
-        refuse_addition(store, rule, a);
+        refuse_addition(store, rule, a, limit);
         return;
     }
 
