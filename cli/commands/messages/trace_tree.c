@@ -110,6 +110,11 @@ static bool has(const json_t *object, const char *key)
     return *json_read_text(object, key) != '\0';
 }
 
+static bool is_store(const json_t *entry)
+{
+    return json_is_true(json_object_get(entry, "store"));
+}
+
 static bool is(const json_t *object, const char *key, const char *text)
 {
     return strcmp(json_read_text(object, key), text) == 0;
@@ -199,7 +204,7 @@ static void append_receiver(char text[TEXT_SIZE], const json_t *entry)
         append(text, "leaf connection to %.100s", name);
         break;
     default:
-        append(text, has(entry, "store") ? "the server's store" : "the server itself");
+        append(text, is_store(entry) ? "the server's store" : "the server itself");
     }
     if (has(entry, "acc"))
         append(text, " in account %.100s", json_read_text(entry, "acc"));
@@ -311,7 +316,7 @@ static void add_receiver(struct tree *t, struct visit *v, const json_t *entry)
     } else if (mark == MARK_MISSED) {
         append(text, ": ");
         append_reason(t, text, entry);
-    } else if (has(entry, "store")) {
+    } else if (is_store(entry)) {
         append(text, ", which is no subscriber");
         mark = MARK_NONE;
     } else if (has(entry, "outcome")) {
