@@ -97,7 +97,7 @@ void client_backdate(struct client *client, uint64_t time_ns);
 #define REVOCATION_REFUSED "too_many_revocations"
 const char *client_take_refusal(struct client *client);
 
-/* Returns how many of these messages were neither stored nor delivered, because the store had them or a newer version. */
+/* Returns how many of them were neither stored nor delivered, because the store had them or a newer version. */
 uint32_t client_take_ignored(struct client *client);
 
 enum confirmation {

@@ -151,7 +151,7 @@ void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bo
     dispatch_queue_message(store, NULL, &stamp);
 }
 
-/* Returns the publisher of a batch if its client will ask for a confirmation. Otherwise, or when out of memory, NULL. */
+/* Returns the publisher if its client will ask for a confirmation. Otherwise, or when out of memory, NULL. */
 static struct publisher *get_awaiting_publisher(struct store *store, const struct arrival *arrival)
 {
     return arrival->is_awaited ? store_client_get_publisher(arrival->client, store) : nullptr;

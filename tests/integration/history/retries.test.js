@@ -1,5 +1,5 @@
 "use strict";
-// Safe retries and versions with whole nodes. NATTER_OLD_NODE names the binary that the cluster of the last test begins with.
+// Safe retries and versions with whole nodes. NATTER_OLD_NODE is the binary with which the last test begins.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
