@@ -96,7 +96,7 @@ void pace_note_backlog(const struct source *from, const struct pace_backlog *bac
     if (excess == 0 || from->client_ref.cid == 0 || !(is_slow || is_late))
         return;
     /* A route goes on although the node is late. The receiver is not to blame for what piles up then. */
-    if (is_late)
+    if (is_late && from->client_ref.type == PEER_ROUTE)
         receiver->excused_bytes += backlog->bytes;
     receiver->excused_bytes =
         min_of(max_of(receiver->excused_bytes, pace->held_bytes + backlog->bytes), excess);

@@ -337,6 +337,7 @@ Test(route, slow_consumer_is_closed_but_not_the_route)
     fixture.options.max_pending = 100000;
     for (int i = 0; i < 20; i++) {
         fake_route_sayf(b, "RMSG $G foo 10000\r\n%s\r\n", large('x', 10000));
+        take(a, 0); /* its socket is full */
         take(other, SIZE_MAX);
     }
     cr_expect_eq(a->peer.status, STATUS_SLOW_PENDING);
