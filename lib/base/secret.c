@@ -35,7 +35,7 @@ const char *secret_take(struct bytes *rest, struct bytes *out)
     while (out->len == 0 && rest->len > 0)
         *out = bytes_trim(text_take_line(rest));
     for (struct bytes words = *out; bytes_take_word(&words, &word);) {
-        if (word.data[0] == '#' || bytes_equal_str(word, "//"))
+        if (out->data[0] == '#' || bytes_equal_str(word, "#") || bytes_equal_str(word, "//"))
             return "a line has a comment; remove it, or choose a secret that does not look like "
                    "one";
     }
