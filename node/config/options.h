@@ -141,6 +141,7 @@ struct options {
     char *websocket_trusted_proxies;         /* networks, separated by spaces */
     int64_t websocket_timeout_ns;            /* for a client to send its WebSocket request */
     int64_t websocket_ping_interval_ns;      /* 0: ping_interval_ns */
+    int64_t websocket_max_age_ns;            /* 0: no limit */
 
     /* for the retained messages of one account; a protocol that has them sets it. 0: none */
     int64_t retained_bytes_max;

@@ -129,6 +129,8 @@ struct protocol {
     /* Passes a notice to the client. A protocol with this callback promises that its clients connect again, so the node
      * may ask them to move. */
     void (*notify)(struct client *client, enum notice notice, struct bytes id);
+    /* Whether the client would reconnect after NOTICE_MOVE, and continue where it has left off. */
+    bool (*resumes)(const struct client *client);
     /* The broker closes or refuses the client: tells it why, if the protocol can. */
     void (*send_error)(struct client *client, enum status why);
     /* It has another shard now, and must move its timers there. */
@@ -158,6 +160,7 @@ struct session_view {
     bool is_admitted;      /* it has a user, perhaps the one for clients without credentials */
     bool is_logged_in;     /* client_login() has succeeded */
     bool is_turned_away;   /* client_login() will fail for a limit of connections */
+    bool must_move;        /* the node has chosen this client to reconnect */
     bool is_encrypted;
     bool is_on_loopback;  /* with <is_http>: its socket is, whatever X-Forwarded-For says */
     bool has_certificate; /* that may name its user */

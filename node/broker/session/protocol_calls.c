@@ -37,6 +37,7 @@ struct session_view session_view(const struct client *c)
                                  .pending_bytes = c->peer.outbox.pending,
                                  .is_admitted = c->login.is_admitted,
                                  .is_logged_in = c->is_logged_in,
+                                 .must_move = c->must_move,
                                  .is_turned_away = c->login.is_turned_away,
                                  .is_encrypted = c->peer.tls_version != NULL,
                                  .is_on_loopback = c->login.is_on_loopback,
@@ -285,6 +286,7 @@ struct subscription *client_next_subscription(const struct client *c, uint32_t *
 void client_catch_up(struct client *c)
 {
     delayed_pongs_answer(c);
+    keepalive_set_timer(&c->peer); /* resumes() may be true now */
     protocol_info_changed(&c->peer);
 }
 

@@ -90,6 +90,14 @@ static bool claims_first_request(const struct http_request *request)
     return http_claims(request) && !websocket_upgrade_is_health_check(request);
 }
 
+/* EventSource reconnects with the last id. A reader of NDJSON may not. */
+static bool resumes(const struct client *c)
+{
+    const struct http_client *h = client_state(c);
+
+    return h->is_reader && h->is_sse && !h->ends_when_live;
+}
+
 static const struct protocol protocols[] = {
     {.name = "http",
      .label = "http",
@@ -109,6 +117,7 @@ static const struct protocol protocols[] = {
      .explain = http_explain,
      .send_error = http_send_error,
      .notify = http_notify,
+     .resumes = resumes,
      .moved = http_follow_shard,
      .end = http_end},
     {0},

@@ -486,7 +486,8 @@ static void send_last(struct http_client *h, int status)
     }
     if (h->is_reader) {
         h->is_reader = false;
-        if (h->is_sse && shard_view(client_view(h->client).shard).is_handing_over)
+        if (h->is_sse && (shard_view(client_view(h->client).shard).is_handing_over ||
+                          session_view(h->client).must_move))
             client_send(h->client, bytes_of_str(RETRY_SOON));
         send_event(h, "closed", bytes_of("", 0), h->reason == NULL ? "" : h->reason);
     }
