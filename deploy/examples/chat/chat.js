@@ -25,9 +25,9 @@ function newItem(name, text = "", ageMs = 0) {
 // --- Log in. The client fetches a new token whenever it needs one, for example to enter another room.
 
 const me = (sessionStorage.username ??= await new Promise((resolve) => {
-    $("#login").onsubmit = (event) => resolve(event.target.username.value);
-    $("dialog").oncancel = (event) => event.preventDefault();
-    $("dialog").showModal();
+    const dialog = $("dialog"); // Escape closes it too, which a page cannot always prevent
+    dialog.onclose = () => (dialog.returnValue ? resolve($("#login").username.value) : dialog.showModal());
+    dialog.showModal();
 }));
 const natter = connect({
     token: ({ subjects }) => post(`/token/${me}`, { subjects }),
@@ -36,56 +36,102 @@ const natter = connect({
     },
 });
 
+natter.count("online.*", (count) => {
+    $("#count").textContent = `${count.toLocaleString()} online`; // a large site would show only this, and no list
+});
 natter.presence("online.*", { as: `online.${me}` }, (members) => {
-    $("#online").replaceChildren(...[...members.keys()].sort().map((subject) => newMember(subject.split(".")[1])));
+    // The items of the other members stay in place, so that a button keeps the focus.
+    for (const item of [...$("#online").children]) if (!members.has(item.id)) item.remove();
+    let next = $("#online").firstChild;
+    for (const id of [...members.keys()].sort()) {
+        if (next?.id === id) next = next.nextSibling;
+        else $("#online").insertBefore(Object.assign(newMember(id.split(".")[1]), { id }), next);
+    }
 });
 natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
     $("#notifications").prepend(newItem(subject.split(".")[2], data, ageMs));
 });
+natter.subscribe(`notify.*.${me}`, ({ subject, data, headers, ageMs }) => {
+    markSent(headers);
+    $("#sent").prepend(newItem(`To ${subject.split(".")[1]}`, data, ageMs));
+});
 
 // --- Rooms
 
+const PAGE = 50; // messages
+const ENDS = {
+    beginning: "This is the beginning of the room.",
+    trimmed: "Older messages are no longer stored.",
+    unknown: "No older messages are stored.",
+};
 let room, subscription;
+let oldest; // the id of the oldest message on the page
 const answers = new Map(); // subject -> the function that stops watching it
 
 function enterRoom() {
     room = location.hash.slice(1) || "lobby";
     for (const link of $("nav").children) link.ariaCurrent = link.text === room;
     leaveRoom();
+    let count = 0;
+    let isLive = false;
     subscription = natter.subscribe(
         `room.${room}.>`,
         {
-            last: 1000,
+            last: PAGE,
+            onlive: () => (isLive = true),
             ongap: () => $("#chat").append(newItem("Note", "Some messages may be missing here.")),
+            onincomplete: () => $("#chat").append(newItem("Note", "Some of the messages above were removed.")),
             onrefused() {
                 leaveRoom();
                 $("#chat").append(newItem("Note", "You are not a member of this room."));
             },
         },
-        showMessage,
+        (message) => {
+            oldest ??= message.id;
+            if (!isLive && ++count === PAGE) $("#older").hidden = false;
+            $("#chat").append(...itemsOf(message));
+        },
     );
 }
 
 function leaveRoom() {
     subscription?.close();
+    subscription = oldest = undefined;
     for (const stop of answers.values()) stop();
     answers.clear();
     $("#chat").replaceChildren();
+    $("#older").hidden = true;
 }
 
-function showMessage({ subject, data, ageMs }) {
+// Returns one item for the list, or none.
+function itemsOf({ subject, data, headers, ageMs }) {
     const sender = subject.split(".")[2];
-    if (sender !== "bot") return $("#chat").append(newItem(sender, data, ageMs));
+    if (sender === me) markSent(headers);
+    if (sender !== "bot") return [newItem(sender, data, ageMs)];
 
-    if (answers.has(data)) return; // the bot sends the subject of its answer, and may repeat it
-    const item = $("#chat").appendChild(newItem(sender, "", ageMs));
+    if (answers.has(data)) return []; // the bot sends the subject of its answer, and may repeat it
+    const item = newItem(sender, "", ageMs);
     const show = (text, state) => {
         Object.assign(item, { className: state, ariaBusy: state === "writing" });
         item.querySelector("p").textContent = text;
     };
     show("", "writing");
     answers.set(data, watchAnswer(natter, data, show));
+    return [item];
 }
+
+$("#older").onclick = async () => {
+    const [asker, before] = [subscription, oldest];
+    const page = await natter.history(`room.${room}.>`, { before, limit: PAGE }).catch(() => null);
+    if (asker !== subscription || before !== oldest) return; // another room, or a double click
+    $("#say").error.value = page ? "" : "Older messages cannot be loaded. Please try again.";
+    if (!page) return;
+    oldest = page.before;
+    $("#older").hidden = !page.before;
+    $("#chat").prepend(...page.messages.flatMap(itemsOf));
+    if (page.incomplete) $("#chat").prepend(newItem("Note", "Some of the messages below were removed."));
+    if (page.end) $("#chat").prepend(newItem("Note", ENDS[page.end]));
+};
 
 addEventListener("hashchange", enterRoom);
 enterRoom();
@@ -110,22 +156,61 @@ function newMember(name) {
 
 // --- Sending messages
 
-$("#say").onsubmit = async (event) => {
-    event.preventDefault();
-    const { text, error } = event.target,
-        line = text.value;
-    const [, to, rest] = line.match(/^@([a-z0-9]+) (.+)/) ?? [];
-    text.value = error.value = "";
-    try {
-        if (to && to !== "bot") {
-            await natter.publish(`notify.${to}.${me}`, rest);
-            $("#chat").append(newItem(me, `Only to ${to}: ${rest}`));
-        } else {
-            await natter.publish(`room.${room}.${me}`, line);
-            if (to) await post(`/ask/${room}`);
+const REFUSALS = {
+    400: "The message is invalid.",
+    403: "You may not write here.",
+    413: "The message is too long: the limit is 4 kB.", // max_payload in node.conf
+};
+let sending = Promise.resolve(); // each message waits for the one before
+
+// A message that comes back has arrived, even if its confirmation was lost.
+function markSent(headers) {
+    document.getElementById(headers["Nats-Msg-Id"])?.remove();
+}
+
+// Repeats a message until it has arrived or is refused. The nodes recognize a repetition by its id.
+async function send(item, subject, text) {
+    while (item.isConnected) {
+        try {
+            await natter.publish(subject, text, { id: item.id });
+            item.remove();
+        } catch (error) {
+            if (error.status in REFUSALS) throw error;
+            await new Promise((resolve) => setTimeout(resolve, 1000));
         }
-    } catch ({ status }) {
-        text.value ||= line;
-        error.value = status === 403 ? "You may not write here." : "The message was not confirmed. Please try again.";
     }
+}
+
+$("#say").onsubmit = (event) => {
+    event.preventDefault();
+    const { text, error } = event.target;
+    const line = text.value.trim();
+    const [, name, note] = line.match(/^@([a-z0-9]{1,20})[\s,:]+(.+)/i) ?? [];
+    const to = name?.toLowerCase();
+    if (line.startsWith("@") && !to) {
+        error.value = "Not sent. Write a private note like this: @bob hello"; // it must never reach the room
+        return;
+    }
+    text.value = error.value = "";
+    if (line === "") return;
+    for (const refused of document.querySelectorAll(".refused")) refused.remove();
+    const item = $("#unsent").appendChild(newItem(me, line));
+    item.id = `message-${Math.random().toString(36).slice(2)}`;
+    item.querySelector("time").textContent = "not sent yet";
+    $("main").scrollTop = 0; // the end of the reversed column
+
+    const [subject, data] = to && to !== "bot" ? [`notify.${to}.${me}`, note] : [`room.${room}.${me}`, line];
+    const bot = to === "bot" && `/ask/${room}`;
+    sending = sending.then(async () => {
+        try {
+            await send(item, subject, data);
+        } catch ({ status }) {
+            item.className = "refused";
+            item.querySelector("time").textContent = "not sent";
+            text.value ||= line;
+            error.value = REFUSALS[status];
+            return;
+        }
+        if (bot) post(bot).catch(() => (error.value = "The bot cannot be reached. Please ask again."));
+    });
 };

@@ -49,7 +49,7 @@ const openChat = (example, name) => (opened = opened.then(() => openChatNow(exam
 
 const close = (...tabs) => Promise.all(tabs.map((tab) => tab.page.browserContext().close()));
 
-async function say(tab, text) {
+async function send(tab, text) {
     await tab.page.$eval(
         "#say input",
         (input, text) => {
@@ -58,7 +58,11 @@ async function say(tab, text) {
         text,
     );
     await tab.page.click("#say button");
-    await tab.sees(text.replace(/^@\w+ /, ""), "#chat");
+}
+
+async function say(tab, text) {
+    await send(tab, text);
+    await tab.sees(text.replace(/^@\w+\W+/, ""), "#chat, #sent");
 }
 
 const fetchToken = async ({ url }, name, subjects) =>
@@ -90,10 +94,10 @@ const seesOnline = (tab, names, timeout) =>
 async function watchOnline(tab) {
     await tab.evaluate(() => {
         window.lists = [];
-        new MutationObserver((changes) => {
-            for (const { addedNodes } of changes)
-                window.lists.push([...addedNodes].map((item) => item.firstChild.textContent));
-        }).observe(document.querySelector("#online"), { childList: true });
+        const list = document.querySelector("#online");
+        new MutationObserver(() => {
+            window.lists.push([...list.children].map((item) => item.firstChild.textContent));
+        }).observe(list, { childList: true });
     });
     return () => tab.evaluate(() => window.lists);
 }

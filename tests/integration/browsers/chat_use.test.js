@@ -1,0 +1,161 @@
+"use strict";
+// The example in deploy/examples/chat, in the hands of ordinary users.
+
+const assert = require("node:assert/strict");
+const { after, before, test } = require("node:test");
+const { TIMEOUT_MS, until } = require("../../support/harness");
+const { openBrowser } = require("./browser");
+const { startExample, startLink } = require("./chat_example");
+
+const FAILED_REQUEST = /WebSocket connection to|ERR_CONNECTION_|ERR_SOCKET_|ERR_EMPTY_RESPONSE|status of (413|50[023])/;
+
+const endings = [];
+let example, browser, network, ann, mod;
+
+async function open(url, name) {
+    const tab = await (await browser.newProfile(FAILED_REQUEST))();
+    await tab.page.goto(url, { timeout: TIMEOUT_MS });
+    if (name) await logIn(tab, name);
+    return tab;
+}
+
+async function logIn(tab, name) {
+    await tab.type("Name", name);
+    await tab.press("Log in");
+    await tab.sees(`Logged in as ${name}`, "#state");
+}
+
+async function send(tab, text) {
+    await tab.page.$eval("#say input", (input, text) => void (input.value = text), text);
+    await tab.page.click("#say button");
+}
+
+async function publishAs(name, subject, body) {
+    const subjects = JSON.stringify({ subjects: [subject] });
+    const token = await (await fetch(`${example.url}/token/${name}`, { method: "POST", body: subjects })).text();
+    const headers = { authorization: `Bearer ${token}` };
+    assert.ok((await fetch(`${example.url}/publish/${subject}`, { method: "POST", headers, body })).ok);
+}
+
+before(async () => {
+    const owner = { after: (end) => endings.push(end) };
+    example = await startExample(owner);
+    network = await startLink(owner, Number(new URL(example.url).port));
+    browser = await openBrowser();
+    ann = await open(`http://${network.address}`, "ann");
+    mod = await open(example.url, "mod");
+});
+
+after(async () => {
+    try {
+        await browser?.close();
+    } finally {
+        for (const end of endings) await end();
+    }
+});
+
+test("a line that begins with @ is a private note or is refused, and never reaches the room", async () => {
+    for (const line of ["@Mod secret 1", "@mod, secret 2", " @mod: secret 3", "@mod.secret", "@möd secret"])
+        await send(ann, line);
+    await send(ann, "public");
+    await mod.sees("public", "#chat");
+    assert.doesNotMatch(await mod.text("#chat"), /secret/);
+    await mod.sees(/secret 3[^]*secret 2[^]*secret 1/, "#notifications");
+    await send(ann, "@mod");
+    await ann.sees("Write a private note like this", "#say");
+});
+
+test("the sender still sees a private note after a reload", async () => {
+    await send(ann, "@mod Remember the cake.");
+    await mod.sees("Remember the cake.", "#notifications");
+    await ann.page.reload();
+    await ann.sees(/To mod[^]*Remember the cake/);
+});
+
+test("a message that is too long is refused with the limit", async () => {
+    await send(ann, "x".repeat(5000));
+    await ann.sees("The message is too long: the limit is 4 kB.", "#say");
+});
+
+test("lines stay visible while no node is reachable, and then arrive once and in order", async () => {
+    const port = network.to;
+    network.to = 0;
+    network.cut();
+    try {
+        await ann.sees("reconnecting", "#state");
+        const failed = new Promise((resolve) => {
+            ann.page.on("requestfailed", (request) => request.url().includes("/publish/") && resolve());
+        });
+        for (const line of ["offline 1", "offline 2"]) await send(ann, line);
+        await failed;
+        await ann.sees(/not sent yet\s+offline 1[^]*not sent yet\s+offline 2/, "main");
+    } finally {
+        network.to = port;
+    }
+    await send(ann, "online again");
+    for (const tab of [ann, mod]) {
+        await tab.sees("online again", "#chat");
+        assert.deepEqual((await tab.text("main")).match(/offline \d|not sent/g), ["offline 1", "offline 2"]);
+    }
+});
+
+test("the address may have a query", async () => {
+    assert.match(await (await fetch(`${example.url}/?from=mail`)).text(), /natter chat/);
+});
+
+test("Escape does not end the login", async () => {
+    const bob = await open(example.url);
+    await bob.sees("Welcome", "dialog");
+    await bob.keys("Escape", "Escape");
+    await logIn(bob, "bob");
+    await mod.sees(/^3 online$/i, "#count");
+});
+
+test("a Remove button keeps the focus when somebody joins", async () => {
+    await mod.sees(/^ann/, "#online");
+    await mod.page.focus("#online button");
+    await publishAs("adam", "online.adam", "online");
+    await mod.sees(/^adam/, "#online");
+    assert.equal(await mod.evaluate(() => document.activeElement.ariaLabel), "Remove ann from this room");
+});
+
+test("Arabic and Hebrew run from right to left", async () => {
+    for (const text of ["مرحبا!", "שלום!"]) {
+        await send(ann, text);
+        await mod.sees(text, "#chat");
+        assert.equal(await mod.page.$eval("#chat li:last-child p", (p) => getComputedStyle(p).direction), "rtl");
+    }
+});
+
+test("one's own message comes into view", async () => {
+    for (let i = 0; i < 15; i++) await publishAs(`user${i}`, `room.lobby.user${i}`, `filler ${i}`);
+    await ann.sees("filler 14", "#chat");
+    await ann.page.$eval("main", (main) => void (main.scrollTop = -300));
+    await send(ann, "Look here.");
+    await ann.sees("Look here.", "#chat");
+    assert.ok(await (await ann.page.$("#chat li:last-child")).isIntersectingViewport({ threshold: 0.9 }));
+});
+
+test("older messages are fetched page by page", async () => {
+    const texts = Array.from({ length: 110 }, (_, i) => `line ${i}`);
+    for (const [i, text] of texts.entries()) await publishAs(`user${i}`, `room.design.user${i}`, text);
+    await ann.page.click('[href="#design"]');
+    await ann.sees("line 109", "#chat");
+    assert.deepEqual((await ann.text("#chat")).match(/line \d+/g), texts.slice(60));
+    await ann.press("Show older messages");
+    await ann.sees(/line 10$/m, "#chat");
+    await ann.press("Show older messages");
+    await ann.sees(/^Note.*\s+(This is the beginning|No older messages)/, "#chat");
+    assert.deepEqual((await ann.text("#chat")).match(/line \d+/g), texts);
+    assert.equal(await ann.text("#older"), "");
+});
+
+test("the Remove buttons are usable on a phone", async () => {
+    for (const name of ["wwwwwwwwwwwwwwwwwwww", "zoe"]) await publishAs(name, `online.${name}`, "online");
+    await mod.resize(320, "light", 640);
+    await mod.sees("zoe", "#online");
+    const boxes = await mod.page.$$eval("#online button", (all) => all.map((b) => b.getBoundingClientRect().toJSON()));
+    for (const { height, left, right } of boxes) assert.ok(height >= 44 && left >= 0 && right <= 320);
+    await mod.press("Remove zoe from this room");
+    await until(async () => (await mod.text("#chat")).includes("You have removed zoe"), "zoe is removed");
+});
