@@ -1,5 +1,7 @@
 #include "cli/print/headers.h"
 
+#include "lib/json/put.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,4 +31,32 @@ natsStatus headers_visit(natsMsg *msg, headers_visit_fn *visit, void *arg)
     }
     free(keys);
     return s;
+}
+
+static void put_header(const char *key, const char *const *values, int value_count, void *arg)
+{
+    json_put_list(arg, key, values, (size_t)value_count);
+}
+
+bool headers_put_json(struct buffer *out, natsMsg *msg)
+{
+    struct buffer headers;
+    natsStatus s;
+
+    buffer_init(&headers, SIZE_MAX);
+    s = headers_visit(msg, put_header, &headers);
+    out->has_failed |= s == NATS_NO_MEMORY || headers.has_failed;
+    if (headers.len > 0) {
+        json_put_open(out, "headers", '{');
+        buffer_put(out, buffer_bytes(&headers));
+        json_put_close(out, '}');
+    }
+    buffer_fini(&headers);
+    return s == NATS_OK;
+}
+
+void payload_put_json(struct buffer *out, const natsMsg *msg)
+{
+    if (!json_put_if_utf8(out, "payload", payload_of(msg)))
+        json_put_base64(out, "payload_base64", payload_of(msg));
 }

@@ -176,33 +176,22 @@ static void print_json(char *json, const char *end)
     free(json);
 }
 
-static void put_header(const char *key, const char *const *values, int value_count, void *arg)
-{
-    json_put_list(arg, key, values, (size_t)value_count);
-}
-
 /* Leaves out headers that libnats cannot read, such as one without a value. */
 static void print_message_as_json(const struct output_message *m)
 {
-    struct buffer headers;
     struct buffer out;
 
-    buffer_init(&headers, SIZE_MAX);
     buffer_init(&out, SIZE_MAX);
-    out.has_failed =
-        headers_visit(m->msg, put_header, &headers) == NATS_NO_MEMORY || headers.has_failed;
     json_put_open(&out, NULL, '{');
     json_put_str(&out, "subject", natsMsg_GetSubject(m->msg));
     json_put_str_if(&out, "reply", natsMsg_GetReply(m->msg));
-    if (headers.len > 0)
-        buffer_printf(&out, ",\"headers\":{%.*s}", BYTES_ARG(buffer_bytes(&headers)));
+    headers_put_json(&out, m->msg);
     if (m->rtt_ms >= 0)
         json_put_real(&out, "rtt_ms", m->rtt_ms, 6);
     json_put_str_if(&out, "time", m->time);
-    if (!m->hides_payload && !json_put_if_utf8(&out, "payload", payload_of(m->msg)))
-        json_put_base64(&out, "payload_base64", payload_of(m->msg));
+    if (!m->hides_payload)
+        payload_put_json(&out, m->msg);
     print_json(buffer_finish(&out), "}\n");
-    buffer_fini(&headers);
 }
 
 bool output_message(const struct output_message *m)
