@@ -19,6 +19,7 @@
     X(sub)                                                                                         \
     X(req)                                                                                         \
     X(reply)                                                                                       \
+    X(forward)                                                                                     \
     X(register)                                                                                    \
     X(trace)                                                                                       \
     X(rtt)                                                                                         \

@@ -158,6 +158,7 @@ BEGIN {
     cli = layer("cli/client", cli " lib/jwt")
     cli = layer("cli/query", cli)
     layer("cli/commands/messages", cli)
+    layer("cli/commands/forward", cli)
     layer("cli/commands/services", layer("cli/commands/services/kubernetes", cli))
     layer("cli/commands/bench", cli " cli/load")
     layer("cli/commands/cluster", cli)
