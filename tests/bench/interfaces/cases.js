@@ -5,7 +5,7 @@
 
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { httpHead, mqtt, natsPublish, resp, times } = require("./clients.js");
-const { dns, flow, natterLoad, receivingClient, sendingClient, visits } = require("./loads.js");
+const { dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits } = require("./loads.js");
 const { DOMAIN } = require("./servers.js");
 
 const DEFAULTS = {
@@ -551,6 +551,24 @@ add("client/sub", receiving, {
     message: "x\n",
     peers: { "redis-cli": { command: (context) => redisCli(context, "--raw", "SUBSCRIBE", "bench.a") } },
 });
+for (const [name, size] of Object.entries({ 128: 128, "64k": 65536 }))
+    for (const concurrency of [1, 8])
+        add(`client/forward/${name}/${concurrency}`, receiving, {
+            load: postingClient,
+            size,
+            command: (context) => [
+                "env",
+                `NATTER_WEBHOOK_SECRET=whsec_${"A".repeat(32)}`,
+                ...cli(context, "forward", "bench.*", context.url, "--concurrency", concurrency),
+            ],
+            peers: {
+                "natter sub": {
+                    load: receivingClient,
+                    command: (context) => cli(context, "sub", "bench.*", "--json"),
+                    message: "}\n",
+                },
+            },
+        });
 const subscriber =
     (library) =>
     ({ ports }) => [process.execPath, `${__dirname}/subscriber.js`, library, ports.web];

@@ -8,6 +8,7 @@
 const { isUtf8 } = require("node:buffer");
 const dgram = require("node:dgram");
 const { once } = require("node:events");
+const http = require("node:http");
 const { run, spawnChild, until } = require("../../support/harness");
 const { INTERFACES, Tally, natsPublish, open, times } = require("./clients.js");
 
@@ -153,7 +154,7 @@ async function sendingClient(side, context) {
 // The <command> subscribes. It prints <message> once for each <perMessage> messages.
 async function receivingClient(side, context) {
     const child = startClient(side, context);
-    const printed = new Tally(side.message);
+    const printed = context.posted ?? new Tally(side.message);
     child.stdout.on("data", printed.listener());
     const { round: publish } = await flow({ ...side, readers: 0, message: undefined }, context);
     const subscribers = async () => (await fetch(`http://127.0.0.1:${context.ports.http}/connz?subs=1`)).text();
@@ -164,6 +165,17 @@ async function receivingClient(side, context) {
         return count;
     }
     return { round, pids: [child.pid] };
+}
+
+// Like receivingClient(), but the <command> posts each message to the URL that it gets.
+async function postingClient(side, context) {
+    const posted = new Tally("webhooks");
+    const server = http.createServer((request, response) =>
+        request.resume().on("end", () => response.end(() => posted.add(1))),
+    );
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    context.atEnd(() => server.close());
+    return receivingClient(side, { ...context, url: `http://127.0.0.1:${server.address().port}`, posted });
 }
 
 // Asks for the A records of <name> over UDP.
@@ -195,4 +207,4 @@ function natterLoad(side, { ports, loadGenerator }) {
     return { round };
 }
 
-module.exports = { dns, flow, natterLoad, receivingClient, sendingClient, visits };
+module.exports = { dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits };
