@@ -35,7 +35,6 @@ static struct {
     struct backlog_entry *first;
     struct backlog_entry **end;
     size_t bytes;
-    uint64_t entry_count; /* ever */
     bool is_stale;
     bool is_closed;
     struct backlog_totals totals;
@@ -73,11 +72,12 @@ static void add_entry(struct webhook webhook, const char *subject, const char *r
         backlog.totals.dropped_count++;
         return;
     }
-    *entry = (struct backlog_entry){
-        .webhook = webhook, .number = ++backlog.entry_count, .bytes = size + webhook.body.cap};
+    *entry = (struct backlog_entry){.webhook = webhook,
+                                    .number = ++backlog.totals.entry_count,
+                                    .bytes = size + webhook.body.cap};
     entry->subject = at = entry->texts;
-    entry->reply = at = stpcpy(at, subject) + 1;
-    entry->after = at = stpcpy(at, reply) + 1;
+    entry->reply = at = mempcpy(at, subject, strlen(subject) + 1);
+    entry->after = at = mempcpy(at, reply, strlen(reply) + 1);
     memcpy(at, after, strlen(after) + 1);
     *backlog.end = entry;
     backlog.end = &entry->next;

@@ -36,6 +36,7 @@ struct backlog_entry {
 };
 
 struct backlog_totals {
+    uint64_t entry_count; /* ever queued */
     uint64_t dropped_count;
     uint64_t gap_count;
     uint64_t interruption_count; /* times when messages without a history may have been missed */

@@ -242,7 +242,8 @@ static enum command_status forward_messages(struct forwarder *f, const struct fo
     f->stop_ns = clock_now_ns() + (uint64_t)f->endpoint.timeout_ms * CLOCK_NS_PER_MS;
     totals = backlog_close();
     if (is_ok)
-        report_notice("stopping after the backlog; a second signal discards it");
+        report_notice("stopping; webhooks left to post: %" PRIu64 "; a second signal discards them",
+                      totals.entry_count - f->delivered_count - f->given_up_count);
     join_workers(workers, count, totals.event_id);
     return report_totals(f, &totals) && is_ok ? COMMAND_DONE : COMMAND_FAILED;
 }

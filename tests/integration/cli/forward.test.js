@@ -326,7 +326,7 @@ describe("on one node", { skip }, () => {
         const leaving = await forward(t, node, "jobs.>", first, "--queue", "workers");
         await first.has(1);
         leaving.child.kill("SIGTERM");
-        await leaving.says("stderr", /stopping/);
+        await leaving.says("stderr", /stopping; webhooks left to post: 1;/);
         first.release();
         assert.equal((await leaving.ends()).status, 0);
         await forward(t, node, "jobs.>", second, "--queue", "workers");
