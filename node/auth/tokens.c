@@ -300,8 +300,8 @@ static void set_limits(struct user *user, const struct token_limits *limits)
     user->has_default_byte_rate &= user->is_end_user;
 }
 
-/* Long lists use the index of their templates if it fits. An index of its own would take more memory than the list, and slow down
- * the login, so only a backend or a leaf node gets one. End users are many, and each publishes little. */
+/* Long lists use the index of their templates if it fits. An index of its own would take more memory than the list,
+ * and slow down the login, so only a backend or a leaf node gets one. End users are many, and each publishes little. */
 static void index_lists(struct token_user *t, const struct expansion *e)
 {
     for (int index = 0; index < TEMPLATES_LISTS; index++) {

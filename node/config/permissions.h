@@ -21,7 +21,7 @@
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
  * Threads    Constant once read. Any thread may read.
- * Cost       Long lists have an index (subject_index.h), so only a pattern with wildcards is compared with each entry. */
+ * Cost       Long lists have an index (subject_index.h). Only a pattern with wildcards is compared with all entries. */
 #ifndef NATTER_NODE_CONFIG_PERMISSIONS_H
 #define NATTER_NODE_CONFIG_PERMISSIONS_H
 

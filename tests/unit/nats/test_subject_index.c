@@ -17,7 +17,9 @@ static unsigned long seed;
 
 static void begin(void)
 {
-    seed = getenv("NATTER_SEED") == nullptr ? 1 : strtoul(getenv("NATTER_SEED"), nullptr, 10);
+    const char *given = getenv("NATTER_SEED");
+
+    seed = given == nullptr ? 1 : strtoul(given, nullptr, 10);
     random_init(&chance, seed);
 }
 
@@ -35,10 +37,11 @@ static struct bytes make_text(char out[TEXT_SIZE])
                                          "a*", ">b", "*", "*", ">", ""};
     int len = 0;
 
-    for (uint32_t left = 1 + random_below(&chance, 4); left > 0; left--)
-        len += sprintf(out + len, "%s%s",
-                       tokens[random_below(&chance, sizeof tokens / sizeof *tokens)],
-                       left > 1 ? "." : "");
+    for (uint32_t left = 1 + random_below(&chance, 4); left > 0; left--) {
+        len += snprintf(out + len, TEXT_SIZE - (size_t)len, "%s%s",
+                        tokens[random_below(&chance, sizeof tokens / sizeof *tokens)],
+                        left > 1 ? "." : "");
+    }
     return bytes_of_str(out);
 }
 
@@ -98,7 +101,8 @@ Test(subject_index, search_of_a_long_list_returns_only_the_matching_entries)
     struct subject_search s;
 
     for (uint32_t i = 0; i < LIST_MAX; i++)
-        sprintf(patterns[i], "a.%s%u%s", i % 2 == 0 ? "" : "*.", i, i % 2 == 0 ? ".>" : "");
+        snprintf(patterns[i], TEXT_SIZE, "a.%s%u%s", i % 2 == 0 ? "" : "*.", i,
+                 i % 2 == 0 ? ".>" : "");
     subject_index_update(&index, nullptr, LIST_MAX, pattern_at);
     subject_search_begin(&s, index, LIST_MAX, bytes_of_str("a.1500.7"));
     cr_expect(subject_search_next(&s) && s.at == 7);

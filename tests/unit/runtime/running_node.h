@@ -264,7 +264,7 @@ static inline void wait_for_socket(const struct stream *client, short events)
     int ready = stream_has_buffered(client) ? 1 : poll(&socket_events, 1, TIMEOUT_MS);
 
     if (ready == 0) {
-        struct sockaddr_in self;
+        struct sockaddr_in self = {};
         socklen_t len = sizeof self;
 
         getsockname(client->fd, (struct sockaddr *)&self, &len);
@@ -322,6 +322,8 @@ static inline void connect_to_port(struct stream *client, uint16_t port)
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
+    if (fd < 0)
+        abort();
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     cr_assert_eq(connect(fd, (struct sockaddr *)&address, sizeof address), 0);
     cr_assert_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);

@@ -124,18 +124,20 @@ static void compare_across_reloads(enum user_kind kind)
 {
     struct client *c = nullptr;
     struct client *publisher = nullptr;
+    const char *given = getenv("NATTER_SEED");
     int indexed = 0;
 
-    seed = getenv("NATTER_SEED") == nullptr ? 1 : strtoul(getenv("NATTER_SEED"), nullptr, 10);
+    seed = given == nullptr ? 1 : strtoul(given, nullptr, 10);
     random_init(&chance, seed);
     for (int round = 0; round < 60; round++) {
-        if (kind == CONFIGURED)
+        if (kind == CONFIGURED) {
             configure(text_of("authorization { users: [ { user: backend, password: x }, { user: "
                               "ann, password: x, %s } ] }",
                               permissions(false)));
-        else
+        } else {
             trust(
                 text_of("backends: %s, %s", kind == BACKEND ? "true" : "false", permissions(true)));
+        }
         if (round == 0) {
             c = kind == CONFIGURED ? join_as(1, "ann") : end_user("ann", CLAIMS);
             publisher = join_as(0, "backend");
