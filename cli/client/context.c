@@ -404,6 +404,8 @@ static bool check_members(const char *name, const json_t *context)
     static const char *const unsupported[] = {"nsc", "socks_proxy", "user_jwt"};
     static const char *const texts[] = {"url",   "lookupd", "user", "password", "token",
                                         "creds", "nkey",    "ca",   "cert",     "key"};
+    const char *key;
+    json_t *member;
 
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const json_t *value = json_object_get(context, texts[i]);
@@ -411,6 +413,13 @@ static bool check_members(const char *name, const json_t *context)
         if (value != NULL && !json_is_string(value) && !json_is_null(value))
             return report_error("in the context '%s', \"%s\" must be a string in quotes", name,
                                 texts[i]);
+    }
+    /* The `nats` command keeps adding keys, so an unknown one matters only if it hides the server. */
+    json_object_foreach((json_t *)context, key, member)
+    {
+        if (text_of(context, "url") == NULL &&
+            text_has_word_nocase("server servers urls host address", key))
+            return report_error("in the context '%s', write \"url\" instead of \"%s\"", name, key);
     }
     for (size_t i = 0; i < sizeof unsupported / sizeof unsupported[0]; i++) {
         if (text_of(context, unsupported[i]) != NULL)

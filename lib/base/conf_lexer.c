@@ -443,5 +443,7 @@ bool conf_lexer_scalar(struct conf_lexer *lx, struct conf_scalar *out)
         return take_block(lx, out);
     if (is_value_end(c))
         return conf_lexer_fail_here(lx, "expected a value");
+    if (c == '#')
+        return conf_lexer_fail_here(lx, "expected a value before the comment, or quotes around it");
     return check_no_typographic_quote(lx) && take_word(lx, out);
 }

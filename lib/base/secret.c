@@ -27,6 +27,33 @@ bool secret_is_equal(const char *expected, const char *given)
     return is_equal(expected, strlen(expected), given, given == NULL ? 0 : strlen(given));
 }
 
+/* Whether <text> is the name of an environment variable, as these are usually written. */
+static bool is_variable_name(struct bytes text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.data[i];
+
+        if (c != '_' && (c < 'A' || c > 'Z') && (i == 0 || c < '0' || c > '9'))
+            return false;
+    }
+    return text.len > 0;
+}
+
+const char *secret_check_placeholder(struct bytes secret)
+{
+    struct bytes name = secret;
+    bool has_dollar = bytes_skip(&name, "$");
+
+    if ((bytes_end_with(name, "}") && bytes_skip(&name, "{")) ||
+        (bytes_end_with(name, ")") && bytes_skip(&name, "(")))
+        name.len--;
+    if ((has_dollar && is_variable_name(name)) || bytes_equal_str(secret, "<no value>") ||
+        bytes_equal_str(secret, "false"))
+        return "this is a placeholder that anybody can guess; set a real secret, or write $NAME "
+               "without quotes in the configuration";
+    return nullptr;
+}
+
 const char *secret_take(struct bytes *rest, struct bytes *out)
 {
     struct bytes word;
@@ -35,11 +62,12 @@ const char *secret_take(struct bytes *rest, struct bytes *out)
     while (out->len == 0 && rest->len > 0)
         *out = bytes_trim(text_take_line(rest));
     for (struct bytes words = *out; bytes_take_word(&words, &word);) {
-        if (out->data[0] == '#' || bytes_equal_str(word, "#") || bytes_equal_str(word, "//"))
+        if (out->data[0] == '#' || bytes_equal_str(word, "#") || bytes_equal_str(word, "//") ||
+            bytes_equal_str(word, ";"))
             return "a line has a comment; remove it, or choose a secret that does not look like "
                    "one";
     }
-    return NULL;
+    return secret_check_placeholder(*out);
 }
 
 /* Returns the next line, or NULL after the last one. An end behind the last line does not begin another. */

@@ -10,10 +10,15 @@
  * length of <expected>, so it does not reveal how much of <given> was right. */
 bool secret_is_equal(const char *expected, const char *given);
 
+/* Returns NULL, or an error if <secret> is what a template leaves when a value is missing, such as $TOKEN, ${TOKEN} or
+ * $(TOKEN). Anybody who has seen the template knows it. */
+const char *secret_check_placeholder(struct bytes secret);
+
 /* --- several passwords in one text, one on each line --- */
 
 /* Removes the next secret from the text of a file, skipping empty lines and the blanks around it. *out is empty if
- * there is none left. Returns NULL, or why the line cannot be used: it has a comment, which anybody could guess. */
+ * there is none left. Returns NULL, or why the line cannot be used: it has a comment or a placeholder, which anybody
+ * could guess. */
 const char *secret_take(struct bytes *rest, struct bytes *out);
 
 /* Whether <given> equals one of the lines. Line ends behind <given> do not count: they are easily added to a file by

@@ -113,6 +113,9 @@ static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
         if (bytes_start_with(line, bytes_of_str("-----")) ||
             memmem(line.data, line.len, "\"kty\"", 5))
             return "expected a secret, but got a key in PEM or JWK format";
+        if (!bytes_is_word(line))
+            return "a line has blanks, so it may be a note; remove it, or make a secret with "
+                   "'openssl rand -hex 32'";
         if (line.len < SECRET_BYTES_MIN)
             return "weak key: a secret needs at least 32 bytes";
         if (keys->count++ == JWT_KEYS_TRIED_MAX)

@@ -1,5 +1,6 @@
 #include "lib/settings/settings_value.h"
 
+#include "lib/base/secret.h"
 #include "lib/net/address.h"
 #include "lib/settings/settings_show.h"
 #include "lib/settings/settings_url.h"
@@ -79,6 +80,10 @@ static bool set_number(const struct option *option, struct options *options, int
 static bool set_text(const struct option *option, struct options *options, const char *text,
                      struct value_problem *problem)
 {
+    const char *error = option->is_secret ? secret_check_placeholder(bytes_of_str(text)) : nullptr;
+
+    if (error != nullptr)
+        return set_problem(problem, option, error);
     return option_put_text(option, options, text) || set_problem(problem, option, "out of memory");
 }
 

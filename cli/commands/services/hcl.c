@@ -47,8 +47,8 @@ static int peek(struct parser *p)
         if (isspace((unsigned char)p->rest.data[0])) {
             p->rest = bytes_after(p->rest, 1);
         } else if (bytes_skip(&p->rest, "#") || bytes_skip(&p->rest, "//")) {
-            if (!skip_past(p, "\n"))
-                p->rest = bytes_after(p->rest, p->rest.len);
+            while (p->rest.len > 0 && p->rest.data[0] != '\n' && p->rest.data[0] != '\r')
+                p->rest = bytes_after(p->rest, 1);
         } else if (!bytes_skip(&p->rest, "/*")) {
             return (unsigned char)p->rest.data[0];
         } else if (!skip_past(p, "*/")) {

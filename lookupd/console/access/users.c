@@ -138,9 +138,13 @@ static const char *check_user(const struct users *users, const struct user *user
 {
     bool has_password = user->password[0] != '\0';
     bool has_token = user->token[0] != '\0';
+    const char *error =
+        secret_check_placeholder(bytes_of_str(has_token ? user->token : user->password));
 
     if (has_password == has_token)
         return "a user needs either a password or a token";
+    if (error != nullptr)
+        return error;
     if (has_password && user->name[0] == '\0')
         return "a password needs a user";
     if (strchr(user->name, ':') != NULL || strlen(user->name) > NAME_BYTES_MAX)

@@ -83,11 +83,11 @@ static void choose_kind(struct auth_reading *r)
     if (has_user) {
         auth->sole.name = text_or_empty(r->user);
         auth->sole.password = text_or_empty(r->password);
-        auth_check_hash(r, r->place, auth->sole.password);
+        auth_check_secret(r, r->place, auth->sole.password);
     }
     if (has_token) {
         auth->sole.password = auth->token;
-        auth_check_hash(r, r->place, auth->token);
+        auth_check_secret(r, r->place, auth->token);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/clock.h"
+#include "lib/base/secret.h"
 #include "lib/base/text.h"
 #include "lib/login/password.h"
 #include "node/config/key_rules.h"
@@ -226,7 +227,8 @@ static const struct block_key user_keys[] = {
     {"user username", auth_read_text, BLOCK_FIELD(user, name)},
     {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
     {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
-    {"permissions permission authorization", auth_read_permissions, BLOCK_FIELD(user, permissions)},
+    {"permissions permission authorization", auth_read_permissions, BLOCK_FIELD(user, permissions),
+     .is_restriction = true},
     {"allowed_connection_types connection_types clients", auth_read_connection_types,
      BLOCK_FIELD(user, connection_types)},
     {"limits", read_user_limits, BLOCK_FIELD(user, rate_limit)},
@@ -235,10 +237,14 @@ static const struct block_key user_keys[] = {
     {"proxy_required", .read = refuse_proxy, .is_hidden = true},
     {}};
 
-void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password)
+void auth_check_secret(struct auth_reading *r, struct conf_place place, const char *password)
 {
+    const char *error = secret_check_placeholder(bytes_of_str(password));
+
     if (password_is_hash(password) && password_is_damaged(password))
-        auth_report(r, place, "damaged bcrypt hash: no password matches it; create a new one");
+        error = "damaged bcrypt hash: no password matches it; create a new one";
+    if (error != nullptr)
+        auth_report(r, place, "%s", error);
 }
 
 void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place)
@@ -267,7 +273,7 @@ static void check_user(struct auth_reading *r, struct user *user)
     }
     if (strlen(user->name) > AUTH_USER_NAME_MAX)
         auth_report(r, user->place, "expected a user name of up to %d bytes", AUTH_USER_NAME_MAX);
-    auth_check_hash(r, user->place, user->password);
+    auth_check_secret(r, user->place, user->password);
 }
 
 static void add_user(struct auth_reading *r, struct user *user)
@@ -312,7 +318,8 @@ static const struct block_key leaf_user_keys[] = {
     {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
     {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
     {"account", auth_read_text, BLOCK_FIELD(user, account)},
-    {"permissions permission", auth_read_permissions, BLOCK_FIELD(user, permissions)},
+    {"permissions permission", auth_read_permissions, BLOCK_FIELD(user, permissions),
+     .is_restriction = true},
     {"limits", read_user_limits, BLOCK_FIELD(user, rate_limit)},
     {"proxy_required", .read = refuse_proxy, .is_hidden = true},
     {}};
@@ -402,7 +409,7 @@ static const struct block_key authorization_keys[] = {
     {"tokens", .read = tokens_read},
     {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(auth, sole.confirms)},
     {"default_permissions default_permission permissions", auth_read_permissions,
-     BLOCK_FIELD(auth, sole.permissions)},
+     BLOCK_FIELD(auth, sole.permissions), .is_restriction = true},
     {"auth_callout auth_hook", .read = find_callout},
     {.names = "limits"}, /* auth_read_global() */
     {"proxy_required", .read = refuse_proxy, .is_hidden = true},
@@ -507,7 +514,7 @@ struct account_block {
 static const struct block_key account_keys[] = {
     {"users", read_client_users, BLOCK_FIELD(account_block, defaults.account)},
     {"default_permissions default_permission permissions", auth_read_permissions,
-     BLOCK_FIELD(account_block, defaults.permissions)},
+     BLOCK_FIELD(account_block, defaults.permissions), .is_restriction = true},
     {"limits", read_limits, BLOCK_FIELD(account_block, account)},
     {.names = "exports"}, /* imports_read() */
     {.names = "imports"},

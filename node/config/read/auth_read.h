@@ -145,8 +145,8 @@ block_read_fn last_value_read;
 /* Reads a duration, a number of seconds, or -1 into an int64_t, as nanoseconds. Unchanged after an error. */
 block_read_fn last_value_read_age;
 
-/* Reports a password or token that is a damaged hash. */
-void auth_check_hash(struct auth_reading *r, struct conf_place place, const char *password);
+/* Reports a password or token that is a damaged hash, or a placeholder. */
+void auth_check_secret(struct auth_reading *r, struct conf_place place, const char *password);
 
 /* Warns of a user without a password. nats-server also accepts these users, so the name alone is enough to log in. */
 void auth_warn_of_open_user(struct auth_reading *r, struct conf_place place);

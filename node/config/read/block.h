@@ -28,6 +28,8 @@ struct block_key {
     size_t
         offset; /* of the field in the block's struct; without it, <read> gets the whole struct */
     bool is_hidden; /* natter ignores or refuses this key of nats-server, so it is not suggested */
+    bool
+        is_restriction; /* a later value must not replace an earlier one, which would stop applying */
     const struct block_key *more; /* another table, whose keys the block has, too */
     bool is_separate;             /* block_read_part() reads the keys of <more> in another pass */
 };

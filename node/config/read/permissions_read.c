@@ -37,7 +37,12 @@ static bool check_entry(struct auth_reading *r, struct conf_place place, struct 
             "\"%.200s\" is taken literally, because {{...}} works only in authorization.tokens",
             word.data);
     }
-    return !bytes_take_word(&rest, &word) || auth_check_name(r, place, word);
+    if (!bytes_take_word(&rest, &word))
+        return true;
+    if (denies && memchr(word.data, '.', word.len) != nullptr)
+        auth_warn(r, place, "\"%.*s\" is a queue group; to deny several subjects, write a list",
+                  BYTES_ARG(word));
+    return auth_check_name(r, place, word);
 }
 
 static void read_entry(struct auth_reading *r, const struct conf_value *value,
@@ -78,8 +83,8 @@ static void read_list(struct auth_reading *r, const struct conf_value *value, vo
 }
 
 static const struct block_key allow_and_deny_keys[] = {
-    {"allow", read_list, BLOCK_FIELD(allow_and_deny, allow)},
-    {"deny", read_list, BLOCK_FIELD(allow_and_deny, deny)},
+    {"allow", read_list, BLOCK_FIELD(allow_and_deny, allow), .is_restriction = true},
+    {"deny", read_list, BLOCK_FIELD(allow_and_deny, deny), .is_restriction = true},
     {}};
 
 /* Reads a plain list of allowed subjects, or a map with "allow" and "deny". */
@@ -146,8 +151,8 @@ static void read_responses(struct auth_reading *r, const struct conf_value *valu
 /* --- the permissions block ------------------------------------------------------------------- */
 
 static const struct block_key permission_keys[] = {
-    {"publish pub import", .read = read_publish},
-    {"subscribe sub export", .read = read_subscribe},
+    {"publish pub import", .read = read_publish, .is_restriction = true},
+    {"subscribe sub export", .read = read_subscribe, .is_restriction = true},
     {"allow_responses publish_allow_responses", .read = read_responses},
     {}};
 

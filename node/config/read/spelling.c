@@ -5,10 +5,12 @@
  * script also occur in real subjects, so only their position makes them an error.
  * auth_read.h declares the functions. */
 #include "lib/base/buffer.h"
+#include "lib/base/text.h"
 #include "lib/base/utf8.h"
 #include "lib/nats/subject.h"
 #include "node/config/read/auth_read.h"
 
+#include <stdlib.h>
 #include <uchar.h>
 
 #define RULE_BYTES_MAX 200 /* errors show no more, and a longer rule gets no other spelling */
@@ -148,6 +150,25 @@ static size_t count_wildcards(struct bytes rest)
     return count;
 }
 
+/* Returns why a rule with this token would deny nothing, or NULL. Claims in templates may have any name. */
+static const char *find_dead_token(struct bytes rest)
+{
+    char name[RULE_BYTES_MAX];
+
+    if (memmem(rest.data, rest.len, "{{", 2) != nullptr)
+        return nullptr;
+    for (struct bytes token; subject_next_token(&rest, &token);) {
+        if (!subject_is_tail(token) && memchr(token.data, '>', token.len) != nullptr)
+            return "> is a wildcard only if it is a whole token; remove what is next to it";
+        if (memchr(token.data, '\\', token.len) != nullptr)
+            return "it has a backslash; escapes work only in double quotes";
+        if (bytes_skip(&token, "$") && text_copy(token, name, sizeof name) &&
+            getenv(name) != nullptr)
+            return "a variable is expanded only if it is the whole value";
+    }
+    return nullptr;
+}
+
 bool auth_check_rule(struct auth_reading *r, struct conf_place place, struct bytes rule,
                      unsigned use)
 {
@@ -170,6 +191,11 @@ bool auth_check_rule(struct auth_reading *r, struct conf_place place, struct byt
     if (respeller->run != nullptr)
         respeller->run(respeller->options, rule, &out);
     meant = out.len > 0 ? buffer_bytes(&out) : respell_wildcards(rule, &out);
+    if (meant.len == 0 && (use & RULE_DENIES) != 0 && find_dead_token(rule) != nullptr) {
+        auth_report(r, place, "\"%.*s\" is taken literally: %s", BYTES_ARG(rule),
+                    find_dead_token(rule));
+        return false;
+    }
     if (meant.len == 0)
         return true;
 

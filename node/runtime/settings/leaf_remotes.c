@@ -357,8 +357,10 @@ static void ignore_migration(struct auth_reading *r, const struct conf_value *va
 static const struct block_key remote_keys[] = {
     {"url urls", .read = read_urls},
     {"account local", read_account, BLOCK_FIELD(leaf_remote, account)},
-    {"deny_imports deny_import", read_subjects, BLOCK_FIELD(leaf_remote, denied_imports)},
-    {"deny_exports deny_export", read_subjects, BLOCK_FIELD(leaf_remote, denied_exports)},
+    {"deny_imports deny_import", read_subjects, BLOCK_FIELD(leaf_remote, denied_imports),
+     .is_restriction = true},
+    {"deny_exports deny_export", read_subjects, BLOCK_FIELD(leaf_remote, denied_exports),
+     .is_restriction = true},
     {"credentials creds", .read = read_credentials},
     {"nkey seed", .read = read_nkey},
     {"tls", .read = read_tls},

@@ -94,6 +94,10 @@ describe("values", () => {
         const quoted = `config: {accounts: {"NO": {users: [{user: "yes", password: "0123"}]}}}`;
         assert.match(refusal(...withValues(quoted)), /NO: \{\s+users: \[\{\s+password: "0123"\s+user: "yes"/);
     });
+    it("with an empty entry in permissions are refused", () => {
+        const values = "config: {authorization: {users: [{user: a, password: b, permissions: {publish: {allow: ~}}}]}}";
+        assert.match(refusal(...withValues(values)), /permissions.publish.allow: it is empty/);
+    });
     it("that are unknown are refused by name", () => {
         assert.match(refusal("--set", "replica=4"), /additional properties 'replica' not allowed/);
         assert.match(

@@ -44,6 +44,43 @@ test("a comment is never a secret", async () => {
     }
 });
 
+test("a note is never a signing key", async () => {
+    for (const note of ["; signing keys, one per line, newest first", "Rotated on Friday by the platform team"])
+        assert.match(await check(`authorization { ${issuerWith(`${note}\n${SECRET}`)} }`), /comment|may be a note/);
+});
+
+test("a placeholder is never a secret", async () => {
+    const variable = "NATTER_TOKEN_SIGNING_SECRET_PRODUCTION";
+    for (const value of [`"$${variable}"`, `"$(${variable})"`, '"<no value>"', "false"]) {
+        for (const config of [
+            `authorization { token: ${value} }`,
+            `accounts { A { users: [ { user: a, password: ${value} } ] } }`,
+            `cluster { port: 6222, authorization { user: a, password: ${value} } }`,
+        ])
+            assert.match(await check(config), /placeholder/, config);
+        const args = ["-t", "-c", writeFile("daemon.conf", `http { users: [ { user: a, password: ${value} } ] }`)];
+        assert.match((await new Program(programs.daemon, args).ends()).stderr, /placeholder/);
+    }
+    assert.match(await check("authorization { token: #later\n}"), /before the comment/);
+    assert.match(await check(`authorization { ${issuerWith(`\${${variable}}`)} }`), /placeholder/);
+    assert.match(await check('authorization { token: "$ecret(1)" }'), /is valid/);
+});
+
+test("a context whose server has another key is refused", async () => {
+    const folder = newFolder();
+    fs.mkdirSync(path.join(folder, "nats/context"), { recursive: true });
+    fs.writeFileSync(path.join(folder, "nats/context/a.json"), '{"server": "127.0.0.1:1"}');
+    const { stderr } = await run(["--context", "a", "rtt"], { env: { XDG_CONFIG_HOME: folder } });
+    assert.match(stderr, /write "url" instead of "server"/);
+});
+
+test("a comment in a service file also ends at a lone CR", async () => {
+    const folder = newFolder();
+    fs.writeFileSync(path.join(folder, "web.hcl"), '# ours\rservice {\rname = "web"\rport = 80\r}\r');
+    const { stdout, stderr } = await run(["register", "--config-dir", folder, "--validate"]);
+    assert.match(stdout + stderr, /1 service/);
+});
+
 test("UTF-16 is named as the cause for each kind of file", async () => {
     const wide = writeFile("wide", utf16(SECRET));
     const configs = [
@@ -58,6 +95,7 @@ test("UTF-16 is named as the cause for each kind of file", async () => {
     for (const config of configs) assert.match(await check(config), /not UTF-8 text/);
     for (const option of ["--token-file", "--creds", "--nkey", "--tlsca"])
         assert.match((await open.run(["pub", "a", "x", option, wide])).stderr, /not UTF-8 text/, option);
+    assert.match((await open.run(["pub", "a", "--lines"], { input: utf16("a\n") })).stderr, /not UTF-8 text/);
     assert.match((await run(["token", "show"], { input: utf16("a.b.c\n") })).stderr, /not UTF-8 text/);
 });
 

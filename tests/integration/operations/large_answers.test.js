@@ -127,7 +127,7 @@ describe("a lookup daemon", () => {
     it(
         "sends more than 16 MiB of metrics",
         withCluster(async (cluster) => {
-            const daemon = await cluster.daemon();
+            const daemon = await cluster.daemon({ lines: "ping_max: 1000" }); // one thread plays all nodes
             const groups = [];
             try {
                 for (let count = 0; count < 1800; count += 200) {

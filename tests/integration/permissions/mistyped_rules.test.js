@@ -142,3 +142,22 @@ it("a list beyond its limit is refused once, with the limit", () => {
     assert.equal(check(denied(2000)).status, 0);
     assertRefused(denied(2100), /^[^\n]*deny_exports: there are more than 2000 subjects[^\n]*\n$/);
 });
+
+it("refuses a deny rule whose wildcard or variable is taken literally", () => {
+    for (const list of DENY_LISTS) {
+        for (const subject of ["[secret.>]", "secret.>#note", "secret.>\ufe0f", "secret.\\u003e", "secret.$PATH.>"])
+            assertRefused(withSubject(list, subject), /is taken literally/);
+    }
+    assert.match(check(user('subscribe { deny: "secret.> admin.>" }')).stderr, /"admin.>" is a queue group/);
+});
+
+it("refuses a repeated key that would drop rules", () => {
+    for (const configuration of [
+        user("publish { deny: a, deny: b }"),
+        user("publish { deny: a }, publish { deny: b }"),
+        user("publish { deny: a } }, permissions { publish { deny: b }"),
+        remote("deny_imports").replace("@", "a, deny_imports: b"),
+    ])
+        assertRefused(configuration, /is repeated, which would drop the rules of line 1/);
+    assert.equal(check(user("publish { deny: a, deny: a }")).status, 0);
+});

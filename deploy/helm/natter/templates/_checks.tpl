@@ -12,6 +12,8 @@
 {{- fail (printf "%s: YAML has read a name such as NO, yes or on as %s; put it in quotes" $path $name) -}}
 {{- else if and (kindIs "invalid" $member) (has $name (list "password" "pass")) (or $value.user $value.username) -}}
 {{- fail (printf "%s.%s: the password is null or missing; set one, in quotes" $path $name) -}}
+{{- else if and (kindIs "invalid" $member) (regexMatch "^(permissions|pub|publish|sub|subscribe|allow|deny)$" $name) -}}
+{{- fail (printf "%s.%s: it is empty, and so would restrict nothing; add a subject, or remove it" $path $name) -}}
 {{- else if ne $name "require" -}}
 {{- include "natter.checkStrings" (list (print $path "." $name) (has $key (list "mappings" "maps") | ternary "subject" (lower $name)) $member) -}}
 {{- end -}}
