@@ -5,13 +5,12 @@
  *
  * Lines are published as they arrive, so such a body can have any length. http_request.c calls http_read_body(), and
  * http_stream.c uses http_publish() for presence. http_client.h describes the functions. */
-#include "lib/json/read.h"
+#include "lib/base/base64.h"
 #include "lib/json/scan.h"
 #include "lib/nats/subject.h"
 #include "node/broker/api/history.h"
 #include "node/protocols/http/http_client.h"
 
-#include <sodium.h>
 #include <stdio.h>
 
 #define TOO_LARGE "too large; see max_payload, or limits.max_payload in authorization.tokens"
@@ -21,10 +20,15 @@
 
 /* --- one message ------------------------------------------------------------------------------ */
 
+static bool is_subject(struct bytes text)
+{
+    return text.len > 0 && bytes_is_word(text) && subject_check_publish(text) == STATUS_OK;
+}
+
 bool http_set_subject(struct buffer *subject, struct bytes text)
 {
     buffer_put(subject, text);
-    return text.len > 0 && bytes_is_word(text) && subject_check_publish(text) == STATUS_OK;
+    return is_subject(text);
 }
 
 bool http_add_header(struct http_exchange *x, struct bytes name, struct bytes value)
@@ -92,29 +96,28 @@ bool http_publish(struct http_client *h)
         client_close(h->client, result.status);
     else if (result.loss != LOSS_NONE)
         http_fail_publish(h, publish_error_of_refusal(result.loss));
-    http_forget_message(x);
+    if (x->action != HTTP_PUBLISHES_LINES) /* the next line uses the same memory */
+        http_forget_message(x);
     return x->phase != HTTP_IS_OVER;
 }
 
 /* --- lines of JSON ---------------------------------------------------------------------------- */
 
-/* Decodes a JSON string into *text, which points into *decoded. The previous *decoded is freed. Other JSON values are
- * refused without parsing, since their tree could take a lot of memory. */
-static bool read_string(struct bytes json, json_t **decoded, struct bytes *text)
+/* Decodes a JSON string into *text, which points into <decoded>, and replaces what that had. */
+static bool read_string(struct bytes json, struct buffer *decoded, struct bytes *text)
 {
-    json_decref(*decoded);
-    *decoded = json.len > 0 && json.data[0] == '"'
-                   ? json_read_with(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL)
-                   : NULL;
-    if (*decoded != NULL)
-        *text = bytes_of(json_string_value(*decoded), json_string_length(*decoded));
-    return *decoded != NULL;
+    bool is_valid;
+
+    decoded->len = 0;
+    is_valid = json_scan_string(json, decoded) && !decoded->has_failed;
+    *text = buffer_bytes(decoded);
+    return is_valid;
 }
 
 static bool add_json_headers(struct http_exchange *x, struct bytes object)
 {
     struct bytes rest = json_scan_inside(object, '{');
-    json_t *decoded[2] = {NULL, NULL};
+    struct buffer decoded[2] = {{.max = SIZE_MAX / 2}, {.max = SIZE_MAX / 2}};
     struct bytes name;
     struct bytes value;
     bool is_valid = object.len == 0 || object.data[0] == '{';
@@ -122,8 +125,8 @@ static bool add_json_headers(struct http_exchange *x, struct bytes object)
     while (is_valid && json_scan_next(&rest, &name))
         is_valid = json_scan_next(&rest, &value) && read_string(name, &decoded[0], &name) &&
                    read_string(value, &decoded[1], &value) && http_add_header(x, name, value);
-    json_decref(decoded[0]);
-    json_decref(decoded[1]);
+    buffer_fini(&decoded[0]);
+    buffer_fini(&decoded[1]);
     return is_valid;
 }
 
@@ -131,7 +134,7 @@ static bool add_json_headers(struct http_exchange *x, struct bytes object)
 static bool add_id(struct http_exchange *x, struct bytes json)
 {
     struct bytes name = bytes_of_str(MESSAGE_ID_HEADER);
-    json_t *decoded = nullptr;
+    struct buffer decoded = {.max = SIZE_MAX / 2};
     struct bytes id;
     bool is_valid;
 
@@ -149,7 +152,7 @@ static bool add_id(struct http_exchange *x, struct bytes json)
     }
     is_valid =
         read_string(json, &decoded, &id) && bytes_trim(id).len > 0 && http_add_header(x, name, id);
-    json_decref(decoded);
+    buffer_fini(&decoded);
     return is_valid;
 }
 
@@ -160,19 +163,20 @@ static bool add_version(struct http_exchange *x, struct bytes json)
                              http_add_header(x, bytes_of_str(VERSION_HEADER), json));
 }
 
-/* False if <text> is invalid. A lack of memory only marks <out> as failed, which http_publish() reports. */
-static bool decode_base64(struct bytes text, struct buffer *out)
+/* False if <json> is invalid. A lack of memory only marks <out> as failed, which http_publish() reports. */
+static bool read_base64(struct bytes json, struct buffer *out)
 {
-    unsigned char *room = (unsigned char *)buffer_reserve(out, text.len + 1);
-    size_t len;
+    struct buffer decoded = {.max = SIZE_MAX / 2};
+    struct bytes text = json;
+    bool is_valid;
 
-    if (room == NULL)
+    /* Most strings have no escapes, but some encoders write "\/". */
+    if (bytes_skip(&text, "\"") && bytes_end_with(text, "\"") &&
+        base64_decode(bytes_of(text.data, text.len - 1), out))
         return true;
-    if (!bytes_are_ascii(text) || sodium_base642bin(room, text.len, text.data, text.len, NULL, &len,
-                                                    NULL, sodium_base64_VARIANT_ORIGINAL) != 0)
-        return false;
-    buffer_commit(out, len);
-    return true;
+    is_valid = read_string(json, &decoded, &text) && base64_decode(text, out);
+    buffer_fini(&decoded);
+    return is_valid;
 }
 
 /* Sets the message, or refuses the request. */
@@ -184,24 +188,21 @@ static bool read_line(struct http_client *h, struct bytes line)
     struct http_exchange *x = h->exchange;
     struct bytes m[MEMBERS];
     struct bytes text;
-    json_t *decoded = NULL;
     bool is_valid;
 
-    http_forget_message(x);
+    x->reply.len = x->message.len = 0;
     json_scan_members(line, names, m);
     if (m[HEADERS].len > JSON_HEADERS_MAX)
         return refuse_message(h, 413);
-    is_valid = read_string(m[SUBJECT], &decoded, &text) && http_set_subject(&x->subject, text) &&
-               (m[REPLY].len == 0 ||
-                (read_string(m[REPLY], &decoded, &text) && http_set_subject(&x->reply, text))) &&
-               add_json_headers(x, m[HEADERS]) && add_id(x, m[ID]) && add_version(x, m[VERSION]);
+    is_valid =
+        read_string(m[SUBJECT], &x->subject, &text) && is_subject(text) &&
+        (m[REPLY].len == 0 || (read_string(m[REPLY], &x->reply, &text) && is_subject(text))) &&
+        add_json_headers(x, m[HEADERS]) && add_id(x, m[ID]) && add_version(x, m[VERSION]);
     http_end_headers(x);
-    if (m[BASE64].len == 0 && read_string(m[DATA], &decoded, &text))
-        buffer_put(&x->message, text);
+    if (m[BASE64].len == 0)
+        is_valid &= json_scan_string(m[DATA], &x->message);
     else
-        is_valid &= m[DATA].len == 0 && read_string(m[BASE64], &decoded, &text) &&
-                    decode_base64(text, &x->message);
-    json_decref(decoded);
+        is_valid &= m[DATA].len == 0 && read_base64(m[BASE64], &x->message);
     return is_valid || refuse_message(h, 400);
 }
 
@@ -232,6 +233,7 @@ static bool publish_lines(struct http_client *h)
         x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
     }
     x->searched_len = x->body.len;
+    http_forget_message(x);
     return true;
 }
 
@@ -241,13 +243,13 @@ static bool is_stored_line(struct http_client *h, struct bytes line)
 {
     enum { SUBJECT, REPLY, MEMBERS };
     struct bytes m[MEMBERS];
-    json_t *decoded = NULL;
+    struct buffer decoded = {.max = SIZE_MAX / 2};
     bool is_stored;
 
     json_scan_members(line, (const char *const[]){"subject", "reply", NULL}, m);
     is_stored = m[REPLY].len == 0 && read_string(m[SUBJECT], &decoded, &m[SUBJECT]) &&
                 client_subject_is_stored(h->client, m[SUBJECT]);
-    json_decref(decoded);
+    buffer_fini(&decoded);
     return is_stored;
 }
 

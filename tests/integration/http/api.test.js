@@ -110,6 +110,14 @@ describe("HTTP without a login", () => {
         reader.destroy();
     });
 
+    it("takes base64 with escaped slashes, as PHP writes it", async () => {
+        const reader = await subscribe(server, "subject=php");
+        assert.equal((await server.post("/publish", '{"subject":"php","base64":"\\/w=="}')).status, 204);
+        await reader.has('{"subject":"php","base64":"/w=="}');
+        assert.equal((await server.post("/publish", '{"subject":"php","base64":"\\/w="}')).status, 400);
+        reader.destroy();
+    });
+
     it("gives JSON readers every value of a repeated header, and headers without a value", async () => {
         const reader = await subscribe(server, "subject=tags");
         const many = Array.from({ length: 40 }, (_, i) => [`H${i % 39}`, `${i}`]);
