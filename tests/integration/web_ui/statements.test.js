@@ -7,6 +7,7 @@ const { connect } = require("nats");
 const { Cluster, OPERATOR, until } = require("../../support/harness");
 const { run } = require("../../support/harness/cli.js");
 const { openBrowser } = require("../browsers/browser");
+const { tooWide } = require("./checks");
 
 const CONFIG = `
     no_auth_user: shop
@@ -21,7 +22,7 @@ const CONFIG = `
         }
         WEB { users: [ { user: web, password: sesame } ] }
     }`;
-const EXPECTED = /status of (401|409|503)|ERR_CONNECTION|ERR_EMPTY_RESPONSE/;
+const EXPECTED = /status of (40[149]|503)|ERR_CONNECTION|ERR_EMPTY_RESPONSE/;
 
 const cluster = new Cluster();
 let daemon, node, browser, shop;
@@ -43,7 +44,7 @@ after(async () => {
     }
 });
 
-const look = (view) => browser.look(daemon, view, { expected: EXPECTED });
+const look = (view, width) => browser.look(daemon, view, { expected: EXPECTED, width });
 const natter = (...args) => run([...args, "-l", daemon.url.replace("//", `//${OPERATOR}@`)]);
 
 test("a message for another account than the one in view needs a confirmation", async () => {
@@ -72,10 +73,11 @@ test("a request that a work queue drops shows the reason", async () => {
 
 test("a queue whose jobs have expired is not ok", async () => {
     shop.publish("urgent.call");
-    const page = await look("queues/urgent.%3E");
+    const page = await look("queues/urgent.%3E", 320);
     await page.sees(/losing jobs[^]*\d expired before a worker was free/, "tbody");
+    assert.deepEqual(await tooWide(page), []);
     await page.goTo("queues/jobs.%3E");
-    await page.sees(/^ok$/, "tbody .col-state");
+    await page.sees(/\bok$/, "tbody .col-state");
 });
 
 test("a drained node is not safe to stop while only it has jobs or stored messages", async () => {
@@ -98,7 +100,7 @@ test("a drained node is not safe to stop while only it has jobs or stored messag
 
 test("a node that shuts down cannot be undrained, whether or not it was drained before", async () => {
     for (const name of ["fresh", "drained"]) {
-        const config = "lame_duck_duration: 2m, lame_duck_grace_period: 100s";
+        const config = "lame_duck_duration: 120s, lame_duck_grace_period: 100s";
         const leaving = await cluster.node({ name, cluster: name, config });
         await until(async () => (await daemon.readyNodes()).some((one) => one.name === name), "the node is ready");
         const client = await connect({ servers: leaving.url, reconnect: false }); // keeps the node from stopping

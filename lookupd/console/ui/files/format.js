@@ -74,9 +74,9 @@ const LOSSES = {
     work_queue_full: "did not fit into the full queue",
     requester_gone: "had no requester any more",
     worker_gone: "had a worker that disconnected",
-    no_queue_member: "found no worker that may take it",
+    no_queue_member: "found no permitted worker",
     out_of_memory: "found no free memory",
-    route_denied: "may not pass to another node",
+    route_denied: "had no permission to pass to another node",
     shutdown: "could not leave a stopping node",
 };
 
