@@ -271,10 +271,11 @@ static void report_dropped(uint64_t total)
 {
     uint64_t count = total - backlog.reported_dropped_count;
 
-    if (count > 0)
+    if (count > 0) {
         report_error("dropped %" PRIu64 " message%s, %" PRIu64
                      " in total: the backlog is full; raise --concurrency or --max-pending",
                      count, REPORT_PLURAL(count), total);
+    }
     backlog.reported_dropped_count = total;
 }
 
@@ -316,10 +317,11 @@ struct backlog_totals backlog_close(void)
     struct backlog_totals totals;
 
     if (!end_subscription() ||
-        count_reconnects(backlog.connection->nats) != backlog.reported_reconnect_count)
+        count_reconnects(backlog.connection->nats) != backlog.reported_reconnect_count) {
         report_error("interruption %" PRIu64
                      ": the server was unreachable; messages may have been missed",
                      ++backlog.totals.interruption_count);
+    }
     if (backlog.sub != nullptr)
         connection_keep(backlog.connection, backlog.sub);
     pthread_mutex_lock(&backlog.lock);

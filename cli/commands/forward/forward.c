@@ -229,10 +229,11 @@ static enum command_status forward_messages(struct forwarder *f, const struct fo
         count++;
     interrupt_catch();
     is_ok = is_ok && backlog_open(&f->connection, &o->backlog);
-    if (is_ok)
+    if (is_ok) {
         report_notice("listening on %s%s%s", o->backlog.pattern,
                       o->backlog.queue != nullptr ? " in queue group " : "",
                       o->backlog.queue != nullptr ? o->backlog.queue : "");
+    }
     while (is_ok && !interrupt_received()) {
         is_ok = backlog_maintain();
         nats_Sleep(INTERRUPT_POLL_MS);
@@ -252,10 +253,11 @@ static bool check_options(const struct forward_options *o)
 {
     const char *after = o->backlog.after;
 
-    if (o->concurrency > CONCURRENCY_MAX)
+    if (o->concurrency > CONCURRENCY_MAX) {
         return report_error("--concurrency is at most %" PRIu32
                             "; run several forwarders with --queue",
                             CONCURRENCY_MAX);
+    }
     if (after != nullptr && o->backlog.queue != nullptr)
         return report_error("use either --after or --queue: a queue group receives no history");
     if (after != nullptr &&

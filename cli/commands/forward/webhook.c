@@ -69,11 +69,12 @@ bool webhook_endpoint_init(struct webhook_endpoint *endpoint, const char *secret
         if (endpoint->key_count == WEBHOOK_SECRETS_MAX)
             return report_error("use at most %zu secrets", WEBHOOK_SECRETS_MAX);
         endpoint->keys[endpoint->key_count] = new_key(secret);
-        if (endpoint->keys[endpoint->key_count++] == nullptr)
+        if (endpoint->keys[endpoint->key_count++] == nullptr) {
             return report_error(
                 "a secret is whsec_ and %zu to %zu bytes in base64; create one with: "
                 "echo whsec_$(openssl rand -base64 32)",
                 KEY_BYTES_MIN, KEY_BYTES_MAX);
+        }
     } while (secrets[strspn(secrets, blanks)] != '\0');
     return check_url(endpoint->url);
 }
