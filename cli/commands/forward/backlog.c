@@ -35,6 +35,7 @@ static struct {
     struct backlog_entry *first;
     struct backlog_entry **end;
     size_t bytes;
+    bool has_advanced; /* the subscription has queued a history message */
     bool is_stale;
     bool is_closed;
     struct backlog_totals totals;
@@ -117,12 +118,15 @@ static void receive(natsMsg *msg)
     struct bytes id = bytes_of_str(reply);
     bool has_id = backlog.is_resumable && bytes_skip(&id, NOTICE_SUBJECT ".");
     bool is_notice = backlog.is_resumable && strcmp(subject, NOTICE_SUBJECT) == 0;
-    bool is_full = backlog.bytes >= backlog.options.bytes_max || backlog.is_closed;
+    bool is_history = has_id && !is_notice;
+    /* A gap or last values come first. If they could crowd out the history, each new subscription would repeat them. */
+    bool is_full = backlog.is_closed || (backlog.bytes >= backlog.options.bytes_max &&
+                                         (!is_history || backlog.has_advanced));
     struct webhook webhook;
 
-    backlog.is_stale |= is_full && has_id && !is_notice && *backlog.totals.event_id != '\0';
+    backlog.is_stale |= is_full && is_history;
     if (backlog.is_stale && (has_id || is_notice || is_stored_value(msg))) {
-        backlog.totals.is_behind |= has_id && !is_notice;
+        backlog.totals.is_behind |= is_history;
         return;
     }
     if (is_notice) {
@@ -132,6 +136,7 @@ static void receive(natsMsg *msg)
     } else {
         webhook_init_message(&webhook, msg, has_id ? id.data : nullptr);
         add_entry(webhook, subject, has_id ? "" : reply);
+        backlog.has_advanced |= is_history;
     }
     if (has_id)
         snprintf(backlog.totals.event_id, BACKLOG_ID_SIZE, "%s", id.data);
@@ -220,6 +225,7 @@ static natsStatus subscribe(void)
     backlog.is_resumable = is_resumable;
     backlog.reconnect_count = reconnect_count;
     backlog.is_stale = false;
+    backlog.has_advanced = false;
     backlog.totals.is_behind &= !is_resumable;
     s = o->queue != nullptr
             ? natsConnection_QueueSubscribe(&backlog.sub, c->nats, subject, o->queue, on_message,

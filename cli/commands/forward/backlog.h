@@ -7,7 +7,7 @@
  *
  * Threads    Any may take entries. The main thread calls the other functions. One backlog in a process, because libnats
  *            can deliver messages until the process ends.
- * Limits     <bytes_max>, plus one entry. Beyond this it drops and counts messages that are not in a history. */
+ * Limits     <bytes_max>, plus a few entries. Beyond this it drops and counts messages that are not in a history. */
 #ifndef NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 #define NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 

@@ -268,11 +268,29 @@ describe("on one node", { skip }, () => {
         assert.deepEqual(to.payloads(), numbers(500));
         assert.equal((await program.signalled("SIGTERM")).status, 0, program.stderr);
 
-        for (const number of numbers(20)) await publish("short.a", [number]);
+        await publish("short.a", ["0"]);
+        await gapped.has(1);
+        for (const number of numbers(19, 1)) await publish("short.a", [number]);
         gapped.release();
         await until(() => gapped.payloads().includes("19"));
         assert.deepEqual(gapped.hooks.find(({ type }) => type === "gap").data, { subject: "short.a" });
         assert.match(`${(await late.signalled("SIGTERM")).status} ${late.stderr}`, /^1 [^]*gap 1: [^]* gaps 1,/);
+    });
+
+    test("last values that fill the backlog do not keep a history from advancing", async (t) => {
+        await publish("prices.value", ["x"]);
+        const to = await endpoint(t);
+        const first = await forward(t, node, "*.value", to);
+        await to.has(2);
+        await first.signalled("SIGTERM");
+        await publish("chat.value", numbers(3));
+        await forward(t, node, "*.value", to, "--max-pending", "1", resumeOption(first));
+        await until(() => to.payloads().includes("2"));
+        assert.deepEqual(
+            to.payloads().filter((payload) => payload !== "x"),
+            numbers(3),
+        );
+        await publish("prices.value", [""]);
     });
 
     test("last values, members and deletions arrive with their reason", async (t) => {
