@@ -92,10 +92,12 @@ void client_backdate(struct client *client, uint64_t time_ns);
 /* The next three concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all
  * in a protocol with <confirms_publishes>. See client_confirm_messages(). */
 
-/* Returns the name of a limit that has kept one of these messages out of the store, or NULL. For a revocation, which
- * has no effect unless it is stored, the name is always REVOCATION_REFUSED. */
-#define REVOCATION_REFUSED "too_many_revocations"
-const char *client_take_refusal(struct client *client);
+/* Returns why one of these messages was kept out of the store. */
+struct store_refusal {
+    const char *limit;  /* its name; NULL: none was refused */
+    bool is_revocation; /* which has no effect unless it is stored */
+};
+struct store_refusal client_take_refusal(struct client *client);
 
 /* Returns how many of them were neither stored nor delivered, because the store had them or a newer version. */
 uint32_t client_take_ignored(struct client *client);

@@ -195,7 +195,7 @@ struct store_callbacks {
     void (*forget)(struct client *client, const struct subscription *sub);
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
-    const char *(*take_refusal)(struct client *client); /* these four: see history.h */
+    struct store_refusal (*take_refusal)(struct client *client); /* these four: see history.h */
     uint32_t (*take_ignored)(struct client *client);
     bool (*is_overtaken)(struct client *client, struct bytes subject, uint64_t time_ns);
     enum confirmation (*await)(struct client *client, struct buffer *id);

@@ -503,9 +503,9 @@ bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_n
     return store_callbacks != NULL && store_callbacks->is_overtaken(c, subject, time_ns);
 }
 
-const char *client_take_refusal(struct client *c)
+struct store_refusal client_take_refusal(struct client *c)
 {
-    return stored_knows(c) ? store_callbacks->take_refusal(c) : NULL;
+    return stored_knows(c) ? store_callbacks->take_refusal(c) : (struct store_refusal){};
 }
 
 uint32_t client_take_ignored(struct client *c)

@@ -54,21 +54,22 @@ struct publish_error publish_error_of_lost_job(enum loss loss)
 
 struct publish_error client_take_publish_error(struct client *c, enum loss job_loss)
 {
-    const char *limit = client_take_refusal(c);
+    struct store_refusal refusal = client_take_refusal(c);
     struct publish_error error = {.status = 507};
 
     if (job_loss == LOSS_UNCONFIRMED) {
         return (struct publish_error){
             504, "a job is perhaps lost: the owner of its queue has not confirmed it"};
     }
-    if (job_loss != LOSS_NONE || limit == NULL)
+    if (job_loss != LOSS_NONE || refusal.limit == NULL)
         return publish_error_of_lost_job(job_loss);
-    if (strcmp(limit, REVOCATION_REFUSED) == 0) {
+    if (refusal.is_revocation) {
         return (struct publish_error){
-            507, "the tokens were not revoked, and are still valid: " REVOCATION_REFUSED
-                 "; raise max_memory, or revoke fewer users per hour"};
+            507, "the tokens were not revoked, and are still valid: too_many_revocations; "
+                 "raise max_memory, or revoke fewer users per hour"};
     }
-    snprintf(error.text, sizeof error.text, "a message was delivered, but not stored: %s", limit);
+    snprintf(error.text, sizeof error.text, "a message was delivered, but not stored: %s",
+             refusal.limit);
     return error;
 }
 

@@ -103,7 +103,7 @@ static bool publish_held_value(struct client *c, struct event *e)
         if (c->peer.shard->last_loss != LOSS_RATE_LIMIT || c->verbose)
             return false;
         denial.more = ", since a rate limit has dropped it";
-    } else if ((limit = client_take_refusal(c)) != NULL) {
+    } else if ((limit = client_take_refusal(c).limit) != NULL) {
         snprintf(text, sizeof text, ", which was delivered, but not stored: %s", limit);
         denial.more = text;
     }

@@ -262,7 +262,7 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
         !presence_note_message(store, store->pinned, pub == NULL ? NULL : &pub->holder))
         arrival->refusal = "max_last_value_bytes";
     if (pub != NULL && arrival->refusal != NULL)
-        pub->owner->refusal = rule->is_revocation ? REVOCATION_REFUSED : arrival->refusal;
+        pub->owner->refusal = (struct store_refusal){arrival->refusal, rule->is_revocation};
     if (pub == NULL || !arrival->is_awaited)
         return;
     pub->has_history |= arrival->is_history;

@@ -5,12 +5,12 @@
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-const char *confirm_take_refusal(struct client *client)
+struct store_refusal confirm_take_refusal(struct client *client)
 {
     struct store_client *sc = store_client_of(client);
-    const char *refusal = sc->refusal;
+    struct store_refusal refusal = sc->refusal;
 
-    sc->refusal = NULL;
+    sc->refusal = (struct store_refusal){};
     return refusal;
 }
 

@@ -25,7 +25,7 @@
 
 /* These implement client_await_stored(), client_take_refusal() and client_take_ignored() of api/history.h. */
 enum confirmation confirm_await(struct client *client, struct buffer *id);
-const char *confirm_take_refusal(struct client *client);
+struct store_refusal confirm_take_refusal(struct client *client);
 uint32_t confirm_take_ignored(struct client *client);
 
 /* Handles CHECK and GOT, and ignores other lines. */

@@ -44,7 +44,7 @@ bool revocations_admit(struct store *store, struct arrival *arrival)
     if (arrival->client == NULL)
         return false;
     if (store->pinned == NULL || (store->pinned->value == NULL && !has_room(store))) {
-        arrival->refusal = REVOCATION_REFUSED;
+        arrival->refusal = "too_many_revocations";
         store->figures.refused += arrival->count;
         log_ratelimited(LOG_WARN, "token.not_revoked", "account=\"%s\" subject=\"%.*s\"",
                         store->name, BYTES_ARG(arrival->subject));

@@ -55,10 +55,10 @@ struct store_client {
     } reader_queue; /* the readers that are not live, in the order in which they are served */
 
     /* confirm.c */
-    struct store_client *next;  /* in the node's <waiters> */
-    struct store_client **back; /* NULL: the client awaits no confirmation */
-    const char *refusal;        /* the limit that last kept a message out of a store, or NULL */
-    uint32_t ignored_count;     /* see client_take_ignored() */
+    struct store_client *next;    /* in the node's <waiters> */
+    struct store_client **back;   /* NULL: the client awaits no confirmation */
+    struct store_refusal refusal; /* of its last refused message */
+    uint32_t ignored_count;       /* see client_take_ignored() */
 };
 
 /* Returns NULL if the module has no state for this client. */

@@ -278,7 +278,7 @@ publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
     mqtt_will_note_retained(m, message->topic);
     result = publish_message(m, message, 0);
     client_backdate(m->client, 0);
-    if (client_take_refusal(m->client) != NULL)
+    if (client_take_refusal(m->client).limit != NULL)
         result.status = STATUS_NODE_FULL;
     else if (result.status == STATUS_OK && message->qos > 0)
         delay_acks(m);

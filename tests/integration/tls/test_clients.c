@@ -480,6 +480,5 @@ Test(tls, missing_libcrypto_is_reported)
     unlink(file);
     rmdir(folder);
     cr_expect_neq(run.status, 0);
-    cr_expect_neq(strstr(run.output, "the HTTP API need libcrypto.so"), NULL, "%s",
-                  run.output);
+    cr_expect_neq(strstr(run.output, "the HTTP API need libcrypto.so"), NULL, "%s", run.output);
 }
