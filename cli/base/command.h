@@ -39,6 +39,7 @@
     X(undrain)                                                                                     \
     X(tombstone)                                                                                   \
     X(dismiss)                                                                                     \
+    X(rebalance)                                                                                   \
     X(server_list)                                                                                 \
     X(server_info)                                                                                 \
     X(server_account)                                                                              \

@@ -67,6 +67,7 @@ static const struct field fields[] = {
     FIELD(unready, FLAG, false),
     FIELD(stopping, FLAG, false),
     FIELD(drained, FLAG, false),
+    FIELD(rebalancing, FLAG, false),
     FIELD(lists_ready, FLAG, false),
     FIELD(ready_nodes, NUMBER, false),
     FIELD(expires_in_ms, NUMBER, false),

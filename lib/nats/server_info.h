@@ -118,6 +118,7 @@ struct server_info {
     bool unready;     /* natter only: the node takes no clients yet, even if it names URLs */
     bool stopping;    /* natter only: the node is about to close its routes and end */
     bool drained;     /* natter only, to lookup daemons: an operator has drained the node */
+    bool rebalancing; /* natter only, to lookup daemons: it is moving its excess clients away */
     bool lists_ready; /* a lookup daemon to a starting node: its cluster has a ready natter node */
     int64_t ready_nodes;  /* natter only: the ready nodes that it knows, with itself; 0: unknown */
     bool cluster_adopted; /* natter only: <cluster> was adopted from a peer, not configured */

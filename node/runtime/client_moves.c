@@ -6,7 +6,6 @@
 #include "node/runtime/node.h"
 
 #define REFUSAL_SECONDS 3.0
-#define CLOSED_PERCENT 5
 #define CLOSING_INTERVAL_NS (900 * CLOCK_NS_PER_MS)
 
 /* Members of a work queue that finish their jobs are skipped, so that the other clients need not wait for them. */
@@ -36,7 +35,7 @@ void client_moves_continue(struct node *node)
     struct client_moves *moves = &node->client_moves;
     struct worker *home = &node->workers[SHARD_HOME];
     uint64_t count = accounts_count_clients(&node->broker.accounts);
-    uint64_t left = count * CLOSED_PERCENT / 100 + 1;
+    uint64_t left = client_moves_per_second(count);
 
     if (!ev_is_active(&moves->refusal)) {
         log_event(LOG_INFO, "node.refusing_clients", "reason=\"it is drained\"");

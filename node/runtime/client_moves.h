@@ -22,8 +22,14 @@ struct client_moves {
     uint64_t closed_ns; /* when it last closed some */
 };
 
-/* Handles MOVE: refuses new clients for three seconds, and closes 5% of the clients, plus one. Several daemons may send
- * the request, so it closes clients only about once per second. */
+/* The pace at which a node with <count> clients closes them: 5%, plus one. */
+static inline uint64_t client_moves_per_second(uint64_t count)
+{
+    return count / 20 + 1;
+}
+
+/* Handles MOVE: refuses new clients for three seconds, and closes some clients. Several daemons may send the
+ * request, so it closes clients only about once per second. */
 void client_moves_continue(struct node *node);
 
 /* Accepts clients again. Does nothing if the node does not refuse them. */

@@ -273,7 +273,8 @@ bool node_start(struct node *node)
                                                    .measure = node_measure,
                                                    .reload = reload_on_request,
                                                    .move_clients = client_moves_continue,
-                                                   .keep_clients = client_moves_end});
+                                                   .keep_clients = client_moves_end,
+                                                   .rebalance = rebalance_answer});
     if (!broker_open_modules(&node->workers[SHARD_HOME].shard))
         return false;
     await_valid_tokens(node->options);
@@ -407,6 +408,7 @@ void node_leave(struct node *node)
     node->leaves_by_ns = max_of(node->leaves_by_ns, clock_now_ns() + LEAVE_NS_MAX);
     client_ports_close(node);
     client_moves_end(node);
+    rebalance_cancel(node);
     system_account_say(&node->workers[SHARD_HOME].shard, ".SHUTDOWN");
     if (node->broker.cluster != NULL)
         membership_announce_stop(node->broker.cluster);
@@ -440,6 +442,7 @@ void node_stop(struct node *node)
 
     client_ports_close(node);
     client_moves_end(node);
+    rebalance_cancel(node);
     file_watch_end(&node->tls_watch);
     key_sources_stop(&node->key_sources);
     interfaces_watch_end(&node->addresses);

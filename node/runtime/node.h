@@ -30,6 +30,7 @@
 #include "node/runtime/loop/shard_rings.h"
 #include "node/runtime/loop/shared_lock.h"
 #include "node/runtime/loop/worker.h"
+#include "node/runtime/rebalance.h"
 #include "node/runtime/stop_the_world.h"
 #include "node/runtime/system/meter.h"
 
@@ -51,6 +52,7 @@ struct node {
     ev_prepare joining; /* see client_ports_open() */
     struct client_port client_ports[PORT_KINDS];
     struct client_moves client_moves;
+    struct rebalance rebalance;
     struct file_watch tls_watch;
     struct interfaces_watch addresses;
     struct tls_report certificates;

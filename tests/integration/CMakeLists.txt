@@ -175,6 +175,7 @@ foreach(path auth/public_ports auth/token_keys clients/proxy_balancers discovery
     natter_test_js(${path} LABELS slow)
 endforeach()
 natter_test_unsanitized(cluster/hung_node LABELS slow) # HAProxy gives a flooded node only a second to answer
+natter_test_unsanitized(lookupd/rebalance_scale LABELS slow) # the same, while 3,000 clients connect
 natter_test_run(discovery/consul_agent LABELS slow)
 natter_test_run(discovery/consul_clients LABELS slow)
 natter_test_unsanitized(auth/callout_outage LABELS slow) # auth/login_outages runs the same code

@@ -12,6 +12,7 @@ extern const struct api_module console_api;
 api_function api_nodes_list, api_nodes_one, api_nodes_config, api_nodes_drain, api_nodes_undrain,
     api_nodes_tombstone, api_nodes_dismiss;
 api_function api_clients, api_kick;
+api_function api_rebalance, api_rebalance_start, api_rebalance_stop;
 api_function api_routes, api_leafnodes;
 api_function api_traffic;
 api_function api_queues;

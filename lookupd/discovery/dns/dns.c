@@ -171,12 +171,19 @@ static void add_node(struct lookup *lookup, const struct member *member)
     }
 }
 
-/* Finds the nodes that accept new clients. */
+static bool is_in_zone(const struct member *member, struct bytes zone)
+{
+    return zone.len == 0 || bytes_equal_nocase(zone, member->zone);
+}
+
+/* Finds the nodes that accept new clients. Clients take any address of an answer, so nodes that are moving their excess
+ * clients away are listed only if there is no other. */
 static int find_nodes(struct lookup *lookup, struct bytes zone)
 {
     struct registry *registry = lookup->dns->registry;
     struct choice_request wish = {.zone = bytes_of_str(lookup->zone), .count = CHOICE_MAX};
     struct member *best[CHOICE_MAX];
+    bool has_receiver = false;
     size_t count;
 
     for (const struct member *m = registry->members; zone.len > 0 && m != NULL; m = m->next) {
@@ -184,8 +191,10 @@ static int find_nodes(struct lookup *lookup, struct bytes zone)
             wish.zone = bytes_of_str(m->zone);
     }
     count = choice_make(registry, &wish, false, best);
+    for (size_t i = 0; i < count; i++)
+        has_receiver |= is_in_zone(best[i], zone) && !best[i]->info.rebalancing;
     for (size_t i = 0; i < count; i++) {
-        if (zone.len == 0 || bytes_equal_nocase(zone, best[i]->zone))
+        if (is_in_zone(best[i], zone) && !(has_receiver && best[i]->info.rebalancing))
             add_node(lookup, best[i]);
     }
     return count == 0 ? ns_r_servfail : ns_r_noerror;

@@ -73,6 +73,11 @@ static enum availability availability_of(const struct registry *registry, const 
     return is_only_drained ? DRAINED : AVAILABLE;
 }
 
+bool choice_is_available(const struct registry *registry, const struct member *member)
+{
+    return availability_of(registry, member) == AVAILABLE;
+}
+
 /* Returns how many further clients the node can take. */
 static uint64_t room_of(const struct member *m)
 {

@@ -32,6 +32,9 @@ struct choice_request {
 size_t choice_make(struct registry *registry, const struct choice_request *wish, bool is_taken,
                    struct member *best[CHOICE_MAX]);
 
+/* Whether <member> is up, ready and not partitioned, as of the last split_mark(). */
+bool choice_is_available(const struct registry *registry, const struct member *member);
+
 /* Whether the nodes of its cluster to which clients are sent have room, together, for all clients of <member>. */
 bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member);
 

@@ -225,10 +225,11 @@ static bool client_finish_work(struct client *c, bool (*close)(struct client *c)
     return false;
 }
 
-/* A member of a work queue may take long to finish its jobs. It stays if the node was undrained meanwhile. */
+/* A member of a work queue may take long to finish its jobs. It stays if the node was undrained meanwhile, unless
+ * it must move anyway. */
 static bool close_if_drained(struct client *c)
 {
-    c->is_finishing = c->peer.shard->broker->is_drained;
+    c->is_finishing = c->peer.shard->broker->is_drained || c->must_move;
     if (c->is_finishing && !peer_is_ending(&c->peer))
         peer_close_in_order(&c->peer, STATUS_MOVED);
     return c->is_finishing;

@@ -190,8 +190,8 @@ static inline bool client_closes_later(struct client *c)
     return c->awaits_intakes && !c->awaits_ack && client_ask_to_move(c);
 }
 
-/* Closes a client of a drained node. A worker of a work queue first finishes its jobs. A subscriber whose protocol has
- * notify() is closed by that protocol, which may let it connect elsewhere first. */
+/* Closes a client of a drained node, or one that has <must_move>. A worker of a work queue first finishes its jobs. A
+ * subscriber whose protocol has notify() is closed by that protocol, which may let it connect elsewhere first. */
 void client_move_away(struct client *c);
 
 /* See expired() in struct peer_kind. A backend may finish its jobs, for at most CLIENT_EXPIRED_NS. */

@@ -77,8 +77,9 @@ struct cluster {
     struct admission admission;
     struct deadline deadline;
     char name[CLUSTER_NAME_MAX + 1];
-    bool is_named; /* the name is configured, so it never changes */
-    uint16_t port; /* where it accepts routes; 0: it does not */
+    bool is_named;       /* the name is configured, so it never changes */
+    bool is_rebalancing; /* see membership_set_rebalancing() */
+    uint16_t port;       /* where it accepts routes; 0: it does not */
     struct route *routes;
     struct link *unauthenticated;
     struct route *by[ROUTE_KEYS][CLUSTER_BUCKETS]; /* registered ones, by the hash of each key */

@@ -127,6 +127,7 @@ static void send_own_info(struct cluster *cluster, struct route *route, const ch
         /* Without it, "ldm" tells a lookup daemon that the node shuts down, which nobody can undo. */
         .drained = leads_to_lookupd(route) && atomic_load(&broker->is_drained) &&
                    !atomic_load(&broker->is_lame_duck),
+        .rebalancing = leads_to_lookupd(route) && cluster->is_rebalancing,
         .ready_nodes = admission_count_ready(route),
         .lnoc = true,
         .lnocu = true,

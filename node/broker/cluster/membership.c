@@ -276,6 +276,12 @@ bool membership_set_drained(struct cluster *cluster, bool is_drained)
     return true;
 }
 
+void membership_set_rebalancing(struct cluster *cluster, bool is_rebalancing)
+{
+    cluster->is_rebalancing = is_rebalancing;
+    gossip_send_info_to_all(cluster);
+}
+
 /* --- dialling --------------------------------------------------------------------------------- */
 
 /* Logs a failure at INFO level only if it is the first, or if something answers now that did not

@@ -98,6 +98,9 @@ void membership_announce_stop(struct cluster *cluster);
  * is in lame duck mode. Returns false if there is no change. */
 bool membership_set_drained(struct cluster *cluster, bool is_drained);
 
+/* Tells the lookup daemons whether this node is moving its excess clients, so that DNS names other nodes. */
+void membership_set_rebalancing(struct cluster *cluster, bool is_rebalancing);
+
 /* --- for route_session.c ---------------------------------------------------------------------- */
 
 /* Adds a new route to the cluster and sends INFO, and CONNECT if this node has dialled. */

@@ -45,6 +45,8 @@ struct system_callbacks {
     /* The first makes some clients of a drained node use other nodes, and the second ends that. */
     void (*move_clients)(struct node *node);
     void (*keep_clients)(struct node *node);
+    /* Handles REBALANCE with the JSON object <options>, and writes the data of the answer. */
+    void (*rebalance)(struct node *node, struct bytes options, struct buffer *out);
 };
 
 /* The module's state in the node. */

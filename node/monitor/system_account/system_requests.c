@@ -139,6 +139,17 @@ static char *write_answer(struct system_account *system, const struct system_ans
     return server_event_write_data(&source, buffer_bytes(&answer->data));
 }
 
+static char *answer_rebalance(struct system_account *system, struct waiting_request *request)
+{
+    char memory[256];
+    struct system_answer answer = {.data = buffer_over(memory, sizeof memory)};
+
+    if (system->callbacks.rebalance == nullptr)
+        return nullptr;
+    system->callbacks.rebalance(system->callbacks.node, request->payload, &answer.data);
+    return write_answer(system, &answer);
+}
+
 /* Returns the text of a complete answer. NULL: send none. */
 static char *end_answer(struct waiting_request *request)
 {
@@ -192,7 +203,7 @@ static char *answer_reload(struct system_account *system, struct waiting_request
                     .text = "can only reload config when a file is provided using -c or --config"});
 }
 
-/* The requests besides endpoints. They are those of nats-server, except DRAIN, UNDRAIN and MOVE. */
+/* The requests besides endpoints. They are those of nats-server, except DRAIN, UNDRAIN, MOVE and REBALANCE. */
 static const struct request_kind kinds[] = {
     {"", TO_ALL, answer_statsz, true, false},
     {"STATSZ", TO_ALL | TO_THIS, answer_statsz, true, false},
@@ -204,6 +215,7 @@ static const struct request_kind kinds[] = {
     {"DRAIN", TO_THIS, answer_drain, true, true},
     {"UNDRAIN", TO_THIS, answer_drain, true, true},
     {"MOVE", TO_THIS, answer_move, true, true},
+    {"REBALANCE", TO_THIS, answer_rebalance, true, true},
 };
 
 /* --- answering --------------------------------------------------------------------------------- */

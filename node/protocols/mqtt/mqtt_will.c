@@ -56,6 +56,7 @@ struct mqtt_will {
     bool is_retained;
     bool has_status;        /* the device has retained a message on the same topic */
     bool is_caused_by_node; /* the connection has ended in a drain, or after a hang */
+    bool is_moved;          /* the node has closed it so that the device uses another node */
     char text[];            /* the topic, the payload, and the properties */
 };
 
@@ -211,7 +212,7 @@ static bool keep_waiting(struct mqtt_client *m)
     uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
 
-    if (view.is_leaving && view.has_routes)
+    if ((view.is_leaving || will->is_moved) && view.has_routes)
         wait_ns = max_of(wait_ns, will->is_retained ? RETURN_NS : min_of(delay_ns, RETURN_NS));
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
     due_ns = min_of(due_ns, session_view(m->client).expires_ns);
@@ -336,7 +337,8 @@ static void note_end(struct mqtt_will *will, struct shard *shard, enum status wh
     bool has_hung = view.now_ns < unsure_until_ns(node_of(shard), view.now_ns);
 
     will->ended_ns = view.now_ns;
-    will->is_caused_by_node = has_hung || view.is_leaving;
+    will->is_moved = why == STATUS_MOVED;
+    will->is_caused_by_node = has_hung || view.is_leaving || will->is_moved;
     if (why != STATUS_STALE || !will->has_status)
         will->alive_ns =
             has_hung ? max_of(will->alive_ns, node_of(shard)->hung_since_ns) : view.now_ns;

@@ -13,6 +13,7 @@ import { leafnodeCard } from "./leafnodes.js";
 import { formerNode, goneNodes, lastNamed, named } from "./lost.js";
 import { backLink, facts, icon, linkToNode, note, searchField, state } from "./parts.js";
 import { clientsOf, problemList } from "./problems.js";
+import { rebalanceButton, rebalanceStatus } from "./rebalance.js";
 import { routeCard } from "./routes.js";
 import { sortBy, sorted, table } from "./table.js";
 
@@ -198,7 +199,9 @@ function list() {
                 label: "Search nodes",
                 placeholder: "Name, zone, state, address",
             }),
+            cluster.nodes.length > 1 && rebalanceButton(),
         ),
+        rebalanceStatus(),
         goneNodes(true),
         drainError(cluster.nodes),
         busiest(),

@@ -1,0 +1,139 @@
+"use strict";
+// natter rebalance with a few clients. rebalance_scale.test.js has thousands, behind HAProxy and DNS.
+
+const { describe, it } = require("node:test");
+const assert = require("node:assert/strict");
+const { joinRaw, programs, startProcess, until, withCluster } = require("../../support/harness");
+const mqtt = require("../../support/js/mqtt.js");
+const { connectClients, rebalance, rebalanceArguments } = require("../../support/js/spread_clients.js");
+
+// Starts the nodes "old" and "added". New clients go to <target>, which is "old" at first.
+async function startPair(cluster, t, count, config = "") {
+    const daemon = await cluster.daemon();
+    const old = await cluster.node({ name: "old", config, hasWebsocket: true, websocket: "http: true" });
+    const added = await cluster.node({ name: "added", config });
+    const pair = { daemon, old, added, target: old };
+    await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
+    pair.clients = await connectClients(t, count, () => pair.target.port);
+    return pair;
+}
+
+const rowOf = async (daemon, name) => (await daemon.json("/rebalance")).nodes.find((row) => row.name === name);
+
+describe("natter rebalance", { concurrency: 6 }, () => {
+    it(
+        "shows its plan, and then moves only the excess",
+        withCluster(async (cluster, t) => {
+            const pair = await startPair(cluster, t, 5);
+            const { daemon, old, added, clients } = pair;
+            await cluster.node({ name: "foreign", cluster: "other" });
+            await until(() => rowOf(daemon, "foreign"), "the other cluster is ready");
+            pair.target = added;
+            const plan = await rebalance(daemon, "--dry-run");
+            assert.match(plan.stdout, /old +shop +5 +3 +2\nadded +shop +0 +3 +0\nforeign +other +0 +0 +0\n$/);
+            assert.equal((await rowOf(daemon, "old")).state, "idle");
+
+            const done = await rebalance(daemon, "--cluster", "shop");
+            assert.equal(done.status, 0, done.stderr);
+            assert.match(done.stdout, /TO MOVE\n.*MOVED\nold +shop +3 +3 +2\nadded +shop +2 +3 +0\n$/s);
+            assert.deepEqual([clients.at(old), clients.at(added), clients.disconnects()], [3, 2, 2]);
+            assert.match((await rebalance(daemon)).stderr, /no node has more clients than the mean/);
+        }),
+    );
+
+    it(
+        "moves clients that resume before the others",
+        withCluster(async (cluster, t) => {
+            const { daemon, old } = await startPair(cluster, t, 0);
+            const stream = await fetch(`http://127.0.0.1:${old.websocketPort}/subscribe?subject=news`, {
+                headers: { accept: "text/event-stream" },
+            });
+            const newer = [await joinRaw(old.port), await joinRaw(old.port)];
+            assert.equal((await rebalance(daemon)).status, 0);
+            assert.match(await stream.text(), /event: closed/);
+            assert.deepEqual(
+                newer.map(({ isClosed }) => isClosed),
+                [false, false],
+            );
+        }),
+    );
+
+    it(
+        "stops if the clients come back, and says why",
+        withCluster(async (cluster, t) => {
+            const { daemon, clients } = await startPair(cluster, t, 40);
+            const done = await rebalance(daemon);
+            assert.equal(done.status, 1);
+            assert.match(done.stderr, /old has stopped: clients come back .* fewest connections/);
+            assert.ok(clients.disconnects() < 20, `${clients.disconnects()} disconnects`);
+            assert.equal(clients.mostDisconnects(), 1);
+        }),
+    );
+
+    it(
+        "lets a worker finish its job",
+        withCluster(async (cluster, t) => {
+            const config = 'work_queues: [ { subject: "jobs", group: workers, max_in_flight: 1, max_wait: "1m" } ]';
+            const { daemon, old } = await startPair(cluster, t, 0, config);
+            const caller = await joinRaw(old.port, {}, "SUB done 1\r\n");
+            const worker = await joinRaw(old.port, {}, "SUB jobs workers 1\r\n");
+            await caller.ask("PUB jobs done 0\r\n\r\n");
+            await worker.hears(/MSG jobs 1 \S+ 0/);
+            await daemon.post("/rebalance/start");
+            await until(async () => (await rowOf(daemon, "old")).state === "done", "the run ends");
+            assert.equal(worker.isClosed, false);
+            worker.post(`PUB ${worker.text.match(/MSG jobs 1 (\S+)/)[1]} 2\r\nok\r\n`);
+            await caller.hears(/MSG done 1 2/);
+            await worker.closes();
+        }),
+    );
+
+    it(
+        "gives an MQTT device time to reconnect before it publishes a retained will",
+        withCluster(async (cluster, t) => {
+            const config = ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}" }`;
+            const daemon = await cluster.daemon();
+            const [old, added] = [await cluster.node({ name: "old", config }), await cluster.node({ config })];
+            await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
+            await cluster.isMeshed();
+            const watcher = await joinRaw(old.port, {}, "SUB status 1\r\n");
+            const login = { id: "lamp", will: { topic: "status", payload: "offline", retain: true } };
+            const device = await mqtt.connect(old.mqttPort, login);
+            await daemon.post("/rebalance/start");
+            await device.closed();
+            const moved = await mqtt.connect(added.mqttPort, login);
+            t.after(() => moved.close());
+            await until(async () => (await rowOf(daemon, "old")).state === "done", "the run ends");
+            assert.doesNotMatch(await watcher.ask(""), /offline/);
+        }),
+    );
+
+    it(
+        "needs an operator, runs only once at a time, and stops at Ctrl-C",
+        withCluster(async (cluster, t) => {
+            const pair = await startPair(cluster, t, 200);
+            const { daemon } = pair;
+            pair.target = pair.added;
+            assert.equal((await fetch(`${daemon.url}/rebalance/start`, { method: "POST" })).status, 401);
+            const command = startProcess(t, programs.natter, rebalanceArguments(daemon));
+            await command.logs("of 100 clients");
+            assert.equal((await daemon.post("/rebalance/start")).body.message, "ALREADY_REBALANCING");
+            command.signal("SIGINT");
+            assert.equal(await command.ended, 130);
+            assert.equal((await rowOf(daemon, "old")).state, "cancelled");
+        }),
+    );
+
+    it(
+        "leaves a drained node out of the mean",
+        withCluster(async (cluster, t) => {
+            const { daemon } = await startPair(cluster, t, 4);
+            await daemon.post("/nodes/added/drain");
+            const { nodes } = await daemon.json("/rebalance");
+            assert.deepEqual(
+                nodes.map(({ name, excess }) => [name, excess]),
+                [["old", 0]],
+            );
+        }),
+    );
+});
