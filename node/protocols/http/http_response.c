@@ -310,7 +310,7 @@ static size_t find_byte(struct bytes text, size_t at, char byte)
  * prefix "data: ", so a payload cannot inject fields such as "event:". */
 static void put_raw(const struct outgoing *m, struct buffer *out)
 {
-    static const char prefix[] = "data: ";
+    struct bytes prefix = bytes_of_str("data: ");
     struct bytes text = m->payload;
     size_t cr = find_byte(text, 0, '\r');
     size_t lf = find_byte(text, 0, '\n');
@@ -321,14 +321,14 @@ static void put_raw(const struct outgoing *m, struct buffer *out)
         BUFFER_FORMAT(out, "event: %\n", m->subject);
     for (size_t at = 0; at <= text.len;) {
         size_t end = cr < lf ? cr : lf;
-        size_t len = strlen(prefix) + end - at + 1;
+        size_t len = prefix.len + end - at + 1;
         char *room = buffer_reserve(out, len);
 
         if (room == nullptr)
             return;
-        memcpy(room, prefix, strlen(prefix));
+        memcpy(room, prefix.data, prefix.len);
         if (end > at)
-            memcpy(room + strlen(prefix), text.data + at, end - at);
+            memcpy(room + prefix.len, text.data + at, end - at);
         room[len - 1] = '\n';
         buffer_commit(out, len);
         /* Each kind of line end is searched again only once it is passed, which keeps the cost linear. */
