@@ -103,6 +103,9 @@ static uint64_t fingerprint_of(const uint8_t *data, size_t len)
 
 static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
 {
+    bool has_word = false;
+    bool has_sentence = false;
+
     while (text.len > 0) {
         struct bytes line;
         const char *reason = secret_take(&text, &line);
@@ -113,9 +116,11 @@ static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
         if (bytes_start_with(line, bytes_of_str("-----")) ||
             memmem(line.data, line.len, "\"kty\"", 5))
             return "expected a secret, but got a key in PEM or JWK format";
-        if (!bytes_is_word(line))
-            return "a line has blanks, so it may be a note; remove it, or make a secret with "
-                   "'openssl rand -hex 32'";
+        /* A sentence beside a random key is most likely a note about that key. */
+        *(bytes_is_word(line) ? &has_word : &has_sentence) = true;
+        if (has_word && has_sentence)
+            return "only some lines have blanks, so these may be notes; remove them, or use "
+                   "passphrases with blanks in all lines";
         if (line.len < SECRET_BYTES_MIN)
             return "weak key: a secret needs at least 32 bytes";
         if (keys->count++ == JWT_KEYS_TRIED_MAX)

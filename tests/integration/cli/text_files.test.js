@@ -46,7 +46,7 @@ test("a comment is never a secret", async () => {
 
 test("a note is never a signing key", async () => {
     for (const note of ["; signing keys, one per line, newest first", "Rotated on Friday by the platform team"])
-        assert.match(await check(`authorization { ${issuerWith(`${note}\n${SECRET}`)} }`), /comment|may be a note/);
+        assert.match(await check(`authorization { ${issuerWith(`${note}\n${SECRET}`)} }`), /comment|may be notes/);
 });
 
 test("a placeholder is never a secret", async () => {
