@@ -62,14 +62,15 @@ static void read_members(struct auth_reading *r, const struct conf_value *map,
         const struct block_key *row = block_find_key(keys, value->key);
 
         if (row != nullptr && row->is_restriction && value->replaced != nullptr &&
-            !conf_is_equal(value, value->replaced))
+            !conf_is_equal(value, value->replaced)) {
             auth_report(r, value->key_place,
                         "%s is repeated, which would drop the rules of line %u; combine the two",
                         value->key, value->replaced->key_place.line);
-        else if (row != nullptr && row->read != nullptr)
+        } else if (row != nullptr && row->read != nullptr) {
             row->read(r, value, (char *)out + row->offset);
-        else if (row == nullptr && unknown != UNKNOWN_SKIPPED && !value->used_as_variable)
+        } else if (row == nullptr && unknown != UNKNOWN_SKIPPED && !value->used_as_variable) {
             report_unknown(r, value, keys, unknown == UNKNOWN_REPORTED_WITH_LIST);
+        }
     }
 }
 

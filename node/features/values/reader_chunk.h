@@ -54,7 +54,7 @@ static inline void send_gap(const struct reader *reader, enum gap_cause cause)
     notify(reader, NOTICE_GAP, bytes_of("", 0));
 }
 
-/* Sends one chunk, and takes the store's lock for it. Returns true if the reader has all that the store has released. */
+/* Sends one chunk under the store's lock. Returns true if the reader has all that the store has released. */
 bool reader_send_chunk(struct reader *reader);
 
 #endif

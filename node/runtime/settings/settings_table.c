@@ -169,8 +169,8 @@ static const struct option options_table[] = {
      .help = "Send a PING to WebSocket clients and leaf nodes that are idle for this long. Many "
              "proxies close idle connections after a minute"},
     {"websocket.max_connection_age", NULL, NULL, NULL, SECTION_WEBSOCKET, OPTION_DURATION,
-     FIELD(websocket_max_age_ns), .min = SECONDS, .max = DURATION_MAX, .zero_is_default = true,
-     .seconds = SECONDS_WARNED, .default_label = "no limit", .is_reloadable = true,
+     FIELD(websocket_max_age_ns), .min = 0, .max = DURATION_MAX, .seconds = SECONDS_WARNED,
+     .default_label = "no limit", .is_reloadable = true,
      .help = "Ask the JavaScript client and SSE streams to reconnect after this time, plus or "
              "minus 10%, so that they spread over new nodes"},
     TLS_OPTIONS("websocket.tls.", SECTION_WEBSOCKET, websocket_tls, TLS_NO_FLAG),
