@@ -7,6 +7,8 @@ const { joinRaw, programs, startProcess, until, withCluster } = require("../../s
 const mqtt = require("../../support/js/mqtt.js");
 const { connectClients, rebalance, rebalanceArguments } = require("../../support/js/spread_clients.js");
 
+const ONE_SHARD = "shards: 1"; // the node then moves its newest client first
+
 // Starts the nodes "old" and "added". New clients go to <target>, which is "old" at first.
 async function startPair(cluster, t, count, config = "") {
     const daemon = await cluster.daemon();
@@ -73,7 +75,7 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     it(
         "lets a worker finish its job",
         withCluster(async (cluster, t) => {
-            const config = 'work_queues: [ { subject: "jobs", group: workers, max_in_flight: 1, max_wait: "1m" } ]';
+            const config = `${ONE_SHARD}, work_queues: [ { subject: "jobs", group: workers, max_wait: "1m" } ]`;
             const { daemon, old } = await startPair(cluster, t, 0, config);
             const caller = await joinRaw(old.port, {}, "SUB done 1\r\n");
             const worker = await joinRaw(old.port, {}, "SUB jobs workers 1\r\n");
@@ -91,7 +93,7 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     it(
         "gives an MQTT device time to reconnect before it publishes a retained will",
         withCluster(async (cluster, t) => {
-            const config = ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}" }`;
+            const config = ({ mqttPort }) => `${ONE_SHARD}, mqtt { listen: "127.0.0.1:${mqttPort}" }`;
             const daemon = await cluster.daemon();
             const [old, added] = [await cluster.node({ name: "old", config }), await cluster.node({ config })];
             await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");

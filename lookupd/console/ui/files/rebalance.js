@@ -84,6 +84,6 @@ async function press() {
 }
 
 export const rebalanceButton = () =>
-    h("button", { type: "button", class: "action", onclick: press }, status.isRunning ? "Stop moving" : "Rebalance…");
+    h("button", { type: "button", onclick: press }, status.isRunning ? "Stop moving" : "Rebalance…");
 
 export const rebalanceStatus = () => (status.error ? errorLine(status.error) : status.text && h("p", {}, status.text));
