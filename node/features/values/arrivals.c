@@ -32,8 +32,8 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
 
 /* Returns the key of the client's share, which is the same at all nodes, or 0 if the client is not an end user. The
  * hash is cryptographic, because end users may choose their names, and must not find one that uses the share of
- * another. */
-static uint64_t digest_end_user(struct client *client)
+ * another. A namesake whose messages come from another account is another user. */
+static uint64_t digest_end_user(const struct store *store, struct client *client)
 {
     const struct user *user = client == NULL ? NULL : client_view(client).user;
     uint64_t key[2] = {0};
@@ -42,6 +42,8 @@ static uint64_t digest_end_user(struct client *client)
     if (user == NULL || !user->is_end_user)
         return 0;
     key[0] = user->origin == NULL ? 0 : bytes_digest(bytes_of_str(user->origin), 0);
+    if (client_view(client).account != store->account)
+        key[1] = bytes_digest(bytes_of_str(account_view(client_view(client).account).name), 0);
     crypto_generichash((unsigned char *)digest, sizeof digest, (const unsigned char *)user->name,
                        strlen(user->name), (unsigned char *)key, sizeof key);
     return digest[0] % (STAMP_NS_MAX / 2) + 1;
@@ -97,7 +99,7 @@ static bool ensure_stamp(struct store *store, const struct rule *rule, struct ar
 
     if (!arrival->enters_cluster)
         return stamp_is_valid(stamp) && arrivals_accept_time(store, arrival->link, stamp->time_ns);
-    *stamp = (struct stamp){.end_user = digest_end_user(arrival->client)};
+    *stamp = (struct stamp){.end_user = digest_end_user(store, arrival->client)};
     if (arrival->dated_ns != 0)
         stamp->version_ns = backdated_version(store, arrival);
     sequences_stamp(store, rule_kind(rule), arrival->count, stamp);
@@ -315,7 +317,7 @@ bool arrivals_can_check_retry(struct client *client, const struct event *message
 {
     struct client_view view = client_view(client);
     struct store *store = store_of(view.account);
-    uint64_t end_user = digest_end_user(client);
+    uint64_t end_user = store == nullptr ? 0 : digest_end_user(store, client);
     uint64_t digest = message_id_digest(message, end_user);
     const struct rule *rule;
     bool can_check;

@@ -127,6 +127,26 @@ it("keeps the ids of end users apart, and within their quotas", async (t) => {
     assert.deepEqual(await site.stored("short"), ["198", "199"]);
 });
 
+it("keeps the ids of an end user apart from those of a namesake in an importing account", async (t) => {
+    const entry = (account, tenant) =>
+        tokenEntry(`account: ${account}, require { tenant: ${tenant} }, permissions { publish: room }`);
+    const node = await startNode(
+        `accounts { WEB { users: [ { user: web, password: x } ], exports: [ { service: room } ]
+                          last_value: [ { subject: room, history: 10 } ] }
+                    SHOP { imports: [ { service: { account: WEB, subject: room } } ] } }
+         authorization { tokens: [ ${entry("WEB", "web")}, ${entry("SHOP", "shop")} ] }`,
+        "no_tls: true, http: true",
+        { killAfter: t },
+    );
+    const site = Object.assign(new Site(), { nodes: [node] });
+    for (const tenant of ["shop", "web", "shop"]) {
+        const authorization = `Bearer ${tokenOf("ann", { tenant })}`;
+        const { status } = await site.post("publish/room", tenant, { authorization, "Idempotency-Key": "x" });
+        assert.equal(status, 204);
+    }
+    assert.deepEqual(await site.stored("room"), ["shop", "web"]);
+});
+
 it("natter.js retries history messages in order, and fails plain ones", async (t) => {
     const site = await Site.start(t, 1);
     const direct = `http://127.0.0.1:${site.nodes[0].websocketPort}`;
