@@ -109,14 +109,26 @@ void webhook_init_notice(struct webhook *webhook, const char *type, const char *
     buffer_put_str(&webhook->body, "}}");
 }
 
+/* Returns why a value or a history was deleted, or nullptr if <msg> is data. An empty message in a history is data,
+ * unless it is a rollup. A request is never stored, so its header would be its sender's. */
+static const char *find_deletion(natsMsg *msg, bool is_history)
+{
+    const char *rollup = nullptr;
+    const char *reason = nullptr;
+
+    if (payload_of(msg).len > 0)
+        return nullptr;
+    if (is_history ? natsMsgHeader_Get(msg, ROLLUP_HEADER, &rollup) == NATS_OK
+                   : natsMsg_GetReply(msg) == nullptr)
+        natsMsgHeader_Get(msg, LAST_VALUE_DELETED_HEADER, &reason);
+    return reason;
+}
+
 void webhook_init_message(struct webhook *webhook, natsMsg *msg, const char *event_id)
 {
     struct buffer *out = &webhook->body;
-    const char *reason = nullptr;
+    const char *reason = find_deletion(msg, event_id != nullptr);
 
-    /* A request is never stored, so this header would be its sender's. */
-    if (payload_of(msg).len == 0 && (event_id != nullptr || natsMsg_GetReply(msg) == nullptr))
-        natsMsgHeader_Get(msg, LAST_VALUE_DELETED_HEADER, &reason);
     begin_webhook(webhook, reason != nullptr ? "deleted" : "message", natsMsg_GetSubject(msg));
     json_put_str_if(out, "event_id", event_id);
     json_put_str_if(out, "reason", reason);

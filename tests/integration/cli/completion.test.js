@@ -36,7 +36,7 @@ function shell(program, args, script) {
 test("commands, options, contexts and files complete", async () => {
     await run(["context", "add", "shop", "-s", "a"], { env });
     await run(["context", "add", "office", "-s", "b"], { env });
-    assert.deepEqual(await complete("re"), ["req", "reply", "register"]);
+    assert.deepEqual(await complete("re"), ["req", "reply", "register", "rebalance"]);
     assert.deepEqual(await complete("server", "report", ""), [
         "connections",
         "accounts",

@@ -315,6 +315,19 @@ describe("on one node", { skip }, () => {
         ]);
     });
 
+    test("an empty message in a history is a message, and a deletion only with a rollup", async (t) => {
+        const to = await endpoint(t);
+        await forward(t, node, "chat.empty", to);
+        await publish("chat.empty", ["a", ""]);
+        await until(() => to.hooks.length === 2);
+        await client.ask(hpub("chat.empty", ["Nats-Rollup: sub"], ""));
+        await until(() => to.hooks.length === 3);
+        assert.deepEqual(
+            to.hooks.map(({ type }) => type),
+            ["message", "message", "deleted"],
+        );
+    });
+
     test("the response is the reply to a request, and a failure has the headers of a microservice", async (t) => {
         const answers = { ok: [200, Buffer.from([0, 255])], bad: [422, "no name"], huge: [200, "x".repeat(2 << 20)] };
         const to = await endpoint(t, ({ data }) => answers[data.payload]);
