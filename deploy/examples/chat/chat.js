@@ -185,9 +185,10 @@ $("#say").onsubmit = (event) => {
     event.preventDefault();
     const { text, error } = event.target;
     const line = text.value.trim();
-    const [, name, note] = line.match(/^@([a-z0-9]{1,20})[\s,:]+(.+)/i) ?? [];
+    const plain = line.replace(/^[\s\p{Cf}]*[@＠﹫]/u, "@"); // keyboards add invisible marks, or have a wide @
+    const [, name, note] = plain.match(/^@([a-z0-9]{1,20})[\s,:]+(.+)/i) ?? [];
     const to = name?.toLowerCase();
-    if (line.startsWith("@") && !to) {
+    if (plain.startsWith("@") && !to) {
         error.value = "Not sent. Write a private note like this: @bob hello"; // it must never reach the room
         return;
     }

@@ -57,10 +57,11 @@ after(async () => {
 test("a line that begins with @ is a private note or is refused, and never reaches the room", async () => {
     for (const line of ["@Mod secret 1", "@mod, secret 2", " @mod: secret 3", "@mod.secret", "@möd secret"])
         await send(ann, line);
+    for (const line of ["\uff20mod secret 4", "\u200f@mod secret 5"]) await send(ann, line);
     await send(ann, "public");
     await mod.sees("public", "#chat");
     assert.doesNotMatch(await mod.text("#chat"), /secret/);
-    await mod.sees(/secret 3[^]*secret 2[^]*secret 1/, "#notifications");
+    await mod.sees(/secret 5[^]*secret 4[^]*secret 3[^]*secret 2[^]*secret 1/, "#notifications");
     await send(ann, "@mod");
     await ann.sees("Write a private note like this", "#say");
 });
