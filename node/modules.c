@@ -27,6 +27,8 @@ enum { MODULES(NUMBER) SLOT_COUNT };
 _Static_assert(SLOT_COUNT <= MODULES_MAX, "raise MODULES_MAX");
 _Static_assert(SLOT_operator <= FEATURES_MAX,
                "raise FEATURES_MAX"); /* it has no state in clients */
+static_assert(SLOT_operator + 1 == SLOT_redis,
+              "add a feature before operator, and a protocol after redis");
 
 #define DECLARE(name, keys, flags)                                                                 \
     extern const struct module name##_module;                                                      \
