@@ -10,6 +10,9 @@ const EVICTED_MAX = 0.25; // of the old history: the stores are full, so the row
 // Jobs that are perhaps lost may stay in the list like lost ones. Other problems of a queue may not.
 const kindOf = ({ kind, text }) => (kind === "work_queues" && text.includes("perhaps lost") ? "jobs_lost" : kind);
 
+// The site fills the stores on purpose, and the nodes say so.
+const isFullStore = ({ kind, text }) => kind === "values" && text.includes("have filled their memory");
+
 class Problems {
     cell = { traffic: { checks: 0 }, allowed: {}, broken: {}, examples: {} };
 
@@ -54,7 +57,7 @@ class Problems {
             PROBLEMS_MS,
             (list) =>
                 (remains === undefined || list.some(mustStay)) &&
-                list.every((problem) => mustStay(problem) || leaves.includes(kindOf(problem))),
+                list.every((problem) => mustStay(problem) || isFullStore(problem) || leaves.includes(kindOf(problem))),
             null,
         );
     }
