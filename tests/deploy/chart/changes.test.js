@@ -19,6 +19,7 @@ const kinds = {
     "gateway.networking.k8s.io/v1": ["HTTPRoute"],
     "networking.k8s.io/v1": ["Ingress", "NetworkPolicy"],
     "policy/v1": ["PodDisruptionBudget"],
+    "rbac.authorization.k8s.io/v1": ["ClusterRole", "ClusterRoleBinding"],
     "cert-manager.io/v1": ["Certificate"],
     "monitoring.coreos.com/v1": ["PodMonitor", "PrometheusRule"],
 };
@@ -558,7 +559,7 @@ it("a rollback is refused by a Job if it needs steps", async () => {
 });
 
 describe("the table of the guide", () => {
-    const guide = readFileSync(join(here, "../../../docs/guides/kubernetes-upgrades.md"), "utf8");
+    const guide = readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8");
     const claims = Object.fromEntries(
         [...guide.matchAll(/^\| (`.*?) \| (at once|reload|rolling update|steps|refused) \|/gm)].flatMap(
             ([, names, claim]) => names.split(", ").map((name) => [name.replaceAll("`", ""), claim]),
@@ -646,6 +647,13 @@ describe("the table of the guide", () => {
         "websocket.paths": ["/subscribe"],
         "dns.accounts": ["SHOP"],
         "dns.clusterIP": "10.96.0.53",
+        "syncer.enabled": () => [{ serviceAccounts: { enabled: true } }, { syncer: { enabled: true } }],
+        "syncer.secretName": () => [
+            { serviceAccounts: { enabled: true }, syncer: { enabled: true } },
+            { syncer: { secretName: "syncer" } },
+        ],
+        "syncer.grants": { web: ["www"] },
+        "syncer.resources": { limits: { memory: "1Gi" } },
         "leafnodes.port": () => [
             { external: { publish: ["nats"] }, tls: { leafnodes: { enabled: false } } },
             { leafnodes: { port: 0 } },
@@ -703,7 +711,7 @@ describe("the table of the guide", () => {
             const next = await upgrade(base, before ?? {}, change);
             let effect = "at once";
             if (!Array.isArray(next))
-                effect = !next.includes("kubernetes-upgrades.md")
+                effect = !next.includes("docs/guides/kubernetes")
                     ? next
                     : / 1\. .* 2\. /.test(next)
                       ? "steps"
