@@ -128,7 +128,7 @@ websocket:
   # Additional host names of the Ingress.
   hosts: []
   # Paths to route to the nodes. To share the host with your application, use
-  # `[/natter.js, /subscribe, /publish, /request]`.
+  # `[/natter.js, /subscribe, /publish, /request, /count]`.
   paths: [/]
   # Gateways that serve `host` by HTTPS, such as `[{name: public, namespace: gateways}]`. An HTTPRoute then replaces the
   # Ingress.
@@ -211,7 +211,7 @@ tls:
     # Use TLS between nodes and lookup daemons.
     enabled: false
     # Also accept servers without TLS. This is the intermediate step for enabling or disabling TLS on a running release:
-    # see docs/guides/kubernetes-upgrades.md.
+    # see docs/guides/kubernetes.md.
     allowNonTLS: false
     # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
     # daemons' Service.
