@@ -140,7 +140,7 @@ bool command_report_substitute(int argc, char **argv)
             "there are no commands for JetStream; use 'nats %s', which has the same contexts",
             row->name);
         report_error("natter-nodes store no streams, but forward requests to nats-servers with "
-                     "JetStream in their cluster; see docs/guides/jetstream.md");
+                     "JetStream in their cluster; see docs/reference/differences.md");
         return true;
     }
     return false;

@@ -5,7 +5,7 @@
  *
  * Before it delivers such a request, the node tells the daemon which client runs the instance, and whether permissions
  * keep it from answering. In that case the node drops the request, so the client gets no errors. See
- * docs/internals/lookupd-protocol.md.
+ * docs/internals/cluster-protocol.md.
  *
  * An *instance* is one running copy of a NATS microservice. It is recognized by its subscription to
  * $SRV.PING.<name>.<id>. Daemons poll the instances for service discovery, and may send nothing else in the accounts of

@@ -8,7 +8,7 @@
  *     turn_end()            when all this is done
  *     turn_tick()           timers that are due
  *
- * The runtime, the unit tests and the simulator call the same functions. docs/internals/scheduling.md explains the
+ * The runtime, the unit tests and the simulator call the same functions. docs/internals/delivery.md explains the
  * whole schedule and its constants.
  *
  * Output is written in two ways. A *dirty* peer is written when its account has its turn. Messages from a publisher

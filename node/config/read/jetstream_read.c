@@ -96,10 +96,11 @@ void auth_read_jetstream(struct auth_reading *r, const struct auth_sources *sour
     }
     if (!sources->is_in_cluster) {
         if (block != NULL && auth_is_on(block)) {
-            auth_report(r, block->key_place,
-                        "jetstream: natter has no JetStream; see docs/guides/jetstream.md. Remove "
-                        "the option, or add a cluster block to use the streams of nats-servers in "
-                        "the same cluster. For streams behind a hub, see default_js_domain");
+            auth_report(
+                r, block->key_place,
+                "jetstream: natter has no JetStream; see docs/reference/differences.md. Remove "
+                "the option, or add a cluster block to use the streams of nats-servers in "
+                "the same cluster. For streams behind a hub, see default_js_domain");
         }
     } else if (block != NULL && block->kind == CONF_MAP) {
         const struct conf_value *value = conf_find(block, "domain");

@@ -279,7 +279,7 @@ static const struct option options_table[] = {
      .default_label = "accounts decide", .is_reloadable = true,
      .help = "Let clients use the JetStream streams of nats-servers in the same cluster. This node "
              "stores no streams, so only one option in this block has an effect: domain, if those "
-             "servers have one. See [the JetStream guide](../guides/jetstream.md)"},
+             "servers have one. See [the JetStream guide](differences.md#join-a-nats-cluster)"},
     {"default_js_domain", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_js_domain),
      .default_label = "none", .is_reloadable = true,
      .help = "Send JetStream requests that name no domain to this domain, across leaf connections: "

@@ -72,11 +72,11 @@ Test(jetstream_read, imports_written_by_hand_are_kept)
 
 Test(jetstream_read, without_a_cluster_nothing_would_ever_be_stored)
 {
-    cr_expect(
-        is_refused("jetstream {}",
-                   "1:1: jetstream: natter has no JetStream; see docs/guides/jetstream.md. Remove "
-                   "the option, or add a cluster block to use the streams of nats-servers in the "
-                   "same cluster. For streams behind a hub, see default_js_domain"));
+    cr_expect(is_refused(
+        "jetstream {}",
+        "1:1: jetstream: natter has no JetStream; see docs/reference/differences.md. Remove "
+        "the option, or add a cluster block to use the streams of nats-servers in the "
+        "same cluster. For streams behind a hub, see default_js_domain"));
     cr_expect_not_null(build_auth("jetstream: disabled"));
     cr_expect_not_null(build_auth("jetstream { enabled: false, store_dir: x }"));
     cr_expect_not_null(build_auth("accounts { A { jetstream: enabled }, B {} }"));

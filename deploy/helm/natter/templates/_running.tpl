@@ -139,7 +139,7 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- end }}
 
 {{- define "natter.refuse" -}}
-{{- if . }}{{ fail (printf "%s. See docs/guides/kubernetes-upgrades.md" .) }}{{ end -}}
+{{- if . }}{{ fail (printf "%s. See docs/guides/kubernetes.md" .) }}{{ end -}}
 {{- end }}
 
 {{/* Refuses an upgrade that cannot work. Takes the root. */}}
