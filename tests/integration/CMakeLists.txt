@@ -205,6 +205,11 @@ natter_test_with_nats_server(interop/confirm LABELS slow)
 natter_test_with_nats_server(interop/resolver LABELS slow)
 natter_test_with_nats_server(work_queues/cluster)
 
+# These need a build of 1.0.0.
+foreach(path upgrade/configurations upgrade/files upgrade/rolling)
+    natter_test_unsanitized(${path} LABELS slow WRAPPER ${here}/upgrade/with_older)
+endforeach()
+
 # --- Memory. A sanitizer needs memory of its own, and replaces the allocator that the node queries.
 
 natter_test_run(memory/bursts LABELS slow ARGS --jobs 1)
@@ -256,6 +261,9 @@ natter_test_with_nats_server(history/entering_messages)
 natter_test_with_nats_server(mqtt/retained)
 natter_test_with_nats_server(operator/imports LABELS slow)
 natter_test_with_nats_server(redis/cluster)
+
+natter_test_unsanitized(auth/revocation VARIANT upgrade LABELS slow WRAPPER ${here}/upgrade/with_older
+    ARGS --test-name-pattern=upgrade.and.a.rollback)
 
 natter_test_timed(auth/unauthenticated ARGS --jobs 1)
 natter_test_timed(clients/flush ARGS --filter */*by_few_seconds)

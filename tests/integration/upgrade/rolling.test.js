@@ -1,0 +1,241 @@
+"use strict";
+// Two lookup daemons, three nodes and a leaf node go from 1.0.0 to this version and back, one server at a time. The
+// test adds data before each replacement, and afterwards expects all of it at every node.
+
+const { it } = require("node:test");
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const net = require("node:net");
+const {
+    TIMEOUT_MS,
+    dial,
+    freePort,
+    joinRaw,
+    logIn,
+    Process,
+    programs,
+    startNode,
+    startServer,
+    until,
+    writeFile,
+} = require("../../support/harness");
+const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
+const { older, readOlder } = require("./older.js");
+
+const CLUSTER = "name: shop, authorization { user: route, password: s3cret, timeout: 45 }";
+const RULES = `
+    drain_timeout: 2s
+    accounts { WEB {
+        users: [ { user: backend, password: s3cret } ]
+        last_value: [ { subject: "room.*", history: 1000 }, "price.*" ]
+        work_queues: [ { subject: "jobs.*", group: workers, max_wait: 10m } ]
+    } }
+    authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, revocable: true
+        permissions { subscribe: "room.*", publish: "room.*" }`)} ] }`;
+const BACKEND = { user: "backend", pass: "s3cret" };
+
+async function http(node, path, options) {
+    const response = await fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, {
+        headers: { authorization: `Basic ${btoa("backend:s3cret")}` },
+        signal: AbortSignal.timeout(TIMEOUT_MS),
+        ...options,
+    });
+    const text = await response.text();
+    assert.ok(response.ok, `${path}: ${response.status} ${text}`);
+    return { text, id: response.headers.get("nats-event-id") };
+}
+
+const publish = (node, subject, body) => http(node, `publish/${subject}`, { method: "POST", body });
+
+// Returns the payloads of the stored messages that <query> selects, and "gap" for each gap.
+async function stored(node, query) {
+    const { text } = await http(node, `subscribe?until=now&${query}`);
+    const events = text
+        .split("\n")
+        .filter((line) => line.trim())
+        .map((line) => JSON.parse(line));
+    assert.equal(events.at(-1).event, "live");
+    return events.filter(({ event }) => !event || event === "gap").map(({ event, data }) => event ?? data);
+}
+
+async function isAccepted(node, token) {
+    const client = await logIn(node.port, { auth_token: token });
+    client.destroy();
+    return client.isIn;
+}
+
+// Like until(), but a failure shows how the last result of <read> differs from <expected>.
+const becomes = (read, expected, what) => until(async () => assert.deepEqual(await read(), expected) ?? true, what);
+
+// Each server restarts on its own ports, with the configuration that it had under 1.0.0.
+class Site {
+    daemons = [];
+    nodes = [];
+
+    async start(t) {
+        for (let i = 0; i < 2; i++) {
+            const ports = [await freePort(), await freePort()];
+            const config = `listen: "127.0.0.1:${ports[0]}", http { listen: "127.0.0.1:${ports[1]}" }
+                cluster { ${CLUSTER} }`;
+            const daemon = new Process(older.daemon, { ports }).start(["-c", writeFile(`daemon-${i}.conf`, config)]);
+            t.after(() => daemon.kill());
+            this.daemons.push(await daemon.isUp());
+        }
+        const options = { program: older.node, killAfter: t };
+        for (const name of ["n1", "n2", "n3"]) {
+            const config = (node) => `${RULES}
+                server_name: ${name}
+                lookupd: [ ${this.daemons.map(({ ports }) => `"127.0.0.1:${ports[0]}"`)} ]
+                cluster { listen: "127.0.0.1:${node.routePort}", ${CLUSTER} }
+                leafnodes { listen: "127.0.0.1:${node.leafPort}"
+                            authorization { user: site, password: s3cret, account: WEB, timeout: 45 } }`;
+            this.nodes.push(await startNode(config, "no_tls: true, http: true", options));
+        }
+        const urls = this.nodes.map(({ leafPort }) => `"nats-leaf://site:s3cret@127.0.0.1:${leafPort}"`);
+        this.leaf = await startServer({ config: `leafnodes { remotes: [ { urls: [ ${urls} ] } ] }`, ...options });
+        await this.isWhole();
+
+        // Browsers reach the nodes through one address. They try again if its next node is down.
+        let turn = 0;
+        const proxy = net.createServer((near) => {
+            const far = dial(this.nodes[turn++ % this.nodes.length].websocketPort);
+            far.on("error", () => near.destroy());
+            near.on("error", () => {}).on("close", () => far.destroy());
+            near.pipe(far).pipe(near);
+        });
+        await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+        this.url = `http://127.0.0.1:${proxy.address().port}`;
+    }
+
+    async isWhole() {
+        for (const node of this.nodes) {
+            await until(async () => (await node.fetch("readyz")).ok, "each node is ready");
+            await becomes(async () => (await node.page("varz")).remotes, 2, "each node has its routes");
+        }
+        for (const { ports } of this.daemons) {
+            const listed = async () => (await (await fetch(`http://127.0.0.1:${ports[1]}/nodes`)).json()).nodes;
+            const names = async () => (await listed()).map(({ name }) => name).sort();
+            await becomes(names, ["n1", "n2", "n3"], "each daemon lists all nodes");
+        }
+    }
+
+    async replace(server, version) {
+        const isDaemon = this.daemons.includes(server);
+
+        await server.stop();
+        server.program = isDaemon ? version.daemon : version.node;
+        await (isDaemon ? server.start().isUp() : server.startAgain());
+        await this.isWhole();
+    }
+
+    // Waits until a request from each node reaches a service at the leaf node, and its reply returns.
+    async reachesLeaf() {
+        const service = await joinRaw(this.leaf.port, {}, "SUB machine 1\r\n", {
+            onOperation: ({ verb, message }) => verb === "MSG" && service.post(`PUB ${message.reply} 2\r\nok\r\n`),
+        });
+        for (const node of this.nodes) {
+            const ask = async () => (await http(node, "request/machine?timeout_ms=2000", { method: "POST" })).text;
+            await becomes(ask, "ok", "the leaf node answers");
+        }
+        return service;
+    }
+}
+
+it("keeps history, last values, revocations and jobs through an upgrade and back", async (t) => {
+    const site = new Site();
+    await site.start(t);
+    const { daemons, nodes, leaf } = site;
+    const [history, prices, jobs, revoked] = [[], [], [], []];
+    const positions = []; // an event id, and the number of messages up to it
+    const spared = tokenOf("spared");
+
+    // This browser loaded natter.js from 1.0.0, and stays open throughout.
+    const { connect } = await import(writeFile("natter.mjs", readOlder("node/protocols/http/js_client/natter.js")));
+    const browser = connect({ url: site.url, token: tokenOf("browser") });
+    const seen = [];
+    t.after(() => browser.close());
+    browser.subscribe("room.*", { ongap: () => seen.push("gap") }, ({ data }) => seen.push(data));
+
+    async function addData(step) {
+        const node = nodes[step % nodes.length];
+        // Messages that enter at different nodes have an order only once the earlier one is replicated.
+        const record = async (data) => {
+            history.push(data);
+            for (const each of nodes) await becomes(() => stored(each, "subject=room.*"), history, `${data} is stored`);
+        };
+
+        const { id } = await publish(node, "room.backend", `backend ${step}`);
+        await record(`backend ${step}`);
+        positions.push({ id, count: history.length });
+
+        await until(() => browser.state === "live", "the browser is connected");
+        await browser.publish("room.browser", `browser ${step}`);
+        await record(`browser ${step}`);
+
+        const machine = await site.reachesLeaf();
+        await machine.ask(`PUB room.leaf ${`leaf ${step}`.length}\r\nleaf ${step}\r\n`);
+        await record(`leaf ${step}`);
+        machine.destroy();
+
+        await publish(node, `price.${step}`, "replaced");
+        await publish(node, `price.${step}`, `price ${step}`);
+        prices.push(`price ${step}`);
+
+        await publish(node, "jobs.resize", `job ${step}`);
+        jobs.push(`job ${step}`);
+
+        revoked.push(tokenOf(`user${step}`));
+        assert.ok(await isAccepted(node, revoked.at(-1)));
+        await publish(node, `$SYS.REVOKE.user${step}`);
+    }
+
+    async function expectData() {
+        for (const node of nodes) {
+            await becomes(() => stored(node, "subject=room.*"), history, "the history is whole");
+            const values = async () => (await stored(node, "subject=price.*")).sort();
+            await becomes(values, prices.toSorted(), "the last values are whole");
+            for (const { id, count } of positions) {
+                const query = `subject=room.*&last_event_id=${encodeURIComponent(id)}`;
+                assert.deepEqual(await stored(node, query), history.slice(count), `after the event ${id}`);
+            }
+            for (const token of revoked) await becomes(() => isAccepted(node, token), false, "a revocation holds");
+            assert.ok(await isAccepted(node, spared));
+        }
+        await becomes(() => seen, history, "the browser has each message once, and no gap");
+    }
+
+    // Takes the queued jobs, whose order can change with the owner of the queue.
+    async function expectJobs() {
+        const done = [];
+        const worker = await joinRaw(nodes[0].port, BACKEND, "", {
+            onOperation({ verb, message }) {
+                if (!verb.endsWith("MSG")) return;
+                done.push(message.payload);
+                worker.post(`PUB ${message.reply} 0\r\n\r\n`);
+            },
+        });
+        await worker.ask("SUB jobs.* workers 1\r\n");
+        await becomes(() => done.toSorted(), jobs.splice(0).sort(), "each job runs once");
+        await worker.ask("UNSUB 1\r\n");
+        worker.destroy();
+    }
+
+    // The second upgrade replaces the servers in the opposite order. A worker connects only at the end, so the first
+    // job stays queued through every replacement.
+    const servers = [...daemons, ...nodes, leaf];
+    let step = 0;
+    for (const [version, order] of [
+        [programs, servers],
+        [older, servers],
+        [programs, servers.toReversed()],
+    ]) {
+        for (const server of order) {
+            await addData(step++);
+            await site.replace(server, version);
+            await expectData();
+        }
+    }
+    await addData(step);
+    await expectData();
+    await expectJobs();
+});
