@@ -7,12 +7,13 @@ const { joinRaw, programs, startProcess, until, withCluster } = require("../../s
 const mqtt = require("../../support/js/mqtt.js");
 const { connectClients, rebalance, rebalanceArguments } = require("../../support/js/spread_clients.js");
 
-const ONE_SHARD = "shards: 1"; // the node then moves its newest client first
+// The node then moves its newest client first. Only a flag overrides NATTER_SHARDS.
+const ONE_SHARD = ["--shards", "1"];
 
 // Starts the nodes "old" and "added". New clients go to <target>, which is "old" at first.
-async function startPair(cluster, t, count, config = "") {
+async function startPair(cluster, t, count, config = "", args = []) {
     const daemon = await cluster.daemon();
-    const old = await cluster.node({ name: "old", config, hasWebsocket: true, websocket: "http: true" });
+    const old = await cluster.node({ name: "old", config, args, hasWebsocket: true, websocket: "http: true" });
     const added = await cluster.node({ name: "added", config });
     const pair = { daemon, old, added, target: old };
     await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
@@ -75,8 +76,8 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     it(
         "lets a worker finish its job",
         withCluster(async (cluster, t) => {
-            const config = `${ONE_SHARD}, work_queues: [ { subject: "jobs", group: workers, max_wait: "1m" } ]`;
-            const { daemon, old } = await startPair(cluster, t, 0, config);
+            const config = `work_queues: [ { subject: "jobs", group: workers, max_wait: "1m" } ]`;
+            const { daemon, old } = await startPair(cluster, t, 0, config, ONE_SHARD);
             const caller = await joinRaw(old.port, {}, "SUB done 1\r\n");
             const worker = await joinRaw(old.port, {}, "SUB jobs workers 1\r\n");
             await caller.ask("PUB jobs done 0\r\n\r\n");
@@ -93,9 +94,10 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     it(
         "gives an MQTT device time to reconnect before it publishes a retained will",
         withCluster(async (cluster, t) => {
-            const config = ({ mqttPort }) => `${ONE_SHARD}, mqtt { listen: "127.0.0.1:${mqttPort}" }`;
+            const config = ({ mqttPort }) => `mqtt { listen: "127.0.0.1:${mqttPort}" }`;
             const daemon = await cluster.daemon();
-            const [old, added] = [await cluster.node({ name: "old", config }), await cluster.node({ config })];
+            const old = await cluster.node({ name: "old", config, args: ONE_SHARD });
+            const added = await cluster.node({ config });
             await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
             await cluster.isMeshed();
             const watcher = await joinRaw(old.port, {}, "SUB status 1\r\n");
