@@ -71,16 +71,19 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
     }
 }
 
+static uint64_t count_receivers(const struct plan *p)
+{
+    return (uint64_t)p->subscriber_count + p->importer_count + p->queue_count;
+}
+
 /* Charges an end user for the subscribers at this node. Each KiB of a message counts as one more delivery. */
 static void count_deliveries(const struct delivery *d)
 {
-    const struct plan *p = d->current.plan;
     uint64_t count = d->batch.count;
 
     for (uint32_t i = 0; i < d->batch.count; i++)
         count += d->batch.messages[i].size / 1024;
-    end_user_count_deliveries(d->source.peer,
-                              count * (p->subscriber_count + p->importer_count + p->queue_count));
+    end_user_count_deliveries(d->source.peer, count * count_receivers(d->current.plan));
 }
 
 static inline void apply_backpressure(struct shard *shard)
@@ -89,7 +92,8 @@ static inline void apply_backpressure(struct shard *shard)
 
     if (pace_has_notes(&shard->pace))
         pace_end_batch(shard, &d->source,
-                       delivery_source_bytes(d, d->batch.count, d->batch.tail_bytes));
+                       delivery_source_bytes(d, d->batch.count, d->batch.tail_bytes),
+                       count_receivers(d->current.plan));
 }
 
 /* Counts the work and a loss, and records the results. */

@@ -9,7 +9,7 @@
 
 /* The rates that a source is guaranteed, however slow its receivers are. */
 constexpr uint64_t CLIENT_NS_PER_BYTE = 154; /* 6.5 MB/s, like nats-server's 10 ms for 64 KiB */
-constexpr uint64_t LINK_NS_PER_BYTE = 10;    /* 100 MB/s, divided by the copies that are behind */
+constexpr uint64_t LINK_NS_PER_BYTE = 10;    /* 100 MB/s, divided by the receivers of the message */
 
 /* A source may be this far ahead of its rate. Timers are too coarse to wait for each small message. */
 constexpr uint64_t TOLERANCE_NS = 10 * CLOCK_NS_PER_MS;
@@ -178,7 +178,8 @@ static uint64_t count_new_bytes(struct hold *hold, const struct source *from, ui
     return hold->batch_bytes - counted;
 }
 
-void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes)
+void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes,
+                    uint64_t receiver_count)
 {
     struct pace *pace = &shard->pace;
     const struct client_ref *source = &from->client_ref;
@@ -192,9 +193,11 @@ void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes
     /* A message counts once, however many receivers are behind. A member of a queue group gets only some. */
     bytes = min_of(bytes, notes.copied_bytes);
     hold->ns_per_byte = CLIENT_NS_PER_BYTE;
+    /* Receivers that keep up count too, because they share the network and often a host with those that are behind. */
     if (source->type != PEER_CLIENT)
-        hold->ns_per_byte =
-            min_of(LINK_NS_PER_BYTE * notes.copied_bytes / bytes, CLIENT_NS_PER_BYTE);
+        hold->ns_per_byte = min_of(max_of(LINK_NS_PER_BYTE * notes.copied_bytes / bytes,
+                                          LINK_NS_PER_BYTE * receiver_count),
+                                   CLIENT_NS_PER_BYTE);
     bytes = count_new_bytes(hold, from, bytes);
     hold->until_ns = max_of(hold->until_ns, shard->now_ns) + bytes * hold->ns_per_byte;
     hold->bytes += bytes;

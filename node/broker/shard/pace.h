@@ -101,9 +101,10 @@ static inline bool pace_has_notes(const struct pace *pace)
     return pace->notes.copied_bytes != 0;
 }
 
-/* Call this after delivering a batch of <bytes>. It may hold the source: see peer_set_held(). Nobody waits for the
- * messages of the node itself, or if memory runs out. */
-void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes);
+/* Call this after delivering a batch of <bytes>, which has <receiver_count> receivers at this node. It may hold the
+ * source: see peer_set_held(). Nobody waits for the messages of the node itself, or if memory runs out. */
+void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes,
+                    uint64_t receiver_count);
 
 /* Releases the sources whose wait is over, and sets <due_ns>. Only needed while the shard has <holds>. */
 void pace_turn_end(struct shard *shard);

@@ -323,6 +323,15 @@ Test(pace, rate_of_a_link_is_divided_by_the_slow_copies_down_to_that_of_a_client
     cr_expect_eq(held_ms(&b->route->peer), WAIT_MS);
 }
 
+Test(pace, one_slow_receiver_of_a_large_fan_out_holds_a_route_like_a_client)
+{
+    slow_consumer(1, "foo");
+    for (unsigned i = 0; i < 16; i++)
+        consumer(i % SHARDS, "foo");
+    route_sends("foo", SIZE);
+    cr_expect_eq(held_ms(&b->route->peer), WAIT_MS);
+}
+
 Test(pace, node_that_is_stopping_is_not_held)
 {
     struct client *slow = slow_consumer(1, "foo");
