@@ -127,7 +127,9 @@ describe("a lookup daemon", () => {
     it(
         "sends more than 16 MiB of metrics",
         withCluster(async (cluster) => {
-            const daemon = await cluster.daemon({ lines: "ping_max: 1000" }); // one thread plays all nodes
+            // One thread plays all nodes. They log in 200 at a time, and would not try again.
+            const lines = "ping_max: 1000, cluster { authorization { timeout: 10m } }";
+            const daemon = await cluster.daemon({ lines });
             const groups = [];
             try {
                 for (let count = 0; count < 1800; count += 200) {
