@@ -157,7 +157,7 @@ const errors = [
         ["server"],
         /'server' is followed by list, info, account, check, report, kick, reload; see 'natter server --help'/,
     ],
-    [["stream", "ls"], /no commands for JetStream; use 'nats stream'.*\n.*jetstream\.md/],
+    [["stream", "ls"], /no commands for JetStream; use 'nats stream'.*\n.*differences\.md/],
     [["kv", "get", "a", "b", "--raw"], /use 'nats kv'/],
     [["help", "obj"], /use 'nats object'/],
     [["srv", "report", "jetstream"], /use 'nats server report jetstream'/],
