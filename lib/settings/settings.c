@@ -327,20 +327,21 @@ void reading_read_block(struct reading *r, const char *name, const struct conf_v
     r->options = of_file;
 }
 
-/* Warns that a later block replaces an earlier one and drops an entry of it. They may be far apart, or in different
- * files. */
-static void warn_of_dropped_entry(void *arg, const struct conf_value *by,
-                                  const struct conf_value *before, const struct conf_value *loss)
+/* Refuses a later block that replaces an earlier one and drops an entry of it, which could be a port's only login. The
+ * blocks may be far apart, or in different files. */
+static void refuse_dropped_entry(void *arg, const struct conf_value *by,
+                                 const struct conf_value *before, const struct conf_value *loss)
 {
     const char *file = before->key_place.file;
     unsigned line = before->key_place.line;
 
     if (loss == before) {
-        reading_warn(arg, by->key_place, "%.100s replaces the list at %.255s:%u", by->key, file,
-                     line);
+        reading_report(arg, true, by->key_place,
+                       "%.100s replaces the list at %.255s:%u; write one list", by->key, file,
+                       line);
     } else {
-        reading_warn(
-            arg, by->key_place,
+        reading_report(
+            arg, true, by->key_place,
             "%.100s replaces the block at %.255s:%u and drops \"%.100s\" of line %u; write "
             "one block",
             by->key, file, line, conf_shown_key(loss), loss->key_place.line);
@@ -351,7 +352,7 @@ static void warn_of_dropped_entry(void *arg, const struct conf_value *by,
 static struct conf *read_file(struct reading *r, const char *path)
 {
     struct conf_merge_rules rules = {
-        .free_names = r->program->free_names, .replaced = warn_of_dropped_entry, .arg = r};
+        .free_names = r->program->free_names, .replaced = refuse_dropped_entry, .arg = r};
     struct conf_error error;
     struct conf *conf =
         r->running != NULL ? conf_read_file_again(path, &error) : conf_read_file(path, &error);

@@ -678,12 +678,12 @@ Test(authorization, permissions_that_differ_in_case_are_merged)
                             "n.conf:2:29: permission: "));
 }
 
-/* As in nats-server, only the last block counts. Without the warning this could open the node to everyone. */
-Test(authorization, replaced_block_causes_a_warning_with_both_lines)
+/* In nats-server, only the last block counts, which could open the node to everyone. */
+Test(authorization, block_that_drops_earlier_entries_is_refused_with_both_lines)
 {
     static const struct {
         const char *text;
-        const char *warning;
+        const char *error;
     } cases[] = {
         {USERS "\nport: 1\nauthorization { timeout: 3 }",
          "n.conf:3:1: authorization replaces the block at n.conf:1 and drops \"users\" of line 1; "
@@ -696,7 +696,7 @@ Test(authorization, replaced_block_causes_a_warning_with_both_lines)
          "block"},
         {"authorization {\n users: [ { user: a, password: b } ]\n users: [ { user: b, password: b "
          "} ] }",
-         "n.conf:3:2: users replaces the list at n.conf:2"},
+         "n.conf:3:2: users replaces the list at n.conf:2; write one list"},
         {"tls { cert_file: a }\ntls {}", "n.conf:2:1: tls replaces the block at n.conf:1 and drops "
                                          "\"cert_file\" of line 1; write one block"},
         {USERS "\ninclude timeout.conf", "timeout.conf:1:1: authorization replaces the block at "
@@ -704,15 +704,9 @@ Test(authorization, replaced_block_causes_a_warning_with_both_lines)
     };
 
     write_file("timeout.conf", "authorization { timeout: 3 }");
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        char expected[1024];
-
-        snprintf(expected, sizeof expected, "natter-node: warning: %s\n", cases[i].warning);
-        cr_expect_not_null(config(cases[i].text));
-        cr_expect_eq(strncmp(err_text, expected, strlen(expected)), 0, "%s", err_text);
-        cr_expect_null(flags("-t", "-c", "n.conf", NULL));
-        cr_expect_eq(action, SETTINGS_EXIT_FAILURE, "a warning fails the test");
-    }
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        cr_expect(is_refused_at(cases[i].text, cases[i].error), "%s", err_text);
+    cr_expect_not_null(config(USERS "\n" USERS), "a repetition drops nothing: %s", err_text);
 }
 
 Test(authorization, errors_are_reported_with_their_place)

@@ -157,9 +157,9 @@ Test(lookupd_settings, blocks_that_differ_in_case_are_merged)
     cr_expect_str_eq(o->cluster_password, "p");
     cr_expect_null(o->zones->first->next->next);
     cr_expect_str_eq(err_text, "");
-    cr_assert_not_null(config("cluster { authorization { user: u, password: p } }\ncluster { name: "
-                              "shop }, host: 127.0.0.1"));
-    cr_expect_str_eq(err_text, "natter-lookupd: warning: n.conf:2:1: cluster replaces the block at "
+    cr_expect_null(config("cluster { authorization { user: u, password: p } }\ncluster { name: "
+                          "shop }, host: 127.0.0.1"));
+    cr_expect_str_eq(err_text, "natter-lookupd: n.conf:2:1: cluster replaces the block at "
                                "n.conf:1 and drops \"authorization\" of line 1; write one block\n");
 }
 
