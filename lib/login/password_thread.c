@@ -2,6 +2,7 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/login/password.h"
 
 #include <assert.h>
@@ -128,8 +129,10 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
     check->is_known_wrong = check->verify == NULL && !is_known &&
                             known_passwords_has_hash(&thread->known, &check->digest);
     if (is_running && !is_known) {
-        is_running = fair_queue_add(&thread->queue, &check->item, network,
-                                    bytes_hash(bytes_of_str(check->hash)));
+        const char *user = text_is_set(check->name) ? check->name : check->hash;
+
+        is_running =
+            fair_queue_add(&thread->queue, &check->item, network, bytes_hash(bytes_of_str(user)));
         pthread_cond_signal(&thread->changed);
         if (thread->queue.count > thread->queue_max)
             refused = check_of(fair_queue_take_last(&thread->queue));
@@ -154,17 +157,20 @@ bool password_thread_cancel(struct password_thread *thread, struct password_chec
 
 static bool is_like(const struct fair_item *item, const void *key)
 {
-    const struct fair_item *other = key;
+    const struct password_check *waiting = (const struct password_check *)item;
+    const struct password_check *like = key;
 
-    return item->network == other->network && item->user == other->user;
+    return item->network == like->item.network &&
+           (like->hash == nullptr || strcmp(waiting->hash, like->hash) == 0);
 }
 
-void password_thread_refuse_like(struct password_thread *thread, const struct password_check *check)
+void password_thread_refuse(struct password_thread *thread, uint64_t network, const char *hash)
 {
+    const struct password_check like = {.item.network = network, .hash = hash};
     struct fair_item *refused;
 
     pthread_mutex_lock(&thread->lock);
-    refused = fair_queue_take_all(&thread->queue, is_like, &check->item);
+    refused = fair_queue_take_all(&thread->queue, is_like, &like);
     pthread_mutex_unlock(&thread->lock);
     finish_all(refused, PASSWORD_REFUSED);
 }

@@ -5,8 +5,9 @@
  *
  *     password_thread_add(&thread, &check, network);   -->   check.done(&check), on the thread
  *
- * Networks take turns, and so do the users in each (fair_queue.h): a thousand logins from one address delay other
- * clients by one check at most, and a thousand for one user delay other users at that address by one.
+ * Networks take turns, and so do the user names in each (fair_queue.h): a thousand logins from one address delay other
+ * clients by one check at most, and a thousand with one name delay other users at that address by one. An unknown name
+ * has its own turn too, or the order of the results would show which users exist.
  *
  * A password that has fitted its hash is remembered (known_passwords.h), and then accepted at once. So a thousand
  * clients with the same password need one check. A wrong password is not remembered, but the checks that are waiting
@@ -74,10 +75,9 @@ bool password_thread_add(struct password_thread *thread, struct password_check *
  * been called, or will be. */
 bool password_thread_cancel(struct password_thread *thread, struct password_check *check);
 
-/* Refuses all waiting checks that have the network and the hash of <check>. Call it after too many wrong passwords,
- * which would otherwise all be checked. */
-void password_thread_refuse_like(struct password_thread *thread,
-                                 const struct password_check *check);
+/* Refuses the waiting checks from <network> against <hash>, or against any hash if that is NULL. Call it after too many
+ * wrong passwords, which would otherwise all be checked. */
+void password_thread_refuse(struct password_thread *thread, uint64_t network, const char *hash);
 
 /* Forgets all known passwords. Call it when the hashes may have changed. */
 void password_thread_forget(struct password_thread *thread);

@@ -83,6 +83,7 @@ static enum credentials_verdict check_user(const struct auth *auth, const struct
     out->name = c->user;
     /* Without the decoy hash, the response time would show which users exist. */
     if (user == NULL || !secret_is_equal(user->name, c->user) ||
+        !user_allows_connection(user, c->type) ||
         (user->password[0] == '\0' && !auth_accepts_name(auth, user, c->type)))
         return auth->decoy[0] == '\0' ? CREDENTIALS_WRONG
                                       : check_secret(auth->decoy, c->password, out);

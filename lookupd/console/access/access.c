@@ -138,7 +138,7 @@ static void answer_login(void *arg, const struct http_request *request,
     else
         finish_login(access, user, is_right, request, exchange);
     if (login->check.result == PASSWORD_WRONG && !may_log_in(access, user, exchange))
-        password_thread_refuse_like(&access->thread, &login->check);
+        password_thread_refuse(&access->thread, login->check.item.network, login->hash);
 }
 
 static void forget_login(void *arg)

@@ -73,7 +73,7 @@ static void refuse_others_if_blocked(const struct verification *v)
     if (v->slow.check.result == PASSWORD_WRONG && v->token.issuer == nullptr &&
         !address_limits_allow_login(&shard->broker->address_limits, shard->options,
                                     v->slow.check.item.network, shard->now_ns))
-        password_thread_refuse_like(v->thread, &v->slow.check);
+        password_thread_refuse(v->thread, v->slow.check.item.network, nullptr);
 }
 
 static void check_again_if_fetched(struct ev_loop *loop, ev_timer *timer, int events)

@@ -100,6 +100,14 @@ Test(credentials, unknown_users_are_checked_against_a_decoy_hash)
     cr_expect_null(result.user);
 }
 
+Test(credentials, user_of_another_connection_type_is_checked_like_an_unknown_one)
+{
+    build_auth("authorization { users: [ { user: a, password: " HASH ", clients: [MQTT] } ] }");
+    cr_assert_eq(CHECK(.user = "a", .password = "x"), CREDENTIALS_HASHED);
+    cr_expect_null(result.user);
+    cr_expect_str_neq(result.hash, HASH);
+}
+
 /* --- nkeys */
 
 static uint8_t secret_key[crypto_sign_SECRETKEYBYTES];

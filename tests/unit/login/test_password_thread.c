@@ -157,7 +157,7 @@ Test(password_thread, refused_passwords_of_one_network_and_user_cost_nothing)
         cr_assert(password_thread_add(&thread, &wrong[i], 1));
     cr_assert(password_thread_add(&thread, &other_user, 1));
     cr_assert(password_thread_add(&thread, &other_network, 2));
-    password_thread_refuse_like(&thread, &wrong[0]);
+    password_thread_refuse(&thread, 1, HASH);
     await(3);
     for (int i = 0; i < 3; i++)
         cr_expect_eq(wrong[i].result, PASSWORD_REFUSED);
@@ -165,6 +165,41 @@ Test(password_thread, refused_passwords_of_one_network_and_user_cost_nothing)
     await(2);
     cr_expect_eq(checked, 3);
     stop();
+}
+
+static const char *finished[4]; /* the passwords, in the order of their results */
+static int finished_count;
+
+static void note_order(struct password_check *check)
+{
+    finished[finished_count++] = check->given;
+    sem_post(&done);
+}
+
+/* Three logins of one unknown name wait. All unknown names have the same hash. */
+Test(password_thread, name_has_its_own_turn_whether_or_not_its_user_exists)
+{
+    static const char *const hashes[] = {OTHER_HASH, HASH};
+
+    for (int h = 0; h < 2; h++) {
+        struct password_check first = check_of("busy");
+        struct password_check checks[4] = {check_of("a"), check_of("b"), check_of("c"),
+                                           check_of("last")};
+
+        password_thread_init(&thread, 10, 0);
+        hold_thread(&first);
+        finished_count = 0;
+        checks[3].hash = hashes[h];
+        for (int i = 0; i < 4; i++) {
+            checks[i].name = i < 3 ? "nobody" : "ali";
+            checks[i].done = note_order;
+            cr_assert(password_thread_add(&thread, &checks[i], 1));
+        }
+        sem_post(&may_go_on);
+        await(4);
+        cr_expect_str_eq(finished[1], "last", "with hash %d", h);
+        stop();
+    }
 }
 
 Test(password_thread, cancelled_check_costs_nothing)

@@ -143,12 +143,14 @@ Test(logins, passwords_of_a_blocked_address_are_not_checked, .timeout = TIMEOUT)
         char guess[32];
 
         snprintf(guess, sizeof guess, "guess%d", i);
-        queue_password(&clients[i], "ali", guess, i + 1);
+        queue_password(&clients[i], i % 2 == 0 ? "ali" : "nobody", guess, i + 1);
     }
+    checked = 0;
     unblock_password_thread();
     read_until(&clients[0], "Authorization Violation");
     for (int i = 1; i < 10; i++)
         read_until(&clients[i], "too many failed logins");
+    cr_expect_leq(checked, 2);
     for (int i = 0; i < 10; i++)
         stream_close(&clients[i]);
     stop_node();
