@@ -121,6 +121,39 @@ void client_mark_unfiltered(struct client *c, bool is_known)
     }
 }
 
+#define DUPLICATES_SEARCH_MAX 2000 /* subscriptions; it bounds the time if the limit is raised */
+#define PREFIX_BUCKETS 1024
+#define PREFIX_DEPTHS 130 /* more than the tokens within the default max_subject */
+
+/* Returns an upper bound for the client's subscriptions that match one subject of <pattern>. A subject has only one
+ * prefix of each depth, so it groups them by their text before the first wildcard, and adds up the largest group of
+ * each depth. For example, "a.>" beside "a.1", "a.2", "a.2" and "a.*" has 3. */
+static uint32_t count_duplicates(const struct client *c, struct bytes pattern)
+{
+    uint16_t groups[PREFIX_BUCKETS] = {0};
+    uint16_t largest[PREFIX_DEPTHS] = {0};
+    const struct subscription *sub;
+    uint32_t count = 0;
+
+    for (uint32_t n = 0, at = 0;
+         n < DUPLICATES_SEARCH_MAX && (sub = table_next(&c->subs, &at)) != NULL; n++) {
+        struct bytes prefix;
+        size_t depth;
+
+        if (!subject_overlap(subscription_pattern(sub), pattern))
+            continue;
+        prefix = subject_literal_prefix(subscription_pattern(sub));
+        depth = prefix.len == 0
+                    ? 0
+                    : subject_token_count(bytes_of(prefix.data, prefix.len - 1)) % PREFIX_DEPTHS;
+        if (++groups[bytes_hash(prefix) % PREFIX_BUCKETS] > largest[depth]) {
+            largest[depth]++;
+            count++;
+        }
+    }
+    return count;
+}
+
 void client_drop_subscription(struct client *c, struct subscription *sub)
 {
     struct importer importer = importer_of(c);
@@ -154,39 +187,6 @@ void client_drop_all_subscriptions(struct client *c)
     }
     account_write_end(c->account);
     table_fini(&c->subs);
-}
-
-#define DUPLICATES_SEARCH_MAX 2000 /* subscriptions; it bounds the time if the limit is raised */
-#define PREFIX_BUCKETS 1024
-#define PREFIX_DEPTHS 130 /* more than the tokens within the default max_subject */
-
-/* Returns an upper bound for the client's subscriptions that match one subject of <pattern>. A subject has only one
- * prefix of each depth, so it groups them by their text before the first wildcard, and adds up the largest group of
- * each depth. For example, "a.>" beside "a.1", "a.2", "a.2" and "a.*" has 3. */
-static uint32_t count_duplicates(const struct client *c, struct bytes pattern)
-{
-    uint16_t groups[PREFIX_BUCKETS] = {0};
-    uint16_t largest[PREFIX_DEPTHS] = {0};
-    const struct subscription *sub;
-    uint32_t count = 0;
-
-    for (uint32_t n = 0, at = 0;
-         n < DUPLICATES_SEARCH_MAX && (sub = table_next(&c->subs, &at)) != NULL; n++) {
-        struct bytes prefix;
-        size_t depth;
-
-        if (!subject_overlap(subscription_pattern(sub), pattern))
-            continue;
-        prefix = subject_literal_prefix(subscription_pattern(sub));
-        depth = prefix.len == 0
-                    ? 0
-                    : subject_token_count(bytes_of(prefix.data, prefix.len - 1)) % PREFIX_DEPTHS;
-        if (++groups[bytes_hash(prefix) % PREFIX_BUCKETS] > largest[depth]) {
-            largest[depth]++;
-            count++;
-        }
-    }
-    return count;
 }
 
 enum status client_add_subscription(struct client *c, const struct subscription_request *request)
