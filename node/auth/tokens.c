@@ -188,8 +188,7 @@ void tokens_count_subscriptions(const struct user *user, uint32_t count)
         return;
     atomic_fetch_add(&user->usage->subscriptions, count - t->subscriptions);
     t->subscriptions = count;
-    if (t->duplicates > count)
-        set_duplicates(t, count);
+    tokens_reduce_duplicates(user, count);
 }
 
 uint64_t tokens_count_backlog(const struct user *user, uint64_t bytes)
@@ -212,6 +211,19 @@ bool tokens_admit_duplicates(const struct user *user, uint32_t count)
         return false;
     set_duplicates(t, count);
     return true;
+}
+
+uint32_t tokens_duplicates(const struct user *user)
+{
+    const struct token_user *t = token_user_of(user);
+
+    return t == nullptr ? 0 : t->duplicates;
+}
+
+void tokens_reduce_duplicates(const struct user *user, uint32_t count)
+{
+    if (count < tokens_duplicates(user))
+        set_duplicates(token_user_of(user), count);
 }
 
 uint32_t tokens_other_subscriptions(const struct user *user)

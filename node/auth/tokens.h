@@ -131,6 +131,11 @@ uint64_t tokens_count_backlog(const struct user *user, uint64_t bytes);
  * max_subscriptions, or to 100 if that is more. Call it on that connection's thread, after tokens_enter(). */
 bool tokens_admit_duplicates(const struct user *user, uint32_t count);
 
+/* The first returns that highest count of the connection, and the second lowers it to <count>. Both accept any user,
+ * and NULL. */
+uint32_t tokens_duplicates(const struct user *user);
+void tokens_reduce_duplicates(const struct user *user, uint32_t count);
+
 /* Returns the subscriptions of the other connections with the same user name, such as the replicas of a backend; 0 for
  * a user without <usage>. */
 uint32_t tokens_other_subscriptions(const struct user *user);

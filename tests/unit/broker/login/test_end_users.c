@@ -122,6 +122,22 @@ Test(end_users, duplicate_subscriptions_are_limited_across_connections_and_renew
     cr_expect_eq(subscribe_often(second, "stock.>", 200), 60);
 }
 
+Test(end_users, closed_duplicates_leave_room_for_another_tab)
+{
+    struct client *first;
+
+    trust("permissions { subscribe: \"stock.>\" }");
+    first = end_user("ann", "");
+    for (int i = 0; i < 100; i++)
+        sayf(first, "SUB stock.%d.* other%d\r\nSUB stock.all copy%d\r\n", i, i, i);
+    for (int i = 31; i < 100; i++)
+        sayf(first, "UNSUB copy%d\r\n", i);
+    cr_expect_str_empty(heard(first));
+    /* 30 duplicates are left. The node's count is an upper bound, which can be higher by one for each depth. */
+    cr_expect_geq(subscribe_often(end_user("ann", ""), "stock.all", 200), 60);
+    cr_expect_eq(subscribe_often(end_user("ann", ""), "stock.all", 200), 1);
+}
+
 Test(end_users, duplicates_at_different_depths_add_up_in_any_order)
 {
     struct client *c;
