@@ -227,6 +227,24 @@ bool origin_is_foreign(const struct origin_policy *policy, const struct http_req
     return !origin_is_surely_own(policy, request) || origin_may_be_rebound(policy, request);
 }
 
+bool origin_may_be_foreign(const struct origin_policy *policy, const struct http_request *request)
+{
+    struct http_request named = {.method = request->method, .header_count = 2};
+    struct bytes text;
+
+    if (origin_of(request, &text) || http_request_header(request, "Sec-Fetch-Site", &text) ||
+        !http_request_header(request, "User-Agent", &text) || !bytes_skip(&text, "Mozilla/"))
+        return origin_is_foreign(policy, request);
+    /* Judge the Referer like an Origin. A missing one is empty, and so neither own nor listed. */
+    named.headers[0] = (struct http_header){bytes_of_str("Host"), bytes_of_str("")};
+    named.headers[1] = (struct http_header){bytes_of_str("Origin"), bytes_of_str("")};
+    if (http_request_header(request, "Host", &text))
+        named.headers[0].value = text;
+    if (http_request_header(request, "Referer", &text))
+        named.headers[1].value = text;
+    return origin_is_foreign(policy, &named);
+}
+
 const char *origin_check(const char *url)
 {
     struct origin origin;

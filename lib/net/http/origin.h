@@ -28,6 +28,11 @@ bool origin_is_listed(const struct origin_policy *policy, const struct http_requ
  * also need a Host that passes origin_may_be_rebound(). */
 bool origin_is_foreign(const struct origin_policy *policy, const struct http_request *request);
 
+/* Like origin_is_foreign(), for a GET that changes something. Without TLS, a page can send a GET with neither Origin
+ * nor Sec-Fetch-Site, so a browser must then name a page that is not foreign in Referer. A page can suppress that
+ * header, but not the "Mozilla/" in User-Agent, which tells its requests from those of programs. */
+bool origin_may_be_foreign(const struct origin_policy *policy, const struct http_request *request);
+
 /* Whether a request over loopback has a Host that is neither known (origin_host_is_known()) nor that of an entry in the
  * list. Never true with TLS, because the browser then checks the server's certificate against that name. */
 bool origin_may_be_rebound(const struct origin_policy *policy, const struct http_request *request);

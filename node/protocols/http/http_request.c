@@ -260,12 +260,24 @@ static bool log_in(struct http_client *h, const struct http_request *request,
     return false;
 }
 
+/* A stream with presence publishes, and one in a queue group takes messages from the other members. */
+static bool affects_others(const struct http_request *request)
+{
+    char text[2];
+
+    return request->method == HTTP_GET &&
+           (http_request_parameter(request, "presence", text, sizeof text) !=
+                HTTP_PARAMETER_MISSING ||
+            http_request_parameter(request, "queue", text, sizeof text) != HTTP_PARAMETER_MISSING);
+}
+
 static bool check_login(struct http_client *h, const struct http_request *request)
 {
     struct http_login_rules rules = rules_of(h->client);
     struct http_login login;
     enum http_login_result result = http_login_read(&rules, request, &login);
-    bool is_foreign = origin_is_foreign(&rules.origins, request);
+    bool is_foreign = affects_others(request) ? origin_may_be_foreign(&rules.origins, request)
+                                              : origin_is_foreign(&rules.origins, request);
     /* The login would refuse it too, but 401 would not say that the origin is to blame. A client that has
      * logged in hands the request over first. */
     bool lacks_secret = is_foreign && session_view(h->client).is_admitted &&

@@ -7,7 +7,7 @@ const { once } = require("node:events");
 const http = require("node:http");
 const { after, before, test } = require("node:test");
 const puppeteer = require("puppeteer-core");
-const { freePort, startNode } = require("../../support/harness");
+const { freePort, startNode, until } = require("../../support/harness");
 
 const USERS = `authorization { timeout: 45, users: [ { user: guest }, { user: ann, password: secret } ] }
     no_auth_user: guest`;
@@ -22,7 +22,8 @@ before(async () => {
         args: [
             "--no-sandbox",
             "--no-proxy-server",
-            "--host-resolver-rules=MAP *.example 127.0.0.1,MAP localhost 127.0.0.1,MAP * ~NOTFOUND,EXCLUDE 127.0.0.1",
+            "--host-resolver-rules=MAP *.example 127.0.0.1,MAP node.test 127.0.0.1,MAP localhost 127.0.0.1," +
+                "MAP * ~NOTFOUND,EXCLUDE 127.0.0.1",
         ],
     });
 });
@@ -114,3 +115,41 @@ test("a site gets in through allowed_origins", async (t) => {
         assert.deepEqual(await reached(node, pageAt("app.example")), MESSAGING);
     }
 });
+
+// Opens <url>, and returns the status with which the node answers each way to send a GET without Origin. As for any
+// address without TLS that is not loopback, the browser sends no Sec-Fetch-Site to node.test either.
+async function statusesOfGet(node, url, query) {
+    const page = await browser.newPage();
+    await page.goto(url);
+    const session = await page.createCDPSession();
+    const statuses = [];
+    await session.send("Network.enable");
+    session.on("Network.responseReceivedExtraInfo", ({ statusCode, headers }) => {
+        if (statusCode !== 404 && Object.keys(headers).some((name) => /content-type/i.test(name)))
+            statuses.push(statusCode);
+    });
+    await page.evaluate((target) => {
+        const headers = { Accept: "text/event-stream" };
+        new Image().src = `${target}1`;
+        fetch(`${target}2`, { mode: "no-cors", headers }).catch(() => {});
+        fetch(`${target}3`, { mode: "no-cors", headers, referrerPolicy: "no-referrer" }).catch(() => {});
+    }, `http://node.test:${node.websocketPort}/subscribe?subject=a&${query}`);
+    await until(() => statuses.length === 3);
+    await page.close();
+    return statuses.sort();
+}
+
+for (const query of ["presence=on.", "queue=workers"]) {
+    test(`without TLS, only the node's own and listed pages may send an anonymous GET with ${query}`, async (t) => {
+        const presence = 'last_value: { subject: "on.*", presence: true }';
+        const node = await start(t, presence);
+        assert.deepEqual(await statusesOfGet(node, pageAt("other.example"), query), [403, 403, 403]);
+        assert.equal((await node.page("varz")).in_msgs, 0);
+        const own = `http://node.test:${node.websocketPort}/none`;
+        assert.deepEqual(await statusesOfGet(node, own, query), [200, 200, 403]);
+        const listing = await start(t, presence, `allowed_origins: ["${pageAt("app.example")}"]`);
+        assert.deepEqual(await statusesOfGet(listing, pageAt("app.example"), query), [200, 200, 403]);
+        const open = await start(t, presence, 'allowed_origins: ["*"]');
+        assert.deepEqual(await statusesOfGet(open, pageAt("other.example"), query), [200, 200, 200]);
+    });
+}
