@@ -1,5 +1,6 @@
 "use strict";
 // Each configuration in the documents and examples of 1.0.0 still passes -t, or the changelog names its upgrade step.
+// That includes the command lines of its compose files.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -34,6 +35,11 @@ const COMPLETIONS = {
 const STEPS = [
     { says: /anybody can read at the HTTP port/, step: "`http.host: 0.0.0.0`", flags: ["--http", "0.0.0.0:4161"] },
     { says: /anybody can register at the port for nodes/, step: "pass `--addr 0.0.0.0`", flags: ["--addr", "0.0.0.0"] },
+    {
+        says: /anybody can connect to the (mqtt|redis) port/,
+        step: "So do the MQTT and Redis ports",
+        flags: ["--addr", "0.0.0.0"],
+    },
     { says: /\w+\.port listens only on .*, the value of host/, step: "Every port listens on `host`" },
     { says: /no CORS and no JSONP/, step: "The monitoring port has no CORS and no JSONP" },
     { says: /answer only localhost/, step: "that name clients or subjects answer only `localhost`" },
@@ -75,12 +81,24 @@ function* configurationsIn(document) {
     }
 }
 
+// Returns the command lines of a compose file. The daemons have no configuration file, but -t of 1.0.0 needs one.
+function* commandsIn(compose) {
+    for (const [, service, list] of compose.matchAll(/^ {2}([\w-]+):\n(?: {4}.*\n)*? {4}command: (\[[^\]]*\])/gm)) {
+        const args = JSON.parse(list.replace(/\$\{\w+:-(.*?)\}/g, "$1"));
+        const file = service === "leafnode" ? "deploy/compose/leafnode.conf" : "deploy/image/node.conf";
+        if (service.startsWith("lookupd")) yield { service, args, server: "daemon", text: "logtime: true" };
+        else yield { service, args, server: "node", text: readOlder(file) };
+    }
+}
+
 function* allConfigurations() {
     for (const name of olderFiles().filter((each) => !each.startsWith("tests/"))) {
         if (name.endsWith(".md")) {
             for (const found of configurationsIn(readOlder(name))) yield { ...found, place: `${name}:${found.line}` };
         } else if (/\/(node|leafnode|lookupd)\.conf(\.in)?$/.test(name)) {
             yield { place: name, text: readOlder(name) };
+        } else if (/^deploy\/compose\/.*\.yaml$/.test(name)) {
+            for (const found of commandsIn(readOlder(name))) yield { ...found, place: `${name}:${found.service}` };
         } else if (name === "deploy/kubernetes/natter.yaml") {
             for (const [, key, text] of readOlder(name).matchAll(
                 /^ {2}((?:node|lookupd)\.conf): \|\n((?: {4}.*\n)+)/gm,
@@ -134,7 +152,7 @@ const changelog = fs.readFileSync(path.join(root, "CHANGELOG.md"), "utf8").repla
 it("finds the configurations of 1.0.0", () => {
     const places = configurations.map(({ place }) => place);
 
-    assert.equal(places.length, 93);
+    assert.equal(places.length, 105);
     for (const place of [...OTHER_BLOCKS, ...Object.keys(COMPLETIONS)]) assert.ok(places.includes(place), place);
 });
 
