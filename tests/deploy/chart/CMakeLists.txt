@@ -6,7 +6,8 @@ foreach(name ${names})
         NATTER_NODE=$<TARGET_FILE:natter-node> NATTER_LOOKUPD=$<TARGET_FILE:natter-lookupd> NATTER_CLI=$<TARGET_FILE:natter>)
 endforeach()
 # A Kubernetes needs most of a machine with two CPUs.
-set_tests_properties(deploy/chart/kubernetes deploy/chart/streams deploy/chart/syncer PROPERTIES RESOURCE_LOCK kubernetes)
+set_tests_properties(deploy/chart/kubernetes deploy/chart/streams deploy/chart/syncer deploy/chart/live_upgrade
+    PROPERTIES RESOURCE_LOCK kubernetes)
 # Clients that get no CPU time would miss their own time limits.
 set_tests_properties(deploy/chart/chaos PROPERTIES RUN_SERIAL ON)
 # These take longest, so they start first.
