@@ -265,6 +265,30 @@ static void place_leaf_port(struct reading *r, struct options *o)
                                                                          CONNECTION_LEAFNODE)});
 }
 
+/* The guest of a port on loopback must not reach other machines through the protocol that <shared> serves on the
+ * WebSocket port, unless every WebSocket client is that user anyway. */
+static void check_local_guest(struct reading *r, const struct options *o, enum port_kind shared)
+{
+    const char *name = client_protocols[shared].name;
+    const struct user *guest = default_user_of_port(o, shared);
+
+    if (!port_admits_anybody(client_protection(o, shared)) ||
+        port_host_is_loopback(port_of(o, shared).host) ||
+        guest == default_user_of_port(o, PORT_WEBSOCKET))
+        return;
+    for (enum port_kind own = PORT_OF_MODULES; own < client_protocol_count; own++) {
+        if (text_equal(client_protocols[own].name, name) && default_user_of_port(o, own) == guest &&
+            port_host_is_loopback(port_of(o, own).host)) {
+            reading_report(
+                r, true, reading_place(r, "websocket.port", nullptr),
+                "websocket.%s: the %s port admits anybody only from this machine, but the "
+                "websocket port would admit other machines too; limit the user to one of the two "
+                "with allowed_connection_types, or set %s.host: 0.0.0.0",
+                name, name, name);
+        }
+    }
+}
+
 static void place_ports(struct reading *r, struct options *o)
 {
     for (enum port_kind kind = PORT_WEBSOCKET; kind < client_protocol_count; kind++) {
@@ -279,6 +303,10 @@ static void place_ports(struct reading *r, struct options *o)
                                .protection = client_protection(o, kind),
                                .default_user = default_user_of_port(o, kind),
                                .is_private_by_default = client_protocol_is_module(kind)});
+    }
+    for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
+        if (shares_websocket_port(o, kind))
+            check_local_guest(r, o, kind);
     }
     if (o->leafnode_port != 0)
         place_leaf_port(r, o);

@@ -79,6 +79,23 @@ it("keeps Redis and MQTT without a login on this machine, unless an address is w
     assert.equal((await run(programs.node, ["-t", "--redis_port", 6379, "--addr", "0.0.0.0"])).status, 0);
 });
 
+it("does not offer the guest of a local MQTT port to other machines over WebSocket", async () => {
+    const config = ({ top = "", user = "", websocket = "", mqtt = "host: 127.0.0.1" }) =>
+        `${top}\nauthorization { users: [ { user: lamp, password: x, ${user} } ] }
+        websocket { port: 8080, no_tls: true, mqtt: true, ${websocket} }
+        mqtt { port: 1883, no_auth_user: lamp, ${mqtt} }`;
+    for (const mqtt of ["host: 127.0.0.1", ""])
+        await assertCheck(programs.node, config({ mqtt }), 1, /the websocket port would admit other machines too/);
+    for (const intended of [
+        { user: "allowed_connection_types: [MQTT]" },
+        { user: "allowed_connection_types: [MQTT_WS]" },
+        { mqtt: "host: 0.0.0.0" },
+        { websocket: "host: 127.0.0.1" },
+        { top: "no_auth_user: lamp" },
+    ])
+        await assertCheck(programs.node, config(intended), 0, null);
+});
+
 it("keeps the ports of a lookup daemon without a login on this machine, unless an address is written", async (t) => {
     const ports = (more, http = "", args = []) =>
         publicPorts(
