@@ -63,6 +63,7 @@ static void choose_kind(struct auth_reading *r)
     struct auth *auth = r->auth;
     bool has_user = r->user != NULL || r->password != NULL;
     bool has_token = auth->token != NULL;
+    bool has_list = r->has_users || r->earlier_issuers != nullptr; /* maybe an empty one */
 
     if (has_user && has_token)
         auth_report(r, r->place, "Cannot have a user/pass and token");
@@ -76,10 +77,7 @@ static void choose_kind(struct auth_reading *r)
         auth_warn_of_open_user(r, r->place);
     check_not_empty(r, "user", r->user);
     check_not_empty(r, "token", auth->token);
-    auth->kind = has_token                               ? AUTH_TOKEN
-                 : has_user                              ? AUTH_USER
-                 : r->has_users || auth->issuers != NULL ? AUTH_USERS
-                                                         : AUTH_OPEN;
+    auth->kind = has_token ? AUTH_TOKEN : has_user ? AUTH_USER : has_list ? AUTH_USERS : AUTH_OPEN;
     if (has_user) {
         auth->sole.name = text_or_empty(r->user);
         auth->sole.password = text_or_empty(r->password);
@@ -185,8 +183,8 @@ static void choose_no_auth_user(struct auth_reading *r, const struct auth_source
         r->auth->no_auth_user = &r->auth->sole;
 }
 
-/* An empty list of users admits nobody. An empty block, or one with only limits, admits everybody, although it is
- * easily taken for protection. */
+/* An empty list of users or tokens admits nobody. An empty block, or one with only limits, admits everybody, although
+ * it is easily taken for protection. */
 static void warn_if_no_users(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct auth *auth = r->auth;
@@ -201,9 +199,9 @@ static void warn_if_no_users(struct auth_reading *r, const struct auth_sources *
         auth_warn(r, block->place, "%s: there are no users, so anyone can connect", block->key);
     } else if (auth->kind == AUTH_USERS && auth->authority == nullptr) {
         auth_warn(r, block->place,
-                  "%s: the list of users is empty, so nobody can connect; to admit everybody, "
+                  "%s: the list of %s is empty, so nobody can connect; to admit everybody, "
                   "remove the list",
-                  block->key);
+                  block->key, r->has_users ? "users" : "tokens");
     }
 }
 

@@ -97,6 +97,12 @@ describe("a node", () => {
         assert.match(stderr, /remove the list/);
     });
 
+    it("admits nobody with an empty list of token issuers", async (t) => {
+        const node = await startServer({ killAfter: t, config: "authorization { timeout: 45, tokens: [] }" });
+        assert.ok(!(await logIn(node.port, {})).isIn);
+        assert.match(node.log, /the list of tokens is empty, so nobody can connect/);
+    });
+
     it("refuses the first users while its cluster port is public without a password", async (t) => {
         const cluster = (more = "") => `cluster { port: -1, ${more} }`;
         const node = await startServer({
