@@ -48,7 +48,7 @@ const char *secret_check_placeholder(struct bytes secret)
         (bytes_end_with(name, ")") && bytes_skip(&name, "(")))
         name.len--;
     if ((has_dollar && is_variable_name(name)) || bytes_equal_str(secret, "<no value>") ||
-        bytes_equal_str(secret, "false"))
+        bytes_equal_str(secret, "false") || bytes_equal_str(secret, "null"))
         return "this is a placeholder that anybody can guess; set a real secret, or write $NAME "
                "without quotes in the configuration";
     return nullptr;

@@ -51,7 +51,7 @@ test("a note is never a signing key", async () => {
 
 test("a placeholder is never a secret", async () => {
     const variable = "NATTER_TOKEN_SIGNING_SECRET_PRODUCTION";
-    for (const value of [`"$${variable}"`, `"$(${variable})"`, '"<no value>"', "false"]) {
+    for (const value of [`"$${variable}"`, `"$(${variable})"`, '"<no value>"', "false", '"null"']) {
         for (const config of [
             `authorization { token: ${value} }`,
             `accounts { A { users: [ { user: a, password: ${value} } ] } }`,
@@ -61,6 +61,11 @@ test("a placeholder is never a secret", async () => {
         const args = ["-t", "-c", writeFile("daemon.conf", `http { users: [ { user: a, password: ${value} } ] }`)];
         assert.match((await new Program(programs.daemon, args).ends()).stderr, /placeholder/);
     }
+    const missing = writeFile("password", "null\n"); // what `jq -r` prints for a missing key
+    assert.match(
+        await check(`cluster { port: 6222, authorization { user: a, password_file: "${missing}" } }`),
+        /placeholder/,
+    );
     assert.match(await check("authorization { token: #later\n}"), /before the comment/);
     assert.match(await check(`authorization { ${issuerWith(`\${${variable}}`)} }`), /placeholder/);
     assert.match(await check('authorization { token: "$ecret(1)" }'), /is valid/);
