@@ -638,7 +638,7 @@ class Client {
 
     async publish(subject, data, { headers, id, version } = {}) {
         if (version !== undefined) headers = { ...headers, "Nats-Version": version };
-        if (id !== undefined) headers = { ...headers, [ID_HEADER]: id };
+        if (id !== undefined && id !== null) headers = { ...headers, [ID_HEADER]: id };
         const before = this.#publishes.get(subject);
         let onsent;
         const sent = new Promise((resolve) => (onsent = resolve)); // with { connection, login }, if over the WebSocket

@@ -718,6 +718,17 @@ describe("natter.js", { concurrency: 3 }, () => {
         assert.deepEqual(refusals, ["online.bob"]);
     });
 
+    it("publishes every message whose id is null", async (t) => {
+        const site = await Site.start(t, 1, CONFIG.replace("publish: [ ", '$&"room.a", '));
+        const [browser, backend] = [await site.connect(), await site.connect()];
+        const room = await subscribe(browser, "room.a");
+        for (const [i, natter] of [browser, browser, backend, backend].entries())
+            await natter.publish("room.a", String(i), { id: null });
+        await site.publish("room.a", "4");
+        await until(() => room.got.includes("4"));
+        assert.deepEqual(room.got, numbers(5));
+    });
+
     it("repeats a publish only after 401 or 403, and survives an exception in a callback", async (t) => {
         const site = await Site.start(t);
         const claims = [{ exp: 1 }];
