@@ -140,7 +140,10 @@ function writeHeaders(headers) {
 // Ids need not be secret, because those of different end users never collide.
 const newId = () => [0, 1].map(() => Math.floor(Math.random() * 2 ** 52).toString(36)).join("");
 
-const hasId = (headers) => Object.keys(headers ?? {}).some((name) => name.toLowerCase() === ID_HEADER.toLowerCase());
+// Ignores the case of the name, as the node does, because a proxy may change it in a POST.
+const findHeader = (pairs, name) => pairs.find(([each]) => each.toLowerCase() === name.toLowerCase())?.[1];
+
+const hasId = (headers) => findHeader(Object.entries(headers ?? {}), ID_HEADER) !== undefined;
 
 // Adds an id, unless there is one, or the headers would exceed <room>. The node refuses a retry without an id.
 function writeHeadersWithId(headers, room) {
@@ -423,9 +426,10 @@ class RecentMessages {
     #characters = 0;
 
     isRepeated(message) {
-        const { subject, headers, ageMs } = message;
-        if (!headers[ID_HEADER]) return false;
-        const key = [subject, headers[ID_HEADER], headers[SENDER_HEADER], contentOf(message)].join("\n");
+        const { subject, headers, headerList, ageMs } = message;
+        const id = findHeader(headerList, ID_HEADER);
+        if (!id) return false;
+        const key = [subject, id, headers[SENDER_HEADER], contentOf(message)].join("\n");
         const [at, before] = [performance.now() - ageMs, this.#publishedAt.get(key)];
         if (Math.abs(at - before) < ID_MS) return true;
         this.#publishedAt.set(key, at);
@@ -501,7 +505,7 @@ class Subscription {
             this.#values?.delete(subject); // it may have had a last value before its rule got history
             if (this.#recent.isRepeated(message)) return;
         }
-        if (reason && (!id || headers["Nats-Rollup"])) {
+        if (reason && (!id || findHeader(message.headerList, "Nats-Rollup"))) {
             // other empty history messages may be parts of a text
             if (id || this.#values?.delete(subject)) this.notify("ondeleted", { subject, reason });
         } else if (id || message.reply || !this.#values || this.#noteValue(message)) {

@@ -729,6 +729,27 @@ describe("natter.js", { concurrency: 3 }, () => {
         assert.deepEqual(room.got, numbers(5));
     });
 
+    it("recognizes an id and a rollup after a proxy has changed the case of their headers", async (t) => {
+        const config = (node, route) => `${CONFIG}\n${clusterBlock(node, route ? [route] : [])}`;
+        const start = () => startNode(config, "no_tls: true, http: true", { killAfter: t });
+        const [site, one, other] = [new Site(), await start(), await start()];
+        t.after(() => site.cleanups.forEach((cleanup) => cleanup()));
+        const urlOf = (node) => `http://127.0.0.1:${node.websocketPort}`;
+        const post = (node, body, headers) =>
+            fetch(`${urlOf(node)}/publish/room.a`, { method: "POST", body, headers: { ...basic("web"), ...headers } });
+        const natter = await site.connect(undefined, {}, { url: urlOf(one) });
+        const room = await subscribe(natter, "room.a", { ondeleted: () => room.got.push("deleted") });
+
+        // The nodes have no route yet, so both accept the id.
+        await post(one, "twice", { "Idempotency-Key": "x" });
+        await post(other, "twice", { "nats-header-nats-msg-id": "x" });
+        await post(other, "once");
+        await other.reloadAndWait(one.routePort);
+        await until(() => room.got.includes("once"));
+        await post(one, "", { "nats-header-nats-rollup": "sub" });
+        await receives(room, ["twice", "once", "deleted"]);
+    });
+
     it("repeats a publish only after 401 or 403, and survives an exception in a callback", async (t) => {
         const site = await Site.start(t);
         const claims = [{ exp: 1 }];
