@@ -6,6 +6,7 @@
  * than a microsecond). */
 #include "lib/base/minmax.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/output/batch.h"
@@ -101,8 +102,21 @@ static bool has_same_form(const struct plan_queue_member *a, const struct plan_q
            a->sub->peer->hides_replies == b->sub->peer->hides_replies;
 }
 
-/* Returns how many copies of a message the shard may have to make. A message that waits under a rule is copied even if
- * its group shares a template. With `drop: oldest`, each member may keep a copy of the whole batch. A batch keeps
+/* Returns the members of <g> whose messages wait behind stored ones. */
+static uint32_t count_paused(const struct plan *p, const struct plan_group *g)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; p->may_wait && i < g->member_count; i++) {
+        const struct subscription *sub = p->members[g->member_at + i];
+
+        count += waiting_is_paused(client_of(sub->peer), sub);
+    }
+    return count;
+}
+
+/* Returns how many copies of a message the shard may have to make. A message that waits is copied even if its group
+ * shares a template. Each member that is paused or has `drop: oldest` may keep a copy of the whole batch. A batch keeps
  * only a few templates, so a queue group may need a new one if its form differs from that of the previous group. */
 static uint32_t count_texts(const struct plan *p)
 {
@@ -112,10 +126,10 @@ static uint32_t count_texts(const struct plan *p)
     for (uint32_t i = 0; i < p->group_count + p->unbatched_count; i++) {
         const struct plan_group *g = &p->groups[i];
 
-        if (g->rule != NULL && g->rule->action == SLOW_DROP_OLDEST)
-            count += g->member_count;
+        if (g->rule == nullptr)
+            count += !g->shares_template + count_paused(p, g);
         else
-            count += !g->shares_template || g->rule != NULL;
+            count += g->rule->action == SLOW_DROP_OLDEST ? g->member_count : 1;
     }
     for (uint32_t i = 0; i < p->queue_count; i++) {
         const struct plan_queue *q = &p->queues[i];

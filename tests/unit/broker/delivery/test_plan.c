@@ -1,6 +1,7 @@
 #include "node/broker/delivery/plan.h"
 
 #include "node/broker/account/subscription.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/session/turn.h"
 #include "node/broker/shard/source.h"
 #include "tests/unit/broker/auth_cases.h"
@@ -213,6 +214,20 @@ Test(plan, queue_groups_that_cannot_share_a_template_make_short_batches)
     }
     cr_expect_gt(plan("alike")->batch_max, 500);
     cr_expect_leq(200 * plan("mixed")->batch_max, PLAN_BATCH_COPIES_MAX);
+}
+
+Test(plan, paused_subscriptions_make_short_batches)
+{
+    for (int i = 0; i < 200; i++) {
+        struct client *c = join(0);
+
+        say(c, "SUB all 1\r\nSUB one 2\r\n");
+        cr_assert(waiting_pause(c, client_find_subscription(c, bytes_of_str("1")), 0));
+        if (i == 0)
+            cr_assert(waiting_pause(c, client_find_subscription(c, bytes_of_str("2")), 0));
+    }
+    cr_expect_leq(200 * plan("all")->batch_max, PLAN_BATCH_COPIES_MAX);
+    cr_expect_gt(plan("one")->batch_max, 500);
 }
 
 Test(plan, clients_that_need_single_messages_do_not_end_batching_for_the_others)
