@@ -247,11 +247,17 @@ static void instances_member_joined(struct registry *registry)
     instances->settle_end_ns = registry->now_ns + INSTANCES_SETTLE_MAX_NS;
 }
 
+/* Many nodes can leave at once, so one sweep at the next tick reviews them all. A new node may register before that,
+ * and must find the daemon blind if none was left. */
 static void instances_member_left(struct registry *registry, struct member *member)
 {
+    struct instances *instances = instances_of(registry);
+
     instance_node_release(member->watcher_state);
     member->watcher_state = NULL;
-    review_nodes(registry);
+    instances->sweep_ns = min_of(instances->sweep_ns, registry->now_ns);
+    if (registry->members == nullptr)
+        review_nodes(registry);
 }
 
 static void settle(struct registry *registry)
@@ -800,9 +806,10 @@ static void review_lease(struct registry *registry, struct instance *instance)
     /* Only its instances remind the daemon of a cluster that it has lost entirely. One without a configured name
      * returns under another name, so the daemon does not wait for it. */
     if (!instance->is_subscribed && node->has_named_cluster &&
-        node->judged_ns != registry->now_ns) {
+        !directory_of(registry)->is_in_doubt && node->judged_ns != registry->now_ns) {
         node->judged_ns = registry->now_ns;
-        directory_of(registry)->is_in_doubt |=
+        directory_of(registry)->is_in_doubt =
+            !registry_has_cluster(registry, instance->service->cluster) &&
             reach_of_cluster(registry, instance->service->cluster).is_in_doubt;
     }
     if (is_gone(registry, instance))

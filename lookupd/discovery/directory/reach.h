@@ -23,10 +23,11 @@ struct reach {
     bool is_in_doubt;
 };
 
-/* <cluster> need not have a registered node. Looks at all members, and at their routes for each missing node. */
+/* <cluster> need not have a registered node. Searches the routes of each of its nodes for each tombstone, so call it
+ * once per tick, and not for each node that leaves. */
 struct reach reach_of_cluster(const struct registry *registry, struct bytes cluster);
 
 /* Combines the clusters of all registered nodes. Without any, the daemon misses all nodes, but is not in doubt. */
-struct reach reach_of_all(const struct registry *registry);
+struct reach reach_of_all(struct registry *registry);
 
 #endif

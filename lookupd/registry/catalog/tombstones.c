@@ -1,5 +1,6 @@
 #include "lookupd/registry/catalog/tombstones.h"
 
+#include "lib/base/bytes.h"
 #include "lib/base/minmax.h"
 #include "lib/base/text.h"
 
@@ -24,6 +25,7 @@ static struct tombstone *copy_of(const struct tombstone *template_of)
     *t = *template_of;
     t->id = strdup(template_of->id);
     t->name = strdup(template_of->name);
+    t->name_hash = bytes_hash(bytes_of_str(template_of->name));
     t->cluster = strdup(template_of->cluster);
     t->account = strdup(text_or_empty(template_of->account));
     if (t->id != NULL && t->name != NULL && t->cluster != NULL && t->account != NULL)

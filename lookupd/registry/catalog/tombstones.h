@@ -33,6 +33,7 @@ struct tombstone {
     char *cluster; /* for a leaf node, that of its hub */
     char *account; /* of a leaf node, at its hub; "" for a node */
     char zone[64];
+    uint32_t name_hash; /* bytes_hash(); set by tombstones_add() */
     enum departure reason;
     bool is_lost;          /* it left without notice */
     uint32_t nodes_before; /* of its cluster, while that has fewer; otherwise 0 */

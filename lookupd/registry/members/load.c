@@ -83,6 +83,40 @@ static struct load read_statsz(const json_t *statsz, const struct load *last, ui
     return load;
 }
 
+static int compare_names(const void *a, const void *b)
+{
+    uint32_t first = *(const uint32_t *)a, second = *(const uint32_t *)b;
+
+    return (first > second) - (first < second);
+}
+
+void load_routes_sort(struct load_routes *routes)
+{
+    uint32_t heard = routes->heard_count;
+
+    if (routes->count == 0)
+        return;
+    qsort(routes->names, heard, sizeof *routes->names, compare_names);
+    qsort(routes->names + heard, routes->count - heard, sizeof *routes->names, compare_names);
+}
+
+static bool has_name(const struct load_routes *routes, uint32_t from, uint32_t to, uint32_t name)
+{
+    return from < to &&
+           bsearch(&name, routes->names + from, to - from, sizeof name, compare_names) != nullptr;
+}
+
+bool load_routes_hear(const struct load_routes *routes, uint32_t name)
+{
+    return has_name(routes, 0, routes->heard_count, name);
+}
+
+bool load_routes_have(const struct load_routes *routes, uint32_t name)
+{
+    return load_routes_hear(routes, name) ||
+           has_name(routes, routes->heard_count, routes->count, name);
+}
+
 /* Servers without routes leave out the list. Then active_servers shows that the server would name them: old ones do not
  * have it. */
 static struct load_routes read_routes(const json_t *statsz)
@@ -107,6 +141,7 @@ static struct load_routes read_routes(const json_t *statsz)
             routes.names[routes.heard_count++] = hash;
         }
     }
+    load_routes_sort(&routes);
     return routes;
 }
 

@@ -60,6 +60,14 @@ struct load_routes {
     bool is_known;        /* false: it has not listed them, or not all have a name */
 };
 
+/* Sorts the names of the heard routes, and those of the others. load_read() has done so. */
+void load_routes_sort(struct load_routes *routes);
+
+/* Whether there is a route to the node whose name has this bytes_hash(), and whether that route is heard. Both use a
+ * binary search. */
+bool load_routes_have(const struct load_routes *routes, uint32_t name);
+bool load_routes_hear(const struct load_routes *routes, uint32_t name);
+
 /* Reads a report. *out is the server's last one, and is replaced. Missing or invalid numbers become 0. Returns false
  * and leaves *out and *routes unchanged if <json> is not a report of the server <server_id>. */
 bool load_read(struct bytes json, const char *server_id, uint64_t now_wall_ns, struct load *out,

@@ -11,13 +11,7 @@ static bool is_compared(const struct registry *registry, const struct member *m)
 
 static bool has_route(const struct member *from, const struct member *to)
 {
-    uint32_t name = bytes_hash(bytes_of_str(member_name(to)));
-
-    for (uint32_t i = 0; i < from->routes.count; i++) {
-        if (from->routes.names[i] == name)
-            return true;
-    }
-    return false;
+    return load_routes_have(&from->routes, bytes_hash(bytes_of_str(member_name(to))));
 }
 
 void split_note(struct registry *registry, struct member *member)

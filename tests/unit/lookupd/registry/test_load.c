@@ -44,7 +44,8 @@ Test(load, reads_the_names_of_routes)
                         "{\"name\":\"n1\"},{\"name\":\"n2\"}]}}"));
     cr_expect(routes.is_known);
     cr_expect_eq(routes.count, 2);
-    cr_expect_eq(routes.names[1], bytes_hash(bytes_of_str("n2")));
+    cr_expect(load_routes_have(&routes, bytes_hash(bytes_of_str("n2"))));
+    cr_expect_not(load_routes_have(&routes, bytes_hash(bytes_of_str("n9"))));
     free(routes.names);
     cr_assert(read_load("{\"server\":{\"id\":\"NID\"},\"statsz\":{\"routes\":[{\"rid\":1}]}}"));
     cr_expect_not(routes.is_known, "old servers do not name them");
