@@ -64,8 +64,8 @@ struct incident {
     uint32_t nodes; /* INCIDENT_LOST: the size of the cluster before; 0: no node is missing */
     bool is_silent; /* INCIDENT_LOST: it has stopped responding, and not closed its connection */
     bool is_hung;   /* INCIDENT_LOST: as in struct server_session */
-    /* INCIDENT_LOST: when the node was last heard, by the wall clock. 0 if its connection ended without an error or a
-     * timeout, as it does when a process ends. */
+    /* INCIDENT_LOST: when the node was last heard, by the wall clock. 0 if a connection that was in use ended without
+     * an error or a timeout, as it does when a process ends. */
     uint64_t heard_ns;
     const char *texts[INCIDENT_TEXTS]; /* in the list never NULL, and printable UTF-8 */
 };

@@ -235,7 +235,10 @@ void lost_nodes_left(struct registry *registry, const struct member *member, enu
         incident.is_silent = reason == DEPARTURE_SILENT;
         incident.nodes = is_back ? 0 : count_nodes_before(registry, member, reason);
         incident.is_hung = member->session->is_hung;
-        if (member->session->status != STATUS_OK)
+        /* A close shows the end of a process only if that process has used the connection. A natter node without a
+         * report may have abandoned its attempt to register, for example while the daemon was suspended. */
+        if (member->session->status != STATUS_OK ||
+            (member_is_natter(member) && member->load.at_wall_ns == 0))
             incident.heard_ns = registry->wall_ns - (registry->now_ns - member->session->heard_ns);
     }
     if (is_lost && member->depths != NULL)

@@ -320,6 +320,21 @@ Test(lost_nodes, node_that_gave_up_on_a_suspended_daemon_has_not_crashed)
     cr_expect_eq(count_crashes(), 0);
 }
 
+Test(lost_nodes, node_that_stopped_while_it_waited_for_a_suspended_daemon_has_not_crashed)
+{
+    struct server *restarted;
+
+    old_natter_registers("b");
+    restarted = old_natter_registers("c");
+    says(restarted, "%s",
+         info_line("c", "shop", ",\"server_name\":\"name-a\",\"version\":\"" NATTER_VERSION "\""));
+    server_leaves(server_registers_with("a", "shop", ",\"version\":\"" NATTER_VERSION "\""));
+    cr_expect_eq(count_crashes(), 0, "the daemon has only read an abandoned attempt to register");
+    server_leaves(restarted);
+    old_natter_registers("a");
+    cr_expect_eq(count_crashes(), 1, "a node that has answered, and then closes, has crashed");
+}
+
 Test(lost_nodes, are_not_pushed_out_by_nodes_that_leave_in_order)
 {
     struct tombstone left = {.id = "x", .name = "x", .cluster = "", .reason = DEPARTURE_LEFT};
