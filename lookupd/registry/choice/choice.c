@@ -61,6 +61,20 @@ static const struct member *find_largest_cluster(const struct registry *registry
 /* Clients get only the nodes of the first kind that has any. */
 enum availability { AVAILABLE, DRAINED, PARTITIONED, UNAVAILABLE };
 
+/* Whether the other nodes have accepted a namesake of <m> in its place, as when a node resumes after it was replaced.
+ * split_mark() cannot see that, because their reports list routes by name. */
+static bool has_lost_its_name(const struct registry *registry, const struct member *m)
+{
+    if (!m->had_namesake)
+        return false;
+    for (const struct member *other = registry->members; other != nullptr; other = other->next) {
+        if (other->routes.heard_count > m->routes.heard_count && member_is_namesake(other, m) &&
+            member_is_heard(other))
+            return true;
+    }
+    return false;
+}
+
 static enum availability availability_of(const struct registry *registry, const struct member *m)
 {
     enum member_state state = member_state(registry, m);
@@ -68,7 +82,7 @@ static enum availability availability_of(const struct registry *registry, const 
 
     if (m->session->is_closing || m->info.unready || (state != MEMBER_UP && !is_only_drained))
         return UNAVAILABLE;
-    if (m->is_split_off || !member_is_heard(m))
+    if (m->is_split_off || !member_is_heard(m) || has_lost_its_name(registry, m))
         return PARTITIONED;
     return is_only_drained ? DRAINED : AVAILABLE;
 }
@@ -180,8 +194,8 @@ bool choice_has_room_elsewhere(const struct registry *registry, const struct mem
     uint64_t room = 0;
 
     for (const struct member *m = registry->members; m != NULL; m = m->next) {
-        if (availability_of(registry, m) == AVAILABLE && member_may_meet(m, member) &&
-            is_reachable(m))
+        if (m->knows_condition && availability_of(registry, m) == AVAILABLE &&
+            member_may_meet(m, member) && is_reachable(m))
             room += room_of(m);
     }
     return room > 0 && room >= member->load.connections;
@@ -189,7 +203,7 @@ bool choice_has_room_elsewhere(const struct registry *registry, const struct mem
 
 static void move_clients_of(const struct registry *registry, struct member *member)
 {
-    if (member->is_drained && member_is_natter(member) &&
+    if (member->is_drained && member_is_natter(member) && member->load.at_wall_ns != 0 &&
         choice_has_room_elsewhere(registry, member))
         registry_move_clients(member);
 }
@@ -198,6 +212,7 @@ void choice_drain(struct registry *registry, struct member *member)
 {
     registry_drain(registry, member);
     move_clients_of(registry, member);
+    registry_ask_conditions(registry);
 }
 
 void choice_move_clients(struct registry *registry, uint64_t *due_ns)

@@ -6,7 +6,7 @@
  * tombstoned, or that name no usable client URL (client_url.h), are never picked. Nodes whose load
  * has reached their max_connections come last, and so do those without memory for new clients.
  * Drained nodes are picked only if there is no other. The last resort is a node that is split off,
- * or is not heard.
+ * is not heard, or has fewer routes than another node with the same name.
  *
  * If the request names no cluster, the cluster with the most nodes is used, and the first by
  * name among equals. That choice does not depend on the load, so clients always end up in the
@@ -35,11 +35,12 @@ size_t choice_make(struct registry *registry, const struct choice_request *wish,
 /* Whether <member> is up, ready and not partitioned, as of the last split_mark(). */
 bool choice_is_available(const struct registry *registry, const struct member *member);
 
-/* Whether the nodes of its cluster to which clients are sent have room, together, for all clients of <member>. */
+/* Whether the nodes of its cluster to which clients are sent have room, together, for all clients of <member>. A
+ * new node counts only when the daemon has asked for its limit. */
 bool choice_has_room_elsewhere(const struct registry *registry, const struct member *member);
 
-/* Drains <member>, and sends the first request of choice_move_clients() at once. Browsers leave a drained node
- * immediately, so it must refuse them before they reconnect. */
+/* Drains <member>, and sends the first request of choice_move_clients() at once. Asks new nodes for their limits, so
+ * that the next request need not wait for their turn. */
 void choice_drain(struct registry *registry, struct member *member);
 
 /* Once per second, asks each drained natter node to move clients if there is room for them elsewhere. The caller keeps

@@ -208,3 +208,8 @@ bool member_may_meet(const struct member *a, const struct member *b)
     return (a->has_generated_cluster && b->has_generated_cluster) ||
            strcmp(a->cluster, b->cluster) == 0;
 }
+
+bool member_is_namesake(const struct member *a, const struct member *b)
+{
+    return a != b && strcmp(member_name(a), member_name(b)) == 0 && member_may_meet(a, b);
+}

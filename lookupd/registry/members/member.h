@@ -41,10 +41,12 @@ struct member {
     uint64_t apart_since_wall_ns; /* since when it misses a route; 0: it does not */
     const struct member *part;    /* set by split_find() */
     bool is_split_off;            /* see split_mark() */
+    bool had_namesake;            /* another member of its cluster has, or had, the same name */
     uint64_t mark;                /* see member_mark() */
     struct condition condition;
-    json_t *outages; /* of other nodes, from its last VARZ; may be NULL */
-    json_t *depths;  /* by "cluster account subject group": see lost_nodes.h; may be NULL */
+    bool knows_condition; /* its first VARZ was answered, or has timed out */
+    json_t *outages;      /* of other nodes, from its last VARZ; may be NULL */
+    json_t *depths;       /* by "cluster account subject group": see lost_nodes.h; may be NULL */
     struct json_t *queue_samples; /* by the same keys: see lost_nodes_read(); may be NULL */
     uint64_t condition_due_ns;    /* when it is asked for its condition again */
     uint32_t sent_clients;        /* clients sent there since the last load report */
@@ -132,5 +134,8 @@ bool member_reveals_tokens(const struct member *member);
 
 /* Whether two nodes belong to the same cluster: the names are equal, or both were generated. */
 bool member_may_meet(const struct member *a, const struct member *b);
+
+/* Whether they belong to the same cluster, and have the same name. The other nodes then accept only one of them. */
+bool member_is_namesake(const struct member *a, const struct member *b);
 
 #endif

@@ -174,12 +174,13 @@ static enum status check_server_id(struct server_session *session, const struct 
 
 /* Names are unique within a cluster. A member with the same name may be the dead connection of a
  * server that has restarted, so check whether it is alive. */
-static void probe_members_of_same_name(struct registry *registry, const struct member *newcomer)
+static void probe_members_of_same_name(struct registry *registry, struct member *newcomer)
 {
     for (struct member *m = registry->members; m != NULL; m = m->next) {
-        if (m != newcomer && strcmp(member_name(m), member_name(newcomer)) == 0 &&
-            member_may_meet(m, newcomer))
-            server_session_probe(m->session);
+        if (!member_is_namesake(m, newcomer))
+            continue;
+        m->had_namesake = newcomer->had_namesake = true;
+        server_session_probe(m->session);
     }
 }
 

@@ -113,6 +113,7 @@ static void on_condition(void *arg, uint32_t tag, struct bytes json)
     const json_t *varz = json_object_get(answer, "data");
 
     (void)tag;
+    member->knows_condition = true;
     condition_read(&member->condition, varz, member->session->registry->wall_ns);
     lost_nodes_read(member->session->registry, member, json_object_get(varz, "natter"));
     json_decref(answer);
@@ -131,7 +132,7 @@ static void warn_without_load(struct member *member)
               member_name(member), member->info.server_id, member_system_account(member));
 }
 
-static void ask_for_conditions(struct registry *registry)
+void registry_ask_conditions(struct registry *registry)
 {
     unsigned asked = 0;
 
@@ -171,7 +172,7 @@ void registry_tick(struct registry *registry)
         history_advance(&registry->history, registry->now_ns, registry->wall_ns)) {
         for (const struct member *m = registry->members; m != NULL; m = m->next)
             record_load(registry, m);
-        ask_for_conditions(registry);
+        registry_ask_conditions(registry);
         account_names_renew(registry);
     }
     requests_tick(registry);

@@ -175,6 +175,9 @@ void registry_drain(struct registry *registry, struct member *member);
 void registry_undrain(struct registry *registry, struct member *member);
 void registry_tombstone(struct registry *registry, struct member *member);
 
+/* Asks the nodes whose turn it is, which includes new ones, for their condition. registry_tick() does so regularly. */
+void registry_ask_conditions(struct registry *registry);
+
 /* Asks a drained node to close some of its clients, and to refuse new ones for three seconds. */
 void registry_move_clients(struct member *member);
 

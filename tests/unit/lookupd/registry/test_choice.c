@@ -100,6 +100,36 @@ Test(choice, node_that_is_split_off_gets_no_clients)
     cr_expect_str_eq(choose(3), "a b c");
 }
 
+Test(choice, resumed_node_whose_name_another_has_taken_gets_no_clients)
+{
+    struct server *b = server_registers("b");
+    struct server *successor = server_registers_with("c", "shop", ",\"server_name\":\"name-a\"");
+    struct server *resumed;
+
+    pass(11);
+    reports_routes(b, 10, "{\"name\":\"name-a\"}");
+    reports_routes(successor, 20, "{\"name\":\"name-b\"}");
+    resumed = server_registers("a");
+    cr_expect_str_eq(choose(3), "b c", "before its first report");
+    pass(11);
+    reports_routes(resumed, 0, "");
+    cr_expect_str_eq(choose(3), "b c");
+    server_leaves(successor);
+    pass(1);
+    cr_expect_str_eq(choose(3), "a b");
+}
+
+Test(choice, silent_node_keeps_no_clients_from_its_successor)
+{
+    struct server *a = server_registers("a");
+
+    reports_routes(a, 0, "{\"name\":\"name-b\"}");
+    a->is_silent = true;
+    pass((double)fixture.options.ping_interval_ns / 1e9 + 1.5);
+    server_registers_with("c", "shop", ",\"server_name\":\"name-a\"");
+    cr_expect_str_eq(choose(3), "c");
+}
+
 Test(choice, chooses_nothing_without_nodes)
 {
     cr_expect_str_eq(choose(3), "");

@@ -30,13 +30,18 @@ static size_t moves_of(struct server *server)
     return count_of(hears(server), "MOVE");
 }
 
+static struct server *tells_limit(struct server *server, int max_connections)
+{
+    registry_ask_conditions(&fixture.registry);
+    answers_daemon(server, hears(server),
+                   text_of("{\"data\":{\"max_connections\":%d}}", max_connections));
+    return server;
+}
+
 static struct server *other_node(const char *id, unsigned connections, int max_connections)
 {
-    struct server *server = server_registers_with(id, "shop", NATTER);
-    json_t *varz = json_pack("{s:i}", "max_connections", max_connections);
+    struct server *server = tells_limit(server_registers_with(id, "shop", NATTER), max_connections);
 
-    condition_read(&member_of(server)->condition, varz, fixture.wall_ns);
-    json_decref(varz);
     reports_clients(server, connections);
     return server;
 }
@@ -79,18 +84,47 @@ Test(drained_nodes, busy_node_that_is_not_drained_keeps_its_clients)
 Test(drained_nodes, only_nodes_that_clients_can_use_have_room)
 {
     cr_expect_eq(moves_of(drained), 0, "there is no other node");
-    server_registers_with("b", "mill", NATTER);
+    tells_limit(server_registers_with("b", "mill", NATTER), -1);
     registry_drain(&fixture.registry, member_of(other_node("c", 0, -1)));
     registry_tombstone(&fixture.registry, member_of(other_node("d", 0, -1)));
-    server_registers_with("e", "shop", NATTER ",\"ldm\":true");
+    tells_limit(server_registers_with("e", "shop", NATTER ",\"ldm\":true"), -1);
     cr_expect_eq(moves_of(drained), 0);
-    server_registers_with("f", "shop", ",\"zone\":\"west\"");
+    tells_limit(server_registers_with("f", "shop", ",\"zone\":\"west\""), -1);
     cr_expect_eq(moves_of(drained), 1, "a nats-server in another zone has room");
+}
+
+Test(drained_nodes, new_node_has_no_room_until_it_has_told_its_limit)
+{
+    struct server *small = server_registers_with("b", "shop", NATTER);
+
+    cr_expect_eq(moves_of(drained), 0);
+    tells_limit(small, 99);
+    cr_expect_eq(moves_of(drained), 0);
+}
+
+Test(drained_nodes, new_node_is_asked_at_the_drain_and_has_no_limit_if_it_does_not_answer)
+{
+    struct server *mute = server_registers("b");
+
+    choice_drain(&fixture.registry, member_of(drained));
+    cr_expect_eq(count_of(hears(mute), "VARZ"), 1);
+    cr_expect_eq(moves_of(drained), 0);
+    cr_expect_eq(moves_of(drained), 1);
+}
+
+Test(drained_nodes, node_that_registers_again_keeps_its_clients_until_it_has_reported_them)
+{
+    other_node("b", 0, 99);
+    server_leaves(drained);
+    drained = server_registers_with("a", "shop", NATTER ",\"ldm\":true,\"drained\":true");
+    cr_expect_eq(moves_of(drained), 0);
+    reports_clients(drained, 99);
+    cr_expect_eq(moves_of(drained), 1);
 }
 
 Test(drained_nodes, nats_server_with_no_advertise_has_no_room)
 {
-    struct server *hidden = server_registers("b");
+    struct server *hidden = tells_limit(server_registers("b"), -1);
 
     says(hidden, "INFO {\"server_id\":\"b\",\"cluster\":\"shop\"}\r\n");
     cr_assert_not(is_closed(hidden));
