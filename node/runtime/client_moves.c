@@ -37,13 +37,15 @@ void client_moves_continue(struct node *node)
     uint64_t count = accounts_count_clients(&node->broker.accounts);
     uint64_t left = client_moves_per_second(count);
 
+    client_ports_suspend(node);
     if (!ev_is_active(&moves->refusal)) {
         log_event(LOG_INFO, "node.refusing_clients", "reason=\"it is drained\"");
         ev_timer_init(&moves->refusal, on_refusal_end, 0, REFUSAL_SECONDS);
         moves->refusal.data = node;
+        atomic_store(&node->broker.drained_cid, atomic_load(&node->broker.last_cid));
+        node_update_info(node);
     }
     ev_timer_again(home->loop, &moves->refusal);
-    client_ports_suspend(node);
     if (count == 0 || home->shard.now_ns - moves->closed_ns < CLOSING_INTERVAL_NS)
         return;
     moves->closed_ns = home->shard.now_ns;

@@ -29,7 +29,8 @@ static inline uint64_t client_moves_per_second(uint64_t count)
 }
 
 /* Handles MOVE: refuses new clients for three seconds, and closes some clients. Several daemons may send the
- * request, so it closes clients only about once per second. */
+ * request, so it closes clients only about once per second. When the refusal begins, it asks all clients to move, which
+ * browsers do at once. */
 void client_moves_continue(struct node *node);
 
 /* Accepts clients again. Does nothing if the node does not refuse them. */

@@ -269,7 +269,9 @@ bool membership_set_drained(struct cluster *cluster, bool is_drained)
 
     if (atomic_load(&broker->is_drained) == is_drained)
         return false;
-    atomic_store(&broker->drained_cid, atomic_load(&broker->last_cid));
+    /* A lookup daemon says when the other nodes have room for the clients: see client_moves.h. */
+    atomic_store(&broker->drained_cid,
+                 cluster->lookupd_count > 0 ? 0 : atomic_load(&broker->last_cid));
     atomic_store(&broker->is_drained, is_drained);
     if (broker_is_leaving(broker) != was_leaving)
         membership_urls_changed(cluster);

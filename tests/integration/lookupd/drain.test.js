@@ -52,6 +52,13 @@ async function drain(daemon, node) {
     assert.equal((await daemon.post(`/nodes/${node.name}/drain`)).status, 200);
 }
 
+async function openStream(node) {
+    const stream = listen(dial(node.websocketPort));
+    stream.write("GET /subscribe?subject=news HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: text/event-stream\r\n\r\n");
+    await stream.hears(/event: live/);
+    return stream;
+}
+
 async function startDrainedPair(cluster) {
     const daemon = await cluster.daemon();
     const [drained, other] = [await startNode(cluster), await startNode(cluster)];
@@ -138,11 +145,7 @@ describe("a drained node", { concurrency: 4 }, () => {
             await startNode(cluster);
             const [device, redis] = [await mqtt.connect(node.mqttPort), await resp.connect(node.redisPort)];
             assert.deepEqual(await redis.call("SUBSCRIBE", "news"), ["subscribe", "news", 1]);
-            const stream = listen(dial(node.websocketPort));
-            stream.write(
-                "GET /subscribe?subject=news HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: text/event-stream\r\n\r\n",
-            );
-            await stream.hears(/event: live/);
+            const stream = await openStream(node);
             await drain(daemon, node);
             await Promise.all(
                 [
@@ -206,6 +209,29 @@ describe("a drained node", { concurrency: 4 }, () => {
             await drain(daemon, node);
             await node.logs("node.drained");
             assert.equal((await readInfo(node.port)).ldm, undefined);
+        }),
+    );
+
+    it(
+        "asks browsers to leave only when another node has room, and then all at once",
+        withCluster(async (cluster, t) => {
+            const daemon = await cluster.daemon();
+            const node = await startNode(cluster);
+            const streams = await Promise.all([1, 2, 3].map(() => openStream(node)));
+            t.after(() => streams.forEach((stream) => stream.destroy()));
+            const client = await connectNats(t, node.url);
+            await drain(daemon, node);
+            await node.logs("node.drained");
+            client.publish("news", "still here");
+            for (const stream of streams) {
+                await stream.hears(/still here|event: closed/);
+                assert.doesNotMatch(stream.text, /event: closed/);
+            }
+            await client.flush();
+            assert.equal(client.info.ldm, undefined);
+            await startNode(cluster);
+            for (const stream of streams) await stream.hears(/event: closed/);
+            assert.doesNotMatch(node.log, /(node\.clients_moved[^]*){3}/);
         }),
     );
 
