@@ -263,6 +263,35 @@ natsStatus micro_service_start(struct connection *c, const struct micro_service_
     return s;
 }
 
+static void ignore_request(natsConnection *, natsSubscription *, natsMsg *msg, void *)
+{
+    natsMsg_Destroy(msg);
+}
+
+bool micro_service_is_refused(struct connection *c, uint64_t *seen)
+{
+    char subject[SUBJECT_SIZE];
+    natsSubscription *probe = nullptr;
+    const char *text = nullptr;
+
+    if (natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
+        return false;
+    snprintf(subject, sizeof subject, MICRO_PING_PREFIX "%s.%s", service.options.name, service.id);
+    /* A reload reports each subscription that it removes, with its sid and in any order, but libnats keeps only the
+     * last error. So subscribe again to find out. The probe stays, because its end would deregister the instance. */
+    if (strstr(text, subject) == nullptr && strstr(text, "(sid ") != nullptr &&
+        bytes_digest(bytes_of_str(text), 0) != *seen) {
+        *seen = bytes_digest(bytes_of_str(text), 0);
+        if (c->kept_count == CONNECTION_KEPT_MAX ||
+            natsConnection_Subscribe(&probe, c->nats, subject, ignore_request, nullptr) != NATS_OK)
+            return true;
+        connection_keep(c, probe);
+        natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
+        natsConnection_GetLastError(c->nats, &text);
+    }
+    return strstr(text, subject) != nullptr;
+}
+
 const char *micro_service_id(void)
 {
     return service.id;

@@ -45,6 +45,11 @@ bool micro_service_add_metadata(json_t *metadata, const char *address, uint32_t 
  * A standby connection ignores <options>, and subscribes only to $SRV.*.NAME.ID, so broadcasts get one answer. */
 natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options);
 
+/* Whether the server has refused $SRV.PING.NAME.ID on <c>, or has removed it in a reload. Only a new connection
+ * registers the instance then. *seen is 0 for a new connection, and belongs to this function. After a reload has
+ * removed subscriptions, it waits for the server. */
+bool micro_service_is_refused(struct connection *c, uint64_t *seen);
+
 /* Valid after micro_service_start(). */
 const char *micro_service_id(void);
 

@@ -49,33 +49,42 @@ struct registration {
     size_t check_count;
 };
 
+/* What is known about the server's refusals on one connection. */
+struct refusals {
+    uint64_t seen; /* for micro_service_is_refused() */
+    bool has_warned;
+};
+
 /* --- staying registered ----------------------------------------------------------------------- */
 
 /* Reports and returns true if the server has refused $SRV.PING.NAME.ID. Other refusals are reported once:
  * a user may be denied other subjects, or the answers, and is still registered. */
-static bool is_refused(const struct registration *r, struct connection *c, bool *has_warned)
+static bool is_refused(const struct registration *r, struct connection *c,
+                       struct refusals *refusals)
 {
     const char *name = r->service.name;
     const char *text = NULL;
 
     if (connection_is_lost() || natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
         return false;
-    if (strstr(text, "\"$SRV.PING.") != NULL && strstr(text, micro_service_id()) != NULL) {
+    if (micro_service_is_refused(c, &refusals->seen)) {
         report_error(
             "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
             name);
         return true;
     }
-    if (!*has_warned)
+    if (!refusals->has_warned)
         report_error("some requests about %s will get no reply: %s", name, text);
-    *has_warned = true;
+    refusals->has_warned = true;
     return false;
 }
 
-/* Returns true when the connection has ended, and false if the server refuses the instance. */
+/* Returns when the connection is of no more use: false if the server refuses an instance that has never been
+ * registered. A later refusal comes from a change of permissions, which may be undone. */
 static bool serve(const struct registration *r, struct connection *c)
 {
-    bool has_warned = false;
+    static bool was_registered;
+    struct refusals refusals = {};
     uint64_t connected_ns = clock_now_ns();
     uint64_t take_over_ns; /* UINT64_MAX: never, or it is done */
     natsStatus s = micro_service_start(c, &r->service);
@@ -85,8 +94,10 @@ static bool serve(const struct registration *r, struct connection *c)
         return true;
     }
     natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
-    if (is_refused(r, c, &has_warned))
-        return false;
+    if (is_refused(r, c, &refusals))
+        return was_registered;
+    was_registered = true;
+    report_skip_repeats(false);
     report_notice("registered %s as instance %s", r->label, micro_service_id());
     micro_service_refresh(c);
     standby_start(c, r->options->syncs_kubernetes ? 0 : r->options->connections - 1);
@@ -96,8 +107,8 @@ static bool serve(const struct registration *r, struct connection *c)
         if (r->options->syncs_kubernetes)
             syncer_refresh(c);
         micro_service_refresh(c);
-        if (is_refused(r, c, &has_warned))
-            return false;
+        if (is_refused(r, c, &refusals))
+            break;
         if (clock_now_ns() >= take_over_ns && !connection_is_lost()) {
             sidecar_pool_take_over();
             take_over_ns = UINT64_MAX;
@@ -143,7 +154,6 @@ static enum command_status stay_registered(const void *arg)
         if (status == COMMAND_USAGE)
             return status;
         if (status == COMMAND_DONE) {
-            report_skip_repeats(false);
             is_allowed = serve(r, &c);
             standby_stop();
             if (is_allowed && r->options->syncs_kubernetes)
@@ -403,7 +413,7 @@ const struct command command_register = {
     .details = "Runs as a sidecar that keeps an instance of the service NAME registered. Lookup\n"
                "daemons then serve its address and health; see 'natter service'. The sidecar\n"
                "retries while no server is reachable. It is an ordinary NATS microservice, and\n"
-               "exits with status 1 if its user may not register NAME.\n"
+               "exits with status 1 if its user may not register NAME at the start.\n"
                "\n"
                "After --, it runs COMMAND, forwards signals, and exits with COMMAND's status.\n"
                "COMMAND runs even if registering fails, and is killed if natter is killed. On\n"

@@ -110,7 +110,8 @@ static void *keep_standby(void *arg)
 
     while (!standby.is_stopping) {
         struct connection c;
-        bool is_open;
+        bool is_open, is_refused = false;
+        uint64_t seen = 0;
 
         pthread_mutex_lock(&standby.lock);
         *node = '\0';
@@ -119,14 +120,16 @@ static void *keep_standby(void *arg)
         if (is_open) {
             standby.open_count++;
             while (!standby.is_stopping && !natsConnection_IsClosed(c.nats) &&
-                   !micro_service_is_first_node(node)) {
+                   !micro_service_is_first_node(node) && !is_refused) {
                 micro_service_refresh(&c);
                 nats_Sleep(INTERRUPT_POLL_MS);
+                is_refused = micro_service_is_refused(&c, &seen);
             }
             standby.open_count--;
             connection_close(&c);
         }
-        retry_ms = is_open ? CONNECTION_RECONNECT_WAIT_MS : min_of(2 * retry_ms, RETRY_MS_MAX);
+        retry_ms = is_open && !is_refused ? CONNECTION_RECONNECT_WAIT_MS
+                                          : min_of(2 * retry_ms, RETRY_MS_MAX);
         for (uint64_t ms = 0; ms < retry_ms && !standby.is_stopping; ms += INTERRUPT_POLL_MS)
             nats_Sleep(INTERRUPT_POLL_MS);
     }

@@ -180,6 +180,50 @@ it(
     }),
 );
 
+const allowing = (subjects) => `no_auth_user: web
+    authorization { users: [{ user: web, password: p, permissions: { subscribe: ${JSON.stringify(subjects)} } }] }`;
+const startReloadable = (cluster, name) =>
+    cluster.node({
+        name,
+        config: ({ httpPort }, subjects = [">"]) => `http: "127.0.0.1:${httpPort}"\n${allowing(subjects)}`,
+    });
+
+for (const [which, index] of Object.entries({ first: 0, standby: 1 })) {
+    it(
+        `a sidecar registers again when its ${which} node has denied its subscriptions for a while`,
+        withCluster(async (cluster, t) => {
+            const daemon = await cluster.daemon();
+            const nodes = [await startReloadable(cluster, "a"), await startReloadable(cluster, "b")];
+            await cluster.isMeshed();
+            register(t, "-s", nodes[0].url, "--connections", "2");
+            await spreads(nodes, "1,1");
+            await nodes[index].reloadAndWait(["news"]);
+            await until(
+                async () => (await nodes[index].page("connz?state=closed")).connections.some(({ name }) => name),
+                "the sidecar has given up that connection",
+            );
+            await nodes[index].reloadAndWait([">"]);
+            await spreads(nodes, "1,1", /STATS\.web\./);
+            await until(async () => (await daemon.json("/services/web?status=ok")).total === 1);
+        }),
+    );
+}
+
+it(
+    "a sidecar stays listed when a reload denies only its broadcasts",
+    withCluster(async (cluster, t) => {
+        const daemon = await cluster.daemon();
+        const node = await startReloadable(cluster, "a");
+        register(t, "-s", node.url);
+        await shows(daemon, "ok", /^/);
+        const expectNoLoss = watch(daemon, 1);
+        await node.reloadAndWait(["$SRV.*.web.*"]);
+        await spreads([node], "2"); // it has checked that it may still register
+        await spreads([node], "1", /STATS/);
+        await expectNoLoss();
+    }),
+);
+
 it(
     "a sidecar with --lookupd finds a node that has replaced all those it knew",
     withCluster(async (cluster, t) => {
