@@ -3,12 +3,13 @@
 #include "cli/base/report.h"
 #include "lib/base/clock.h"
 
+#include <malloc.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
 
-#define MESSAGE_BYTES 256 /* about the size of a message without payload */
+#define ENTRY_BYTES 48 /* a struct waiting, and the overhead of malloc() for it and its message */
 
 struct waiting {
     struct waiting *next;
@@ -30,9 +31,10 @@ static struct {
            .has_arrived = PTHREAD_COND_INITIALIZER,
            .last = &inbox.first};
 
+/* libnats does not tell the size of the headers, but allocates them in one block with the rest of the message. */
 static size_t size_of(natsMsg *msg)
 {
-    return (size_t)natsMsg_GetDataLength(msg) + MESSAGE_BYTES;
+    return malloc_usable_size(msg) + ENTRY_BYTES;
 }
 
 /* Adds <msg> unless there is no room. The caller holds the lock. */
@@ -53,12 +55,19 @@ static bool add(natsMsg *msg)
     return true;
 }
 
-/* Runs on the thread of libnats. It reports the loss at once, because the main thread may be
- * blocked writing to standard output. */
+static void *report_first_loss(void *)
+{
+    report_error("losing messages: they arrive faster than they can be printed");
+    return nullptr;
+}
+
+/* Runs on the thread of libnats, which collects messages without limit while this function blocks. So another thread
+ * reports the loss: standard error may be the same full pipe that blocks the main thread. */
 static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg, void *arg)
 {
     bool is_added;
     bool is_first_loss = false;
+    pthread_t reporter;
 
     (void)nats;
     (void)sub;
@@ -70,8 +79,8 @@ static void on_message(natsConnection *nats, natsSubscription *sub, natsMsg *msg
     else if (!inbox.is_closed)
         is_first_loss = inbox.dropped_count++ == 0;
     pthread_mutex_unlock(&inbox.lock);
-    if (is_first_loss)
-        report_error("losing messages: they arrive faster than they can be printed");
+    if (is_first_loss && pthread_create(&reporter, nullptr, report_first_loss, nullptr) == 0)
+        pthread_detach(reporter);
     if (!is_added)
         natsMsg_Destroy(msg);
 }

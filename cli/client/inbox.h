@@ -6,7 +6,7 @@
  * Ownership  The connection owns the subscriptions. The caller of inbox_take() owns the message.
  * Threads    The main thread calls these functions. One inbox in a process: libnats may still add
  *            messages after the command has ended its subscriptions.
- * Limits     INBOX_BYTES_MAX of messages that wait. Beyond this it drops and counts them. */
+ * Limits     INBOX_BYTES_MAX of memory for messages that wait. Beyond this it drops and counts them. */
 #ifndef NATTER_CLI_CLIENT_INBOX_H
 #define NATTER_CLI_CLIENT_INBOX_H
 

@@ -1,13 +1,15 @@
 "use strict";
 // natter sub: prints messages as they arrive, and its exit status tells whether all requested ones arrived.
 const assert = require("node:assert/strict");
-const { mkdtempSync, rmSync, writeFileSync } = require("node:fs");
-const { connect } = require("node:net");
+const { execFileSync } = require("node:child_process");
+const { once } = require("node:events");
+const { mkdtempSync, readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { connect, createServer } = require("node:net");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { after, before, test } = require("node:test");
-const { connectLine, endAll, until } = require("../../support/harness");
-const { Broker, runOnTerminal } = require("../../support/harness/cli.js");
+const { connectLine, endAll, newFolder, programs, until } = require("../../support/harness");
+const { Broker, Program, runOnTerminal } = require("../../support/harness/cli.js");
 
 let broker;
 
@@ -277,6 +279,64 @@ test("lost messages are reported at once, and their number at the end", async (t
     const [, lost] = sub.stderr.match(/(\d+) messages? w\w+ lost/);
     assert.ok(Number(received) >= 255, received);
     assert.equal(Number(received) + Number(lost), 300);
+});
+
+/** A server that is written to directly, so that it neither buffers nor drops. send() resolves when the command has
+ * read <count> copies of <message>. */
+async function floodingServer(t) {
+    let client;
+    let pongs = 0;
+    let hasSubscribed = false;
+    const server = createServer((socket) => {
+        client = socket.on("error", () => {});
+        socket.write('INFO {"server_id":"F","proto":1,"headers":true,"max_payload":2097152}\r\n');
+        socket.on("data", (data) => {
+            if (data.includes("PING")) socket.write("PONG\r\n");
+            if (data.includes("PONG")) pongs++;
+            hasSubscribed ||= data.includes("SUB a");
+        });
+    }).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    t.after(() => server.close());
+    return {
+        url: `127.0.0.1:${server.address().port}`,
+        async send(message, count) {
+            const before = pongs;
+            await until(() => hasSubscribed);
+            for (let i = 0; i < count; i++) if (!client.write(message)) await once(client, "drain");
+            client.write("PING\r\n");
+            await until(() => pongs > before);
+        },
+    };
+}
+
+const MIB = "x".repeat(1 << 20);
+
+test("headers count towards the limit of waiting messages", async (t) => {
+    const server = await floodingServer(t);
+    const headers = `NATS/1.0\r\nA: ${MIB}\r\n\r\n`;
+    const sub = await broker.listen(["sub", "a", "-s", server.url]);
+    t.after(() => sub.child.kill("SIGKILL"));
+    sub.pauseOutput();
+    await server.send(Buffer.from(`HMSG a 1 ${headers.length} ${headers.length}\r\n${headers}\r\n`), 270);
+    await sub.says("stderr", /losing messages/);
+});
+
+test("sub goes on dropping messages while its report of that waits in the same full pipe", async (t) => {
+    const server = await floodingServer(t);
+    const pipe = join(newFolder(), "pipe");
+    execFileSync("mkfifo", [pipe]);
+    const sub = new Program(
+        "sh",
+        ["-c", 'exec "$0" sub a --raw -s "$1" 1<>"$2" 2>&1', programs.natter, server.url, pipe],
+        {
+            env: { ASAN_OPTIONS: "quarantine_size_mb=1" },
+        },
+    );
+    t.after(() => sub.child.kill("SIGKILL"));
+    await server.send(Buffer.from(`MSG a 1 ${MIB.length}\r\n${MIB}\r\n`), 600);
+    const residentMib = () => readFileSync(`/proc/${sub.child.pid}/status`, "utf8").match(/VmRSS:\s*(\d+)/)[1] / 1024;
+    await until(() => residentMib() < 500, "the command has dropped the messages above its limit");
 });
 
 test("sub ends when its output is closed", async () => {
