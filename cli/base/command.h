@@ -124,6 +124,9 @@ struct command_common {
     const char *tls_ca;   /* names of files; NULL: use the system's CA certificates */
     const char *tls_cert; /* NULL: no client certificate */
     const char *tls_key;
+    /* The files were not given for this server, but by a context or by variables. */
+    bool is_ca_inherited;
+    bool is_cert_inherited;
     const char *tls_host; /* the name that the server's certificate contains; NULL: as in the URL */
     /* Shown in /connz. NULL: the name of the command. Only for commands with command_connection_group. */
     const char *connection_name;

@@ -512,12 +512,7 @@ const char *connection_urls(const struct command_common *common)
 static bool add_variables(struct command_common *common)
 {
     common->server = connection_urls(common);
-    if (common->tls_ca == NULL)
-        common->tls_ca = credentials_read_variable("NATS_CA");
-    if (common->tls_cert == NULL) {
-        common->tls_cert = credentials_read_variable("NATS_CERT");
-        common->tls_key = credentials_read_variable("NATS_KEY");
-    }
+    credentials_inherit_tls_variables(common);
     if ((common->tls_cert == NULL) != (common->tls_key == NULL))
         return report_error("set both NATS_CERT and NATS_KEY, or neither");
     return check_file("--tlsca", common->tls_ca) && check_file("--tlscert", common->tls_cert) &&

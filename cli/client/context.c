@@ -391,11 +391,6 @@ static void apply_to_server(struct command_common *common, json_t *context)
 {
     fill(&common->server, text_of(context, "url"));
     apply_credentials(common, context);
-    fill(&common->tls_ca, file_of(context, "ca"));
-    if (common->tls_cert == NULL) {
-        common->tls_cert = file_of(context, "cert");
-        common->tls_key = file_of(context, "key");
-    }
 }
 
 /* Returns false if <context> needs something that natter does not have. */
@@ -459,9 +454,13 @@ bool context_apply(struct command_common *common, enum command_peer peer)
         return true;
     context = context_load(name);
     is_usable = context != NULL && check_members(name, context);
-    if (is_usable && peer == COMMAND_OF_LOOKUPD)
+    if (!is_usable)
+        return false;
+    if (peer == COMMAND_OF_LOOKUPD)
         fill(&common->lookupd, text_of(context, "lookupd"));
-    else if (is_usable)
+    else
         apply_to_server(common, context);
-    return is_usable;
+    credentials_inherit_tls(common, file_of(context, "ca"), file_of(context, "cert"),
+                            file_of(context, "key"));
+    return true;
 }

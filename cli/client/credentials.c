@@ -354,3 +354,24 @@ char *credentials_translate_url(const char *url, bool keeps_user)
     buffer_put_str(&out, rest + 1);
     return buffer_finish(&out);
 }
+
+void credentials_inherit_tls(struct command_common *common, const char *ca, const char *cert,
+                             const char *key)
+{
+    if (common->tls_ca == nullptr) {
+        common->tls_ca = ca;
+        common->is_ca_inherited = true;
+    }
+    if (common->tls_cert == nullptr) {
+        common->tls_cert = cert;
+        common->tls_key = key;
+        common->is_cert_inherited = true;
+    }
+}
+
+void credentials_inherit_tls_variables(struct command_common *common)
+{
+    credentials_inherit_tls(common, credentials_read_variable("NATS_CA"),
+                            credentials_read_variable("NATS_CERT"),
+                            credentials_read_variable("NATS_KEY"));
+}

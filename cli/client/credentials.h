@@ -67,4 +67,10 @@ char *credentials_translate_url(const char *url, bool keeps_user);
  * result. NULL if <text> is NULL or memory runs out. */
 char *credentials_escape(const char *text);
 
+/* Fills in the TLS files that <common> lacks. Each may be NULL. The second function takes them from NATS_CA, NATS_CERT
+ * and NATS_KEY. */
+void credentials_inherit_tls(struct command_common *common, const char *ca, const char *cert,
+                             const char *key);
+void credentials_inherit_tls_variables(struct command_common *common);
+
 #endif

@@ -8,6 +8,8 @@
 #include "lib/nats/version.h"
 
 #include <ctype.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,10 +38,12 @@ static const struct reason {
     {CURLE_UNSUPPORTED_PROTOCOL, COMMAND_FAILED, "it does not speak HTTP"},
 };
 
-/* The TLS options have no effect on an http:// URL, so reject the combination. */
+/* The TLS options have no effect on an http:// URL, so reject the combination. The files of a context may be meant only
+ * for the nodes. */
 static bool check_tls_options(const struct daemon *d)
 {
-    if (d->common->tls_ca == NULL && d->common->tls_cert == NULL)
+    if ((d->common->tls_ca == NULL || d->common->is_ca_inherited) &&
+        (d->common->tls_cert == NULL || d->common->is_cert_inherited))
         return true;
     for (size_t i = 0; i < d->urls.count; i++) {
         if (strncmp(d->urls.items[i].base, "https://", strlen("https://")) == 0)
@@ -141,6 +145,30 @@ CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64
     return code;
 }
 
+/* A system without CA certificates is no error. */
+static CURLcode add_system_cas(CURL *, void *context, void *)
+{
+    SSL_CTX_load_verify_file(context, system_file_ca_certificates());
+    if (system_file_ca_dirs() != nullptr)
+        SSL_CTX_load_verify_dir(context, system_file_ca_dirs());
+    ERR_clear_error();
+    return CURLE_OK;
+}
+
+CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct command_common *common,
+                                 int64_t timeout_ms, struct buffer *body, long *http_status)
+{
+    struct command_common files = *common;
+
+    credentials_inherit_tls_variables(&files);
+    if (!set_text_option(curl, CURLOPT_SSLCERT, files.tls_cert) ||
+        !set_text_option(curl, CURLOPT_SSLKEY, files.tls_key))
+        return CURLE_OUT_OF_MEMORY;
+    if (files.tls_ca != nullptr && files.is_ca_inherited)
+        curl_easy_setopt(curl, CURLOPT_SSL_CTX_FUNCTION, add_system_cas);
+    return daemon_transfer(curl, url, files.tls_ca, timeout_ms, body, http_status);
+}
+
 /* The caller frees the result. NULL if memory runs out. */
 static char *make_url(const char *base, const struct daemon_request *q)
 {
@@ -176,16 +204,15 @@ static CURLcode send_request(const struct daemon *d, const struct daemon_request
         return CURLE_OUT_OF_MEMORY;
     curl_easy_reset(d->curl);
     base = set_login(d);
-    if (base == NULL || !set_text_option(d->curl, CURLOPT_SSLCERT, d->common->tls_cert) ||
-        !set_text_option(d->curl, CURLOPT_SSLKEY, d->common->tls_key) ||
+    if (base == NULL ||
         !set_text_option(d->curl, CURLOPT_POSTFIELDS, q->action != NULL ? "" : NULL))
         return CURLE_OUT_OF_MEMORY;
     curl_easy_setopt(d->curl, CURLOPT_PATH_AS_IS, 1L); /* a node's name may be ".." */
     curl_easy_setopt(d->curl, CURLOPT_QUICK_EXIT, 1L); /* do not wait for DNS when closing */
     curl_easy_setopt(d->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)d->timeout_ms);
     url = make_url(base, q);
-    code = daemon_transfer(d->curl, url, d->common->tls_ca, d->timeout_ms + q->wait_ms, body,
-                           http_status);
+    code = daemon_transfer_as_user(d->curl, url, d->common, d->timeout_ms + q->wait_ms, body,
+                                   http_status);
     free(url);
     return code;
 }
@@ -409,7 +436,8 @@ enum command_status daemon_connect_to_node(struct connection *c,
                                            const struct command_common *common, const char *name,
                                            enum connection_use use, int64_t limit_ms)
 {
-    struct daemon d = {.timeout_ms = limit_ms, .common = common, .is_finding_nodes = true};
+    struct command_common for_daemon = *common;
+    struct daemon d = {.timeout_ms = limit_ms, .common = &for_daemon, .is_finding_nodes = true};
     struct command_common with_nodes = *common;
     enum command_status status;
     struct args_error error;
@@ -422,6 +450,7 @@ enum command_status daemon_connect_to_node(struct connection *c,
         return report_failure(COMMAND_USAGE, "%s", error.text);
     if (limit_ms == 0 || limit_ms > DAEMON_TIMEOUT_MS)
         d.timeout_ms = DAEMON_TIMEOUT_MS;
+    for_daemon.is_ca_inherited = true; /* --tlsca is meant for the nodes */
     buffer_init(&servers, SIZE_MAX);
     d.curl = curl_easy_init();
     status = fetch_node_urls(&d, &servers);

@@ -54,7 +54,7 @@ static json_t *fetch(const struct server_options *o, const char *url,
     CURLcode code;
 
     buffer_init(&body, ANSWER_BYTES_MAX);
-    code = daemon_transfer(curl, url, o->common.tls_ca, o->timeout_ms, &body, &http_status);
+    code = daemon_transfer_as_user(curl, url, &o->common, o->timeout_ms, &body, &http_status);
     failure->status = COMMAND_FAILED;
     snprintf(failure->text, sizeof failure->text,
              "HTTP status %ld; is it the monitoring port of a server?", http_status);

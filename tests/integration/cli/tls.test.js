@@ -4,12 +4,13 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
+const https = require("node:https");
 const net = require("node:net");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
 const tls = require("node:tls");
 const { endAll, makeKeys, newFolder } = require("../../support/harness");
-const { run, start } = require("../../support/harness/cli.js");
+const { run, start, startLookupd } = require("../../support/harness/cli.js");
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -239,6 +240,76 @@ for (const [kind, [hasInfo, args]] of Object.entries(diallers)) {
         assert.match(result.stderr, /certificate/);
     });
 }
+
+/** Answers as a lookup daemon and as a monitoring port. `paths` lists its requests. */
+async function httpsServer(t, options = {}) {
+    const paths = [];
+    const read = (name) => fs.readFileSync(key(name));
+    const shown = { cert: read("server.pem"), key: read("server.key"), ca: read("ca.pem"), ...options };
+    const server = https.createServer(shown, (request, response) => {
+        paths.push(request.url);
+        response.end("{}");
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    return { url: `https://127.0.0.1:${server.address().port}`, paths };
+}
+
+/** Returns the ways to give the CLI its <files>, each as arguments and variables. */
+function tlsSources(files) {
+    const home = newFolder();
+    const each = (name) => Object.entries(files).map(([kind, file]) => [name(kind), file]);
+    fs.mkdirSync(path.join(home, "nats/context"), { recursive: true });
+    fs.writeFileSync(path.join(home, "nats/context/c.json"), JSON.stringify(files));
+    return {
+        options: [each((kind) => `--tls${kind}`).flat(), {}],
+        variables: [[], Object.fromEntries(each((kind) => `NATS_${kind.toUpperCase()}`))],
+        context: [["--context", "c"], { XDG_CONFIG_HOME: home }],
+    };
+}
+
+const httpCommands = {
+    nodes: (url) => ["nodes", "--lookupd", url],
+    pub: (url) => ["pub", "a", "x", "--lookupd", url],
+    "server list": (url) => ["server", "list", "--http", url],
+};
+
+for (const [name, command] of Object.entries(httpCommands)) {
+    test(`${name}: the CA and the certificate apply to https://, wherever they are given`, async (t) => {
+        const files = { ca: key("ca.pem"), cert: key("client.pem"), key: key("client.key") };
+        const failed = [];
+        for (const [source, [args, env]] of Object.entries(tlsSources(files))) {
+            const server = await httpsServer(t, { requestCert: true, rejectUnauthorized: true });
+            await run([...command(server.url), ...args], { env });
+            if (server.paths.length === 0) failed.push(source);
+        }
+        assert.deepEqual(failed, []);
+    });
+
+    test(`${name}: the CA of the nodes does not replace the system's CAs for https://`, async (t) => {
+        for (const [source, [args, env]] of Object.entries(tlsSources({ ca: key("chains/roots.pem") }))) {
+            if (source === "options" && name !== "pub") continue; // there, --tlsca is meant for this server
+            for (const [system, isTrusted] of [
+                ["ca.pem", true],
+                ["client.pem", false],
+            ]) {
+                const server = await httpsServer(t);
+                await run([...command(server.url), ...args], { env: { ...env, SSL_CERT_FILE: key(system) } });
+                assert.equal(server.paths.length > 0, isTrusted, `${source}, ${system}`);
+            }
+        }
+    });
+}
+
+test("the TLS files of variables and contexts do not prevent a request to a daemon at http://", async (t) => {
+    const daemon = await startLookupd();
+    t.after(() => daemon.stop());
+    const { variables, context } = tlsSources({ ca: key("ca.pem"), cert: key("client.pem"), key: key("client.key") });
+    for (const [args, env] of [variables, context]) {
+        const result = await run(["nodes", "--lookupd", daemon.url, ...args], { env });
+        assert.equal(result.status, 0, result.stderr);
+    }
+});
 
 test("--tlsca can name a certificate that is not a root", async () => {
     const server = await stoppingTlsServer("127.0.0.1:1");
