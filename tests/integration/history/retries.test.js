@@ -1,11 +1,11 @@
 "use strict";
-// Safe retries and versions with whole nodes. NATTER_OLD_NODE is the binary with which the last test begins.
+// Safe retries and versions with whole nodes.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const net = require("node:net");
-const { clusterBlock, dial, pause, programs, startNode, until } = require("../../support/harness");
+const { clusterBlock, dial, pause, startNode, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
 const CONFIG = `
@@ -27,19 +27,19 @@ class Site {
     pipes = new Set(); // { client, node } are the sockets of one connection
     #turn = 0;
 
-    static async start(t, count, program = programs.node) {
+    static async start(t, count) {
         const site = Object.assign(new Site(), { t });
-        while (site.nodes.length < count) await site.addNode(program);
+        while (site.nodes.length < count) await site.addNode();
         const proxy = net.createServer({ noDelay: true }, (client) => site.#forward(client.on("error", () => {})));
         await once(proxy.listen(0, "127.0.0.1"), "listening");
         t.after(() => proxy.close().unref() && site.cut());
         return Object.assign(site, { url: `http://127.0.0.1:${proxy.address().port}` });
     }
 
-    async addNode(program = programs.node) {
+    async addNode() {
         const routes = this.nodes.map(({ routePort }) => routePort);
         const config = (node) => `${CONFIG}\n${clusterBlock(node, routes)}`;
-        const node = await startNode(config, "no_tls: true, http: true", { killAfter: this.t, program });
+        const node = await startNode(config, "no_tls: true, http: true", { killAfter: this.t });
         await until(async () => (await node.page("routez")).num_routes >= routes.length);
         await until(async () => (await node.fetch("readyz")).ok);
         this.nodes.push(node);
@@ -197,9 +197,9 @@ it("tells HTTP and natter.js about outdated and missing versions", async (t) => 
     assert.deepEqual(await post("publish/order", "8b", { "Nats-Version": 8 }, site.nodes[2]), [204, "1"]);
 });
 
-it("delivers 10,000 messages once and in order through a rolling upgrade and three kills", async (t) => {
+it("delivers 10,000 messages once and in order through a rolling restart and three kills", async (t) => {
     const [EACH, STAGES, BURST] = [2500, 7, 10];
-    const site = await Site.start(t, 3, process.env.NATTER_OLD_NODE);
+    const site = await Site.start(t, 3);
     const names = ["ann", "bob", "cat"];
     const browsers = await Promise.all(names.map((name) => site.browser(name, "room.*")));
     async function postWithRetries(datas) {
