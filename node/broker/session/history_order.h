@@ -5,7 +5,8 @@
  * That would slow down a busy publisher, so such clients move to the home shard, where nothing has to wait.
  *
  * Threads    The client's shard.
- * Limits     Only the subject as published counts, not the result of a mapping or service import. */
+ * Limits     The subject counts after mappings, but a weighted one may choose another for the message itself. Service
+ *            imports do not count, and a will cannot wait. */
 #ifndef NATTER_NODE_BROKER_SESSION_HISTORY_ORDER_H
 #define NATTER_NODE_BROKER_SESSION_HISTORY_ORDER_H
 

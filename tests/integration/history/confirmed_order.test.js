@@ -113,20 +113,25 @@ it("ends the lanes when a reload adds such a rule", async (t) => {
     await until(async () => !(await lanes()));
 });
 
-it("keeps the order between the history and the other messages of a client", async (t) => {
-    const node = await startMember(t, "last_value: [ { subject: price.a, history: 100 } ]");
-    const readers = [];
-    while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
-    const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join("") ?? "";
-    const check = async (backend, pairs) => {
-        for (const reader of readers) reader.text = "";
-        backend.write(`${pub("1")}PUB price.b 1\r\n2\r\n`.repeat(pairs));
-        await until(() => readers.every((reader) => kinds(reader).length === 2 * pairs));
-        for (const reader of readers) assert.ok(kinds(reader) === "ab".repeat(pairs));
-    };
-    for (let i = 0; i < 2 * POOL; i++) {
-        const backend = await open(t, node.port, QUIET);
-        await check(backend, 50);
-        await check(backend, 10000); // long enough to move to the home shard meanwhile
-    }
-});
+for (const subject of ["price.a", "mapped"]) {
+    it(`keeps the order between the history messages to ${subject} and the other messages of a client`, async (t) => {
+        const node = await startMember(
+            t,
+            "last_value: [ { subject: price.a, history: 100 } ], mappings { mapped: price.a }",
+        );
+        const readers = [];
+        while (readers.length < POOL) readers.push(await open(t, node.port, `${QUIET}SUB $SYS.READ.ALL.price.* 1\r\n`));
+        const kinds = (reader) => reader.text.match(/(?<=MSG price\.)[ab]/g)?.join("") ?? "";
+        const check = async (backend, pairs) => {
+            for (const reader of readers) reader.text = "";
+            backend.write(`PUB ${subject} 1\r\n1\r\nPUB price.b 1\r\n2\r\n`.repeat(pairs));
+            await until(() => readers.every((reader) => kinds(reader).length === 2 * pairs));
+            for (const reader of readers) assert.ok(kinds(reader) === "ab".repeat(pairs));
+        };
+        for (let i = 0; i < 2 * POOL; i++) {
+            const backend = await open(t, node.port, QUIET);
+            await check(backend, 50);
+            await check(backend, 10000); // long enough to move to the home shard meanwhile
+        }
+    });
+}
