@@ -146,6 +146,9 @@ struct store_callbacks {
     /* Returns when the user of this subject was last revoked, since 1970; or 0. A start without the store of another
      * node revokes all users. <account> may be NULL. Any shard. */
     uint64_t (*revoked_ns)(const struct account *account, struct bytes subject);
+    /* A message or note of the account was dropped on its way to its receivers, because an allocation has failed. Any
+     * shard. Safe. */
+    void (*delivery_failed)(const struct account *account);
     /* Adds its figures to a document about <account>; NULL: about the node. The home shard. */
     void (*put_figures)(const void *state, const struct account *account, struct doc *doc);
 

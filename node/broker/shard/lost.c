@@ -4,6 +4,7 @@
 #include "lib/nats/message_trace.h"
 #include "lib/nats/server_info.h"
 #include "lib/nats/subject.h"
+#include "node/broker/api/store.h"
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
@@ -46,6 +47,9 @@ static void count_and_log(struct shard *shard, const struct lost *lost)
     add(&shard->broker->losses.by_reason[lost->reason], lost->count);
     add(&losses_of(shard, lost->account)->by_reason[lost->reason], lost->count);
     log_lost(lost, lost->peer);
+    if (lost->reason == LOSS_OUT_OF_MEMORY && lost->peer == nullptr && lost->cid == 0 &&
+        store_callbacks != nullptr)
+        store_callbacks->delivery_failed(lost->account);
 }
 
 void lost_count(struct shard *shard, const struct lost *lost)

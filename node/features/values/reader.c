@@ -219,6 +219,7 @@ static void ensure_history_sequence(struct store *store)
 static void join_store(struct reader *reader, struct store *store)
 {
     reader->store = store;
+    reader->failed_deliveries = store->failed_deliveries;
     reader->refresh_turn =
         (uint8_t)(client_view(reader->owner->client).cid % DISPATCH_REFRESH_TURNS);
     LIST_ADD(&store->readers[client_shard_index(reader->owner->client)], reader);
@@ -422,6 +423,17 @@ static void go_live(struct reader *reader)
         end_reader(reader);
 }
 
+/* A message or a rewind that was dropped for a failed allocation may have been for this reader, whose next id would
+ * cover it. So the client is closed, and resumes from the id that it has. Returns whether that has happened. */
+static bool close_after_failed_delivery(struct reader *reader)
+{
+    if (!reader->was_live || reader->store == nullptr ||
+        reader->failed_deliveries == reader->store->failed_deliveries)
+        return false;
+    client_close(reader->owner->client, STATUS_OUT_OF_MEMORY);
+    return true;
+}
+
 /* Takes the reader through as many states as it can. Returns the same as store_client_refill(). May free the reader. */
 static uint64_t refill_reader(struct reader *reader)
 {
@@ -433,7 +445,7 @@ static uint64_t refill_reader(struct reader *reader)
             return reader->deadline_ns - now_ns;
         start_reader(reader);
     }
-    if (reader->state == READER_SUBSCRIBING)
+    if (reader->state == READER_SUBSCRIBING || close_after_failed_delivery(reader))
         return NEVER;
     if (!client_has_room(reader->owner->client))
         return 0;
@@ -492,7 +504,8 @@ bool reader_takes(struct client *client, const struct subscription *sub, struct 
 {
     struct reader *reader = reader_find(store_client_of(client), sub);
 
-    if (reader == NULL || reader->state != READER_LIVE || offer->number <= reader->released)
+    if (reader == NULL || reader->state != READER_LIVE || offer->number <= reader->released ||
+        close_after_failed_delivery(reader))
         return false;
     if (offer->reply.len == 0) { /* a probe: see dispatch.h */
         reader->has_missed = true;
@@ -546,7 +559,8 @@ void reader_on_note(struct store *store, struct shard *shard, const struct note 
                                 : note->detail == REWIND_ALL || reader->has_missed;
 
         next = reader->next;
-        if (!is_concerned || reader->state != READER_LIVE || note->id <= reader->released)
+        if (close_after_failed_delivery(reader) || !is_concerned || reader->state != READER_LIVE ||
+            note->id <= reader->released)
             continue;
         if (note->kind == NOTE_ID) {
             reader->released = note->id;

@@ -32,9 +32,10 @@ enum reader_state {
 enum __attribute__((packed)) review { REVIEW_NONE, REVIEW_AWAITS_MESSAGE, REVIEW_RUNS };
 
 struct reader {
-    struct subscription *sub; /* NULL: it is that of the connection */
-    struct store *store;      /* NULL: it has not started, or its subjects have no history */
-    uint64_t released;        /* it has the messages up to this release number */
+    struct subscription *sub;   /* NULL: it is that of the connection */
+    struct store *store;        /* NULL: it has not started, or its subjects have no history */
+    uint64_t released;          /* it has the messages up to this release number */
+    uint32_t failed_deliveries; /* of the store, when the reader joined it */
     enum reader_state state;
     enum review review;
     bool is_incomplete;   /* the review has found a removed message */

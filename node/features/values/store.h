@@ -264,6 +264,7 @@ struct store {
     uint32_t refreshes_left;
     uint32_t refresh_turn;
     uint32_t reader_count;
+    _Atomic uint32_t failed_deliveries; /* see delivery_failed() in api/store.h */
     struct reader *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
 
     /* see exchange.h; the home shard's */

@@ -425,6 +425,14 @@ static bool has_versions(const struct account *account)
     return store != nullptr && store->has_versions;
 }
 
+static void count_failed_delivery(const struct account *account)
+{
+    struct store *store = store_of(account);
+
+    if (store != nullptr)
+        store->failed_deliveries++;
+}
+
 static void repeat_value(struct shard *shard, struct account *account, struct bytes subject)
 {
     dispatch_publish_value(store_of(account), shard, subject, STORED_ON_THIS_SHARD);
@@ -451,6 +459,7 @@ static const struct store_callbacks callbacks = {
     .is_presence = is_presence,
     .has_versions = has_versions,
     .revoked_ns = revocations_find_ns,
+    .delivery_failed = count_failed_delivery,
     .put_figures = put_figures,
     .put = arrivals_put,
     .check = arrivals_check,

@@ -96,6 +96,44 @@ Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
     expect_confirmation_after_transfer();
 }
 
+Test(store_memory, live_reader_that_misses_a_message_is_closed_and_resumes_before_it)
+{
+    bool has_failed = true;
+
+    for (uint32_t nth = 1; has_failed; nth++) {
+        for (unsigned i = 0; i < 4; i++) {
+            const char *received;
+            struct client *c;
+
+            if (nth > 1 || i > 0)
+                fixture_close();
+            begin(2, RULES);
+            b = met_node("b");
+            time_ns = in(0);
+            c = join(i % 2);
+            say(c, "SUB " CATCH_UP_SUBJECT " 0\r\nSUB c.a 1\r\nPING\r\n");
+            settle();
+            cr_assert_str_eq(bodies(c), "live ");
+            has_failed =
+                receive_without_memory(nth, false, live_message()) || (i > 0 && has_failed);
+            if (strcmp(probe_history(&fixture.broker.global, "c.a"), "1 ") != 0)
+                continue;
+            if (i < 2) /* otherwise only a newer id follows */
+                say(join(0), "PUB c.a 1\r\n2\r\n");
+            pass(1.1);
+            settle();
+            received = bodies(c);
+            if (c->peer.is_closing) {
+                c = join(0);
+                sayf(c, "SUB %s 0\r\nSUB c.a 1\r\nPING\r\n", last_reply);
+                settle();
+                received = text_of("%s%s", received, bodies(c));
+            }
+            cr_assert_eq(count_of(received, "1 "), 1, "%u, %u: %s", nth, i, received);
+        }
+    }
+}
+
 Test(store_memory, check_of_a_sequence_that_cannot_be_added_is_not_confirmed)
 {
     bool has_failed = true;
