@@ -28,14 +28,6 @@ struct history_message {
     bool may_be_absent; /* from any store */
 };
 
-/* A known problem: after a change of rules, a node's ids cover messages that it has yet to fetch. A reader gets its gap
- * only when they arrive, so it gets none if the node ends or loses the rules before that. */
-struct early_read {
-    const struct sim_node *node; /* NULL: the reader has not connected at such a time */
-    uint32_t incarnation;
-    uint32_t last; /* message at that time */
-};
-
 struct history_reader {
     struct sim_client *client; /* NULL: none yet */
     unsigned account;
@@ -49,8 +41,6 @@ struct history_reader {
     uint32_t budget;  /* its connection breaks after so many further events; 0: it is broken */
     uint32_t began;   /* the last message before its first id */
     uint32_t excused; /* the last message before its last gap */
-    uint64_t losses;  /* see excuse_losses() */
-    struct early_read early;
     uint32_t oldest[SUBJECTS];                      /* see note_full_histories() */
     char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the subject to resume with */
     bool has[MESSAGES_MAX];                         /* since its last gap */
@@ -169,44 +159,8 @@ static void on_event(struct sim_client *c, const struct sim_received *received)
     r->has_old_id &= received->reply.len == 0;
 }
 
-static uint64_t count_losses(const struct history_reader *r)
-{
-    return accounts_find(&r->client->socket.node->broker.accounts,
-                         bytes_of_str(sim_accounts[r->account]))
-        ->losses.by_reason[LOSS_OUT_OF_MEMORY];
-}
-
-/* A known problem: if an allocation fails in the delivery to live readers, the node counts a loss and sends no gap. */
-static void excuse_losses(struct history_reader *r)
-{
-    if (r->client != NULL && allocations_fail_at(r->client->socket.node) &&
-        count_losses(r) != r->losses)
-        r->excused = oracle.count;
-}
-
-void history_oracle_excuse_losses(void)
-{
-    for (unsigned i = 0; i < READERS; i++)
-        excuse_losses(&oracle.readers[i]);
-}
-
-/* <forgetting> is a node that is about to lose its rules, or NULL. */
-static void excuse_early_read(struct history_reader *r, const struct sim_node *forgetting)
-{
-    const struct sim_node *node = r->early.node;
-
-    if (node == NULL)
-        return;
-    if (node->host.incarnation == r->early.incarnation && !stores_are_refetching(node, r->account))
-        r->early.node = NULL;
-    else if ((node->host.incarnation != r->early.incarnation || node == forgetting) &&
-             r->excused < r->early.last)
-        r->excused = r->early.last;
-}
-
 static void disconnect_reader(struct history_reader *r)
 {
-    excuse_losses(r);
     r->budget = 0;
     if (r->client != NULL && r->client->socket.node->host.state == HOST_UP)
         sim_client_leave(r->client);
@@ -261,11 +215,7 @@ static void connect_reader(struct history_reader *r, uint32_t budget)
         r->client = sim_client_new(sim, node->host.index);
         r->client->receive = on_event;
         r->budget = budget;
-        r->losses = count_losses(r);
         r->is_live = false;
-        excuse_early_read(r, NULL);
-        if (stores_are_refetching(node, r->account))
-            r->early = (struct early_read){node, node->host.incarnation, oracle.count};
         sim_client_join(r->client, r->account, false);
         sim_log(&sim->trace, "r%td reads at %s from \"%s\"", r - oracle.readers, node->host.name,
                 r->id);
@@ -305,7 +255,6 @@ void history_oracle_forget(const struct sim_node *node)
     for (uint32_t n = 1; n <= oracle.count; n++)
         oracle.messages[n].is_forgotten |= oracle.messages[n].publisher->socket.node == node;
     for (struct history_reader *r = oracle.readers; r < oracle.readers + READERS; r++) {
-        excuse_early_read(r, node);
         r->has_old_id |= r->is_single;
         if (r->client != NULL && r->client->socket.node == node)
             disconnect_reader(r);
@@ -385,13 +334,12 @@ static const char *equality_flaw(const struct sim_node *a, const struct sim_node
     return NULL;
 }
 
-static const char *reader_flaw(struct history_reader *r)
+static const char *reader_flaw(const struct history_reader *r)
 {
     const bool *is_stored = list_stored(r->client->socket.node);
 
     if (!r->is_live)
         return sim_flaw("r%td is not live", r - oracle.readers);
-    excuse_early_read(r, NULL);
     for (uint32_t n = r->excused + 1; n <= oracle.count; n++) {
         const struct history_message *m = &oracle.messages[n];
 

@@ -34,9 +34,6 @@ void history_oracle_publish_long(struct sim_client *c, size_t size);
 /* Any node may lack the messages up to now. Readers must still get each of them, or a gap. */
 void history_oracle_allow_evictions(void);
 
-/* Call this before allocations stop failing. Readers at that node may miss messages if it has counted losses. */
-void history_oracle_excuse_losses(void);
-
 /* Connects a random reader to a random node with its last id, or replaces it by a new reader. */
 void history_oracle_move_reader(void);
 

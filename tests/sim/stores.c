@@ -58,24 +58,13 @@ bool stores_are_at_rest(const struct sim_node *node)
     return true;
 }
 
-bool stores_are_refetching(const struct sim_node *node, unsigned account)
-{
-    const struct store *store = find_store(node, account);
-
-    for (const struct exchange *x = store == NULL ? NULL : store->exchanges; x != NULL;
-         x = x->next) {
-        if (x->wants_everything && (!x->has_greeting || x->must_ask || x->is_asked))
-            return true;
-    }
-    return false;
-}
-
 struct stores_figures stores_figures(const struct sim_node *node)
 {
     struct stores_figures f = {0};
 
     for (const struct store *s = find_store(node, 0)->node->stores; s != NULL; s = s->next) {
         f.bytes += s->figures.bytes + s->tombstone_bytes;
+        f.history += s->figures.history;
         f.evicted += s->figures.evicted;
         f.refused += s->figures.refused;
         f.account_count = max_of(f.account_count, s->used.count);

@@ -23,6 +23,7 @@ bool stores_are_at_rest(const struct sim_node *node);
 /* Of all stores of a node with rules. */
 struct stores_figures {
     uint64_t bytes; /* with tombstones */
+    uint64_t history;
     uint64_t evicted;
     uint64_t refused;
     uint64_t account_count; /* this and the rest: of the account or rule that has most */
@@ -46,9 +47,6 @@ uint32_t stores_value(const struct sim_node *node, unsigned account, const char 
 #define STORES_HISTORY_MAX 1000
 unsigned stores_history(const struct sim_node *node, unsigned account, const char *subject,
                         uint32_t numbers[STORES_HISTORY_MAX]);
-
-/* Whether the node's rules have changed, and it has yet to fetch the messages of the new ones. */
-bool stores_are_refetching(const struct sim_node *node, unsigned account);
 
 /* Whether a message in the middle of the history was removed at its own node, which has then crashed with newer ones.
  * With history: 3, it may send 1 and 2, replace 3 by 6, send 4, and crash. This node then has 1, 2 and 4, and a

@@ -4,6 +4,7 @@
 #include "node/broker/api/history.h"
 #include "node/config/read/auth_build.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/stores.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -26,6 +27,8 @@ static struct world {
     struct sim *sim;
     struct conf *conf;
     struct auth *auth;
+    struct conf *other_conf; /* these two may be NULL */
+    struct auth *other_auth;
     struct sim_client *publishers[PUBLISHERS];
     struct reader readers[READERS];
     unsigned count;
@@ -154,6 +157,8 @@ static unsigned end(void)
     sim_free(w.sim);
     auth_free(w.auth);
     conf_free(w.conf);
+    auth_free(w.other_auth);
+    conf_free(w.other_conf);
     return with_gap;
 }
 
@@ -227,6 +232,64 @@ Test(sim_catch_up, message_of_a_node_without_rules_causes_no_gaps)
     chat(200, 5);
     cr_assert_eq(end(), 0);
     auth_free(without);
+}
+
+/* D has the rule for other subjects, so its version vector covers the chat although it has none of its messages. */
+static void chat_while_d_has_other_rules(void)
+{
+    struct conf_error error;
+
+    begin(1, 1000);
+    w.other_conf =
+        conf_read_text(bytes_of_str("last_value: { subject: other, history: 9 }"), nullptr, &error);
+    w.other_auth = auth_build(
+        &(struct auth_sources){.last_value = conf_find(conf_root(w.other_conf), "last_value")},
+        &(struct auth_listener){});
+    for (unsigned i = 0; i < READERS; i++)
+        w.readers[i].budget = 0;
+    sim_node_stop(&w.sim->nodes[2]);
+    sim_node_reload(&w.sim->nodes[3], w.other_auth);
+    while (w.count < 50)
+        publish();
+    sim_run_seconds(w.sim, 10);
+}
+
+Test(sim_catch_up, reader_misses_nothing_unnoticed_if_its_node_crashes_after_a_reload)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        chat_while_d_has_other_rules();
+        sim_cut_one_way(w.sim, NODE_A | NODE_B, NODE_D);
+        sim_node_reload(&w.sim->nodes[3], w.auth);
+        if (i % 2 == 0) /* it is new; otherwise it resumes */
+            w.readers[0].id[0] = '\0';
+        w.is_closed[0] = w.is_closed[1] = true;
+        reconnect(&w.readers[0], UINT32_MAX);
+        sim_run_seconds(w.sim, i < 2 ? 1 : 5);
+        sim_node_crash(&w.sim->nodes[3]);
+        w.is_closed[0] = w.is_closed[1] = false;
+        cr_assert_eq(end(), i < 2 ? 0 : 1, "case %u", i);
+    }
+}
+
+Test(sim_catch_up, node_that_starts_in_a_partition_fetches_the_messages_of_a_new_rule_afterwards)
+{
+    /* The reload comes before and after D has noticed the partition. */
+    for (unsigned seconds = 0; seconds <= 30; seconds += 30) {
+        chat_while_d_has_other_rules();
+        sim_partition(w.sim, NODE_A | NODE_B, NODE_C | NODE_D);
+        sim_run_seconds(w.sim, seconds);
+        sim_node_reload(&w.sim->nodes[3], w.auth);
+        sim_run_seconds(w.sim, 30);
+        start(2);
+        sim_run_seconds(w.sim, 60);
+        sim_heal(w.sim);
+        sim_run_seconds(w.sim, 30);
+        for (unsigned i = 0; i < NODES; i++) {
+            cr_assert_eq(stores_figures(&w.sim->nodes[i]).history, w.count, "node %u, %u s", i,
+                         seconds);
+        }
+        end();
+    }
 }
 
 Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_small_histories)

@@ -688,7 +688,6 @@ static void fail_allocations(struct run *run, struct sim_node *node)
             value_oracle_subscribe(sim_pick_node(sim, HOST_UP), pick_account(sim));
         sim_run(sim, sim_between(sim, 0, sim_happens(sim, 4) ? SIM_SECOND_NS : 10 * SIM_MS_NS));
     }
-    history_oracle_excuse_losses();
     run->report->failed_allocations += allocations_end_failing();
     value_oracle_excuse_subscribers(node);
 }

@@ -206,6 +206,31 @@ bool exchange_is_fetching(const struct store *store)
     return false;
 }
 
+bool exchange_fetches_everything(const struct store *store)
+{
+    for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
+        if (x->wants_everything && awaits_partner(x))
+            return true;
+    }
+    return false;
+}
+
+/* Call it when the connected nodes have sent everything after a change of rules or permissions. A node that is cut off
+ * may have further messages in the sequences that no connected node owns. These sequences become skipped holes, which
+ * starting nodes inherit, and which every node asks for when it meets one that has them. */
+static void end_refetch(struct store *store, bool misses_nodes)
+{
+    store->is_refetching = false;
+    for (uint32_t i = 0; i < store->sequences.count && misses_nodes; i++) {
+        struct sequence *sequence = &store->sequences.items[i];
+
+        if (!exchange_knows_node(store, sequence->id)) {
+            sequence->complete_ns = 0;
+            sequences_skip_holes(store, sequence);
+        }
+    }
+}
+
 /* Lets a starting node wait for another STALL_NS, unless this is only a repeated transfer from a node that it does not
  * need. */
 static void extend_stall_deadline(const struct exchange *x)
@@ -362,6 +387,8 @@ void exchange_maintain(struct store *store, struct shard *home)
 
     /* Decide under the lock which lines are due. */
     store_write(store, home);
+    if (store->is_refetching && !exchange_fetches_everything(store))
+        end_refetch(store, shard_view(home).misses_nodes);
     request_missing(store);
     choose_nodes_to_announce(store, auth_is_external(shard_view(home).options->auth));
     asked = choose_node_to_ask(store);
@@ -700,7 +727,11 @@ static void greet_partner(struct values *node, struct partner *partner, bool has
          store = store->next) {
         struct exchange *x = open_exchange(partner, store);
 
-        store->needs_full_sync |= has_new_permissions;
+        if (has_new_permissions) {
+            store_write(store, partner->home);
+            store->needs_full_sync = store->is_refetching = true;
+            store_write_end(store, partner->home);
+        }
         /* At once, so that a new node knows all accounts before it is admitted. */
         if (x != NULL)
             send_due_line(x, false);

@@ -123,6 +123,10 @@ void exchange_maintain(struct store *store, struct shard *home);
 /* Whether a node has yet to answer, or to send what it was asked for. Takes no lock. */
 bool exchange_is_fetching(const struct store *store);
 
+/* The same for the nodes that are asked for everything, because the sequences may cover messages that this node lacks.
+ * Takes no lock. */
+bool exchange_fetches_everything(const struct store *store);
+
 /* Whether a starting node must still wait for the store. While first transfers make progress, it waits for all nodes.
  * After 30 s without progress, it waits only for ready nodes whose data no other has supplied, and reports a problem.
  * Later transfers are not progress, since continuous publishing can cause any number of them.

@@ -345,6 +345,14 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
     return NO_GAP;
 }
 
+/* Whether the store may lack messages that the reader's ids would cover. The reader would get a gap when they arrive,
+ * but none if it has moved to another node by then. A reader that was live has had them as ordinary messages. */
+static bool awaits_refetch(const struct reader *reader)
+{
+    return reader->store->is_refetching && !reader->was_live &&
+           options_have_cluster(shard_view(shard_of(reader)).options);
+}
+
 /* Gives the reader its position, or a gap. Returns false if it has to try again later. */
 static bool seek_reader(struct reader *reader)
 {
@@ -352,8 +360,14 @@ static bool seek_reader(struct reader *reader)
     bool waits = false;
 
     if (reader->store != NULL) {
+        uint64_t now_ns = shard_view(shard_of(reader)).now_ns;
+
         account_lock_read(&reader->store->lock);
-        gap = find_position(reader, shard_view(shard_of(reader)).now_ns, &waits);
+        gap = find_position(reader, now_ns, &waits);
+        if (gap == NO_GAP && awaits_refetch(reader)) {
+            gap = GAP_HOLE;
+            waits = now_ns < reader->deadline_ns;
+        }
         account_lock_read_end(&reader->store->lock);
     }
     if (gap != NO_GAP && waits) {

@@ -188,6 +188,7 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
     free(*has_changed ? store->reviewed : reviewed);
     if (*has_changed)
         store->reviewed = reviewed;
+    store->is_refetching |= *has_changed && store->sequences.count > 0;
     account_lock_write_end(&store->lock);
     return is_complete;
 }

@@ -276,6 +276,9 @@ struct store {
     /* Rules or permissions have differed, so a sequence may count as complete although this node has not stored all
      * its messages. Nodes with equal rules are then asked for everything. */
     bool needs_full_sync;
+    /* They have just changed, and the connected nodes have yet to send everything. Unlike the fields above, any shard
+     * may read it under the lock. */
+    bool is_refetching;
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
     _Atomic uint64_t problem_ns;

@@ -34,16 +34,6 @@ void transfer_end(struct transfer *transfer)
     *transfer = (struct transfer){0};
 }
 
-/* Whether the sequences may cover messages that this node has yet to fetch, because its rules have changed. */
-static bool is_refetching(const struct store *store)
-{
-    for (const struct exchange *x = store->exchanges; x != NULL; x = x->next) {
-        if (x->wants_everything && (!x->has_greeting || x->must_ask || x->is_asked))
-            return true;
-    }
-    return false;
-}
-
 /* Reads the WANT into a version vector, and begins the transfer. Prepares DONE now, because the transfer
  * may leave out entries that arrive later, and DONE must not claim these. */
 static enum status begin_transfer(struct exchange *x, struct bytes words)
@@ -52,7 +42,7 @@ static enum status begin_transfer(struct exchange *x, struct bytes words)
     bool wants_skipped = bytes_skip(&words, " all");
     const struct sequences *sequences = &x->store->sequences;
     struct version_vector *has = &x->transfer.has;
-    bool is_unsure = is_refetching(x->store);
+    bool is_unsure = exchange_fetches_everything(x->store);
     struct buffer done = {.max = SIZE_MAX / 2};
     struct progress progress;
     uint64_t start_ns;
