@@ -292,6 +292,29 @@ Test(sim_catch_up, node_that_starts_in_a_partition_fetches_the_messages_of_a_new
     }
 }
 
+Test(sim_catch_up, dropped_value_does_not_return_at_a_node_that_starts_later)
+{
+    struct auth *without = auth_build(&(struct auth_sources){}, &(struct auth_listener){});
+
+    begin(1, 1000);
+    sim_node_stop(&w.sim->nodes[2]);
+    sim_node_reload(&w.sim->nodes[3], without);
+    sim_publish(w.sim, NODE_A, "chat.state", "first");
+    sim_publish(w.sim, NODE_A, "chat.state", "second");
+    sim_run_seconds(w.sim, 1);
+    sim_publish(w.sim, NODE_D, "chat.state", "unstamped");
+    sim_run_seconds(w.sim, 1);
+    start(2);
+    sim_run_seconds(w.sim, 15);
+    for (unsigned i = 0; i < 3; i++) {
+        cr_assert_eq(stores_figures(&w.sim->nodes[i]).history, 2, "node %u", i);
+        cr_assert_eq(stores_count_values(&w.sim->nodes[i].broker.global), 0, "node %u", i);
+    }
+    sim_node_reload(&w.sim->nodes[3], w.auth);
+    end();
+    auth_free(without);
+}
+
 Test(sim_catch_up, reader_misses_nothing_unnoticed_with_partitions_kills_and_small_histories)
 {
     unsigned with_gap = 0;

@@ -119,7 +119,7 @@ static void refuse_unstamped(struct store *store, const struct rule *rule, struc
     arrival->refusal = "sent_to_several_nodes";
     store->figures.refused += arrival->count;
     if (drops_value)
-        subject_drop_value(store, store->pinned);
+        store_drop_value(store, store->pinned);
     if (rule->is_retained && !drops_value)
         return;
     log_ratelimited(LOG_WARN, "last_value.not_stored",
@@ -298,8 +298,10 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
             atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
                                   memory_order_relaxed);
         } else {
-            arrival->has_lost =
-                s != NULL && s->value != NULL && arrival->ignored_count < arrival->count;
+            /* If a refusal has dropped the value, a notice says so. */
+            arrival->has_lost = s != NULL && s->value != NULL &&
+                                (arrival->refusal == NULL || subject_has_value(s)) &&
+                                arrival->ignored_count < arrival->count;
         }
         if (rule_has_presence(rule) || arrival->is_awaited)
             note_publisher(store, rule, arrival);

@@ -193,6 +193,42 @@ void store_end(struct store *store, struct entry *e, enum value_end why)
     entry_remove(store, e);
 }
 
+/* Returns a deletion with the stamp and the version of <e>, or NULL when out of memory. */
+static struct entry *new_deletion(const struct entry *e)
+{
+    bool is_versioned = e->subject->rule->is_versioned;
+    unsigned size = is_versioned ? e->header_len : 0;
+    struct entry *deletion = malloc(sizeof *deletion + size);
+
+    if (deletion == NULL)
+        return NULL;
+    *deletion = (struct entry){.subject = e->subject,
+                               .time_ns = e->time_ns,
+                               .version_ns = e->version_ns,
+                               .created_ns = e->created_ns,
+                               .sequence_id = e->sequence_id,
+                               .end_user = is_versioned ? e->end_user : 0,
+                               .size = size & INT32_MAX,
+                               .header_len = size & (UINT32_MAX >> 3)};
+    memcpy(deletion->payload, e->payload, size);
+    return deletion;
+}
+
+void store_drop_value(struct store *store, struct subject *s)
+{
+    struct entry *deletion;
+
+    if (s->value == nullptr)
+        return;
+    /* A history keeps the message itself, and a device would take a deletion for a live message. */
+    deletion = s->value->is_history || s->rule->is_retained ? nullptr : new_deletion(s->value);
+    subject_drop_value(store, s);
+    if (deletion != nullptr) {
+        deletion->created_ns = store->now_ns;
+        entry_add(store, deletion, true);
+    }
+}
+
 /* Returns the oldest history message that is not the value, or NULL. */
 static struct entry *oldest_in_history(const struct subject *s)
 {
@@ -517,23 +553,11 @@ static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
  * expire at all. So a deletion with the same stamp takes its place, if memory allows. */
 static void expire_early(struct store *store, struct entry *e)
 {
-    bool is_versioned = e->subject->rule->is_versioned;
-    unsigned size = is_versioned ? e->header_len : 0;
     struct entry *deletion =
-        e->may_have_replaced || is_versioned ? malloc(sizeof *deletion + size) : NULL;
+        e->may_have_replaced || e->subject->rule->is_versioned ? new_deletion(e) : NULL;
 
-    if (deletion != NULL) {
-        *deletion = (struct entry){.subject = e->subject,
-                                   .time_ns = e->time_ns,
-                                   .version_ns = e->version_ns,
-                                   .created_ns = e->created_ns,
-                                   .sequence_id = e->sequence_id,
-                                   .end_user = is_versioned ? e->end_user : 0,
-                                   .size = size & INT32_MAX,
-                                   .header_len = size & (UINT32_MAX >> 3)};
-        memcpy(deletion->payload, e->payload, size);
+    if (deletion != NULL)
         store->pinned = e->subject; /* or store_end() could free it */
-    }
     store_end(store, e, VALUE_EXPIRED);
     if (deletion != NULL)
         entry_add(store, deletion, true);
@@ -728,7 +752,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule_has_presence(rule))
         dispatch_queue_notice(store, name, VALUE_EVICTED, NULL);
     if (ends_value && s != NULL)
-        subject_drop_value(store, s);
+        store_drop_value(store, s);
     a->has_won = false;
 }
 

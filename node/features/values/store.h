@@ -519,6 +519,10 @@ void store_trim(struct store *store, struct subject *s);
  * retired rules. */
 void store_end(struct store *store, struct entry *e, enum value_end why);
 
+/* Drops the value of the pinned subject <s> for a later message that cannot be stored. If memory allows, a deletion
+ * with its stamp keeps it and earlier values from returning. Subscribers learn nothing. */
+void store_drop_value(struct store *store, struct subject *s);
+
 /* Evicts one entry or tombstone, because all stores together use too much memory. False if nothing may be evicted. */
 bool store_evict_for_memory(struct store *store);
 

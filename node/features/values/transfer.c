@@ -6,7 +6,9 @@
  *
  *     LVAL account subject kind version age sequence time end-user header-size size
  *
- * The kind is "message", "retained", "gone" for a tombstone, or "id" with the digest in place of the version. */
+ * The kind is "message", "retained", "gone" for a tombstone, or "id" with the digest in place of the version. It is
+ * "past" for a history message whose subject has lost its value, and must not get it back from that message. Version
+ * 1.0 takes this kind for "message". */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/exchange.h"
 #include "node/features/values/scan.h"
@@ -153,6 +155,7 @@ static void write_entry(const struct exchange *x, struct chunk *chunk, const str
     write_line(x, chunk, e->subject,
                e->is_id                        ? "id"
                : e->subject->rule->is_retained ? "retained"
+               : e->subject->value == nullptr  ? "past"
                                                : "message",
                numbers, payload);
 }
@@ -351,8 +354,9 @@ static bool would_keep(const struct subject *s, const struct rule *rule, uint64_
 /* Applies a received entry or tombstone to the pinned subject. Returns whether subscribers must get the subject's
  * value. */
 static bool take_entry(struct exchange *x, const struct rule *rule, struct addition *a,
-                       bool is_tombstone)
+                       struct bytes kind)
 {
+    bool is_tombstone = bytes_equal_str(kind, "gone");
     struct store *store = x->store;
     struct subject *s = store->pinned;
     bool had_value = subject_has_value(s);
@@ -378,6 +382,12 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     store->figures.fetched += a->is_new;
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))
         return false;
+    if (bytes_equal_str(kind, "past")) {
+        subject_drop_value(store, s);
+        if (had_value)
+            dispatch_queue_notice(store, subject_name(s), VALUE_EVICTED, nullptr);
+        return false;
+    }
     if (!had_value && !subject_has_value(s))
         return false; /* with a new number, other shards would drop the earlier deletion */
     s->number = ++store->node->number;
@@ -417,7 +427,7 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     rule = store_open_subject(store, entry->subject, bytes_equal_str(kind, "retained"));
     if (rule != NULL && arrivals_accept_time(store, x->partner->link, a.stamp.time_ns)) {
         if (a.id_digest == 0)
-            must_publish = take_entry(x, rule, &a, bytes_equal_str(kind, "gone"));
+            must_publish = take_entry(x, rule, &a, kind);
         else if (rule->history_max > 0 && store->pinned != nullptr)
             store_add_id(store, rule, &a);
     }

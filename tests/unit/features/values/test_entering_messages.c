@@ -98,3 +98,24 @@ Test(entering_messages, node_of_a_leaf_cluster_only_delivers_the_message_of_its_
                  "%s", fixture_log());
     cr_expect_eq(count_of(problem(), "last_value.not_stored"), 1);
 }
+
+/* A transfer that was on its way, or a delayed message, can have that value or an older one. */
+Test(entering_messages, value_that_was_dropped_for_a_message_does_not_return)
+{
+    struct fake_route *b;
+
+    begin(1, "last_value: { subject: \"p.>\", max_bytes: 1000 }");
+    b = met_node("b");
+    for (int is_stamped = 0; is_stamped < 2; is_stamped++) {
+        const char *subject = is_stamped ? "p.refused" : "p.unstamped";
+        unsigned long long time_ns = in(-SECOND) + 10 * (unsigned)is_stamped;
+
+        fake_route_say(b, entry(subject, time_ns, "old"));
+        cr_assert_str_eq(value_of(subject), "old");
+        fake_route_sayf(b, "%sRMSG $G %s 1000\r\n%01000d\r\n", is_stamped ? lver(in(0), 1) : "",
+                        subject, 0);
+        fake_route_say(b, entry(subject, time_ns, "old"));
+        fake_route_say(b, entry(subject, time_ns - 1, "older"));
+        cr_expect_not(strstr(value_of(subject), "old"), "%s", subject);
+    }
+}

@@ -154,7 +154,8 @@ Test(last_values, lack_of_memory_leaves_no_older_value)
         cr_assert(out_of_memory_end());
     }
     cr_expect_str_eq(values(">"), "");
-    cr_expect_eq(stats().bytes, 0);
+    cr_expect_eq(stats().values, 0);
+    cr_expect_eq(stats().deletions, 1);
 }
 
 /* --- limits ----------------------------------------------------------------------------------- */
