@@ -627,7 +627,9 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         !bytes_take_word(&words, &group) || !bytes_take_word(&words, &verb) ||
         !take_numbers(&words, numbers, 2))
         return STATUS_BAD_ARGUMENTS;
-    if (bytes_equal_str(verb, "NODE") && (numbers[1] & NODE_SEEKS_OWNER) != 0) {
+    /* In operator mode, this node needs the account to take over a queue that is in use. */
+    if (bytes_equal_str(verb, "NODE") &&
+        (numbers[1] & (NODE_HAS_WORKERS | NODE_SEEKS_OWNER)) != 0) {
         char key[AUTH_ACCOUNT_NAME_MAX + 1];
 
         snprintf(key, sizeof key, "%.*s", BYTES_ARG(name));

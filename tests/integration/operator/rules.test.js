@@ -82,6 +82,19 @@ it("jobs survive the stop of the only node that has loaded their account", async
     assert.deepEqual(jobs, ["jobs.a 1"]);
 });
 
+it("a node takes over the queue of a crashed node although no client of that account has used it", async (t) => {
+    const {
+        accounts: [shop],
+        first,
+        second,
+    } = await twoNodes(t);
+    const queue = async () => (await second.page("queuez")).queues.find(({ account }) => account === shop.public);
+    collect(await login(t, first, shop.ann), "jobs.>", "workers");
+    await until(queue, "the second node has the queue");
+    await first.kill();
+    await until(async () => (await queue()).is_owner, "it owns the queue");
+});
+
 it("a job for an imported service waits only in the queue of the exporter", async (t) => {
     const operator = await Operator.create();
     const service = { subject: "jobs.shop", type: "service" };
