@@ -231,6 +231,14 @@ bool delivery_comes_from_twin(const struct delivery *d, uint64_t cid)
     return from != NULL && from->type == PEER_LEAF && leaf_of(from)->twin_cid == cid;
 }
 
+const struct account *delivery_publisher_account(const struct delivery *d)
+{
+    const struct account *own =
+        d->source.peer == nullptr ? nullptr : leaf_or_client_account(d->source.peer);
+
+    return own != nullptr ? own : d->source.account;
+}
+
 /* Starts a batch for <subject> from d->source, after the last one was delivered. <copy>: client_ref.copy of the
  * previous batch, since that counter runs on across batches (no_responders.h). <has_links>: another shard has chosen
  * the receivers. False when out of memory: the first message is lost. Inlined: clients with many subjects begin one for

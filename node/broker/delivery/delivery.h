@@ -204,6 +204,10 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
     return place == TO_HUBS && (d->current.rule.plain & TO_NODES) == 0; /* it comes from a hub */
 }
 
+/* Returns the account of the client or leaf connection whose message has passed a service import; for other sources,
+ * the current account. Such a message must stay in order with the publisher's others, and slow down only that account. */
+const struct account *delivery_publisher_account(const struct delivery *d);
+
 /* Returns the whole current batch for shard <to>, which sees a source of this <kind> that names no queue groups. */
 static inline struct shard_batch delivery_for_shard(const struct delivery *d, unsigned to,
                                                     enum source_kind kind)
@@ -216,6 +220,8 @@ static inline struct shard_batch delivery_for_shard(const struct delivery *d, un
                                 .next = NULL,
                                 .at = 0,
                                 .source = d->source,
+                                .waits_as = d->source.hops == 0 ? d->source.account
+                                                                : delivery_publisher_account(d),
                                 .subject = plan_subject(d->current.plan),
                                 .stamp = d->current.plan->stamp,
                                 .subject_max = d->batch.subject_max,

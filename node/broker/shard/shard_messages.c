@@ -322,8 +322,7 @@ void shard_messages_send(struct shard *shard, const struct shard_batch *batch)
         size_t block_bytes = 0;
         uint32_t count = measure_record(batch, at, left, &len, &block_bytes);
         bool waits;
-        char *room =
-            reserve_record(shard, batch->to, batch->source.account, len, block_bytes, &waits);
+        char *room = reserve_record(shard, batch->to, batch->waits_as, len, block_bytes, &waits);
         struct record_message *heads;
         char *to;
 

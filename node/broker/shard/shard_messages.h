@@ -53,11 +53,12 @@ void shard_messages_fini(struct shard_messages *shard_messages);
 /* Messages for one shard: a chain linked by <next>, or <count> messages in order if <next> is NULL. */
 struct shard_batch {
     unsigned to;
-    struct source source;  /* as that shard sees it; its <peer> is paused while the ring is full */
-    struct bytes subject;  /* of the messages that have none of their own */
-    uint32_t subject_max;  /* see struct batch; 0: none has */
-    uint64_t stamp;        /* of the plan for <subject>, which fitted the other subjects */
-    const uint64_t *links; /* SOURCE_SHARD_LINKS: their cids */
+    struct source source; /* as that shard sees it; its <peer> is paused while the ring is full */
+    const struct account *waits_as; /* whose turn its records take while the ring is full */
+    struct bytes subject;           /* of the messages that have none of their own */
+    uint32_t subject_max;           /* see struct batch; 0: none has */
+    uint64_t stamp;                 /* of the plan for <subject>, which fitted the other subjects */
+    const uint64_t *links;          /* SOURCE_SHARD_LINKS: their cids */
     uint32_t link_count;
     uint64_t number; /* see struct arrival; 0: they were not stored */
     const struct message *messages;

@@ -141,3 +141,28 @@ Test(service_and_stream_import, other_nodes_learn_which_accounts_a_message_has_l
         fixture_close();
     }
 }
+
+/* <one> imports a stream of <hub>, and serves its requests, on another shard. */
+Test(service_and_stream_import, requests_and_streams_keep_their_order_while_a_ring_is_full)
+{
+    const char *text;
+
+    fixture_open(2);
+    configure("accounts { ONE { " USER(
+        "one") ", exports: [ {service: ask} ], "
+               "imports: [ {stream: {account: HUB, subject: news}} ] }\n"
+               "HUB { " USER("hub") ", exports: [ {stream: news} ], "
+                                    "imports: [ {service: {account: ONE, subject: ask}} ] } }");
+    one = join_as(0, "one");
+    hub = join_as(1, "hub");
+    say(one, "SUB news 1\r\nSUB ask 2\r\n");
+    fixture.rings[1][0].is_full = true;
+    say(hub, "PUB news 2\r\n#1\r\n");
+    say(hub, "PUB news 2\r\n#2\r\nPUB ask 2\r\n#3\r\n");
+    fixture.rings[1][0].is_full = false;
+    shard_messages_retry(fixture.shards[1]);
+    fixture_carry();
+    text = heard(one);
+    cr_assert(strstr(text, "#2") != nullptr && strstr(text, "#3") != nullptr, "%s", text);
+    cr_expect_lt(strstr(text, "#2"), strstr(text, "#3"), "%s", text);
+}
