@@ -9,6 +9,7 @@
 #include "node/config/imports.h"
 #include "node/config/key_rules.h"
 #include "node/config/mappings.h"
+#include "node/config/permissions.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -238,22 +239,6 @@ void account_count_configured(struct account *account, bool is_added)
     }
 }
 
-static bool add_for_leafs(struct account *account, const struct subscription *sub,
-                          const struct interest_source *source)
-{
-    return !account->leaf_interest.is_kept ||
-           leaf_interest_add(&account->leaf_interest, subscription_pattern(sub),
-                             subscription_queue(sub), source);
-}
-
-static void remove_for_leafs(struct account *account, const struct subscription *sub,
-                             const struct interest_source *source)
-{
-    if (account->leaf_interest.is_kept)
-        leaf_interest_remove(&account->leaf_interest, subscription_pattern(sub),
-                             subscription_queue(sub), source);
-}
-
 /* Whether the other nodes of the cluster learn of the subscription: see the table in account.h. */
 static bool is_for_nodes(const struct account *account, const struct subscription *sub,
                          const struct interest_source *source)
@@ -278,29 +263,87 @@ static struct interest_change announcement_of(const struct account *account,
                                     .role = role};
 }
 
-/* Counts the subscription in <leaf_interest> and <local_interest>; the lines are sent later. False, without a
+/* Counts one pattern in <leaf_interest> and <local_interest>, or removes it; the lines are sent later. False, without a
  * change, when out of memory. */
+static bool count_pattern(struct account *account, const struct subscription *sub,
+                          const struct interest_source *source, struct bytes pattern, bool is_added)
+{
+    struct interest_change what = announcement_of(account, sub, source);
+    struct leaf_interest *for_leafs = &account->leaf_interest;
+
+    what.pattern = pattern;
+    if (is_added) {
+        if (for_leafs->is_kept && !leaf_interest_add(for_leafs, pattern, what.queue, source))
+            return false;
+        if (!is_for_nodes(account, sub, source) ||
+            local_interest_add(&account->local_interest, &what))
+            return true;
+    } else if (is_for_nodes(account, sub, source)) {
+        local_interest_remove(&account->local_interest, &what);
+    }
+    if (for_leafs->is_kept)
+        leaf_interest_remove(for_leafs, pattern, what.queue, source);
+    return !is_added;
+}
+
+/* Whether <sub> is a leaf node's member of a queue group, and wider than each subject that the leaf node may receive.
+ * Only the allowed parts are announced then. Other servers would otherwise choose this member for messages that it
+ * cannot get, and rerouting those would reorder them, and repeat them for the plain subscribers of a nats-server. */
+static bool exceeds_permissions(const struct subscription *sub,
+                                const struct interest_source *source)
+{
+    if (source->allowed == nullptr || subscription_is_plain(sub) ||
+        !subject_has_wildcard(subscription_pattern(sub)))
+        return false;
+    for (uint32_t i = 0; i < source->allowed->count; i++) {
+        if (subject_covers(source->allowed->entries[i].subject, subscription_pattern(sub)))
+            return false;
+    }
+    return source->allowed->count > 0;
+}
+
+/* Calls count_pattern() for the parts of <sub> within the first <count> allowed subjects. Returns for how many of these
+ * it has succeeded. */
+static uint32_t count_allowed_parts(struct account *account, const struct subscription *sub,
+                                    const struct interest_source *source, uint32_t count,
+                                    bool is_added)
+{
+    struct bytes whole = subscription_pattern(sub);
+    char text[TRANSFORM_RESULT_MAX];
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes allowed = source->allowed->entries[i].subject;
+        struct bytes part =
+            whole.len + allowed.len > sizeof text ? whole : subject_intersect(whole, allowed, text);
+
+        if (part.len > 0 && !interest_is_for_loops(part) &&
+            !count_pattern(account, sub, source, part, is_added))
+            return i;
+    }
+    return count;
+}
+
+/* False, without a change, when out of memory. */
 static bool announce(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
-    struct interest_change what = announcement_of(account, sub, source);
+    uint32_t done;
 
-    if (!add_for_leafs(account, sub, source))
-        return false;
-    if (!is_for_nodes(account, sub, source) || local_interest_add(&account->local_interest, &what))
-        return true;
-    remove_for_leafs(account, sub, source);
-    return false;
+    if (!exceeds_permissions(sub, source))
+        return count_pattern(account, sub, source, subscription_pattern(sub), true);
+    done = count_allowed_parts(account, sub, source, source->allowed->count, true);
+    if (done < source->allowed->count)
+        count_allowed_parts(account, sub, source, done, false);
+    return done == source->allowed->count;
 }
 
 static void withdraw(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
-    struct interest_change what = announcement_of(account, sub, source);
-
-    remove_for_leafs(account, sub, source);
-    if (is_for_nodes(account, sub, source))
-        local_interest_remove(&account->local_interest, &what);
+    if (exceeds_permissions(sub, source))
+        count_allowed_parts(account, sub, source, source->allowed->count, false);
+    else
+        count_pattern(account, sub, source, subscription_pattern(sub), false);
 }
 
 bool account_is_announced(const struct account *account, const struct subscription *sub)
@@ -393,18 +436,14 @@ void account_remove_from(struct account *account, struct subscription *sub,
 void account_change_weight(struct account *account, struct subscription *sub,
                            const struct interest_source *source, uint32_t weight)
 {
-    struct interest_change before = announcement_of(account, sub, source);
-    struct interest_change after = before;
     struct interest_source changed = *source;
 
     sub->weight = weight;
-    after.weight = changed.members = subscription_members(sub);
+    changed.members = subscription_members(sub);
     interest_touch(&account->interest, &sub->entry);
     /* Adding comes first. So the entries stay, and no memory is needed. */
-    if (add_for_leafs(account, sub, &changed))
-        remove_for_leafs(account, sub, source);
-    if (is_for_nodes(account, sub, source) && local_interest_add(&account->local_interest, &after))
-        local_interest_remove(&account->local_interest, &before);
+    if (announce(account, sub, &changed))
+        withdraw(account, sub, source);
     list_if_changed(account);
 }
 

@@ -43,6 +43,7 @@
 struct accounts;
 struct key_rules;
 struct last_value_option;
+struct permission_list;
 
 /* Where interest comes from. It decides who learns of it. */
 struct interest_source {
@@ -57,6 +58,8 @@ struct interest_source {
     uint32_t members;   /* of the queue group; otherwise 1 */
     uint64_t hub_cid;   /* with <is_hub>: the connection */
     bool is_coverable;  /* see INTEREST_COVERABLE; only matters when it is added */
+    /* The subjects that a leaf node may receive; NULL or empty: all. It must not change while there is interest. */
+    const struct permission_list *allowed;
 };
 
 /* Returns the source of a leaf connection's interest as an account sees it that exports the stream. The other side has
@@ -65,6 +68,7 @@ static inline struct interest_source interest_source_imported(struct interest_so
 {
     source.origin = UINT64_MAX; /* it has an origin, but one that equals no connection's */
     source.cluster = bytes_of("", 0);
+    source.allowed = nullptr; /* it names the subjects of the importer */
     return source;
 }
 

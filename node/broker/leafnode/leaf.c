@@ -48,6 +48,8 @@ enum status leaf_set_interest(struct leaf *leaf, const struct interest_change *c
         return STATUS_OK;
     shard->has_new_interest = true;
     shard->has_system_changes |= leaf->account == &shard->broker->system;
+    if (change->queue.len > 0) /* the account compares it with the allowed subjects */
+        step_count(shard, leaf->rules.listed_bytes[LEAF_OUTWARD] / LEAF_RULES_BYTES_PER_VISIT);
     leaf_handover_note_interest(&leaf->link, leaf->account, change);
     st = link_set_interest(&leaf->link, leaf->account, change,
                            login_is_at_subscription_limit(&leaf->peer, count));
@@ -431,11 +433,14 @@ bool leaf_register(struct leaf *leaf, struct account *account, struct bytes clus
 {
     leaf->account = account;
     leaf->link.id = bytes_digest(bytes_of_str(leaf->name), 0);
-    link_register(&leaf->link, account,
-                  &(struct interest_source){.origin = interest_origin(cluster),
-                                            .cluster = leaf_cluster_name(leaf),
-                                            .is_hub = leaf->is_hub,
-                                            .hub_cid = leaf->is_hub ? leaf->peer.cid : 0});
+    link_register(
+        &leaf->link, account,
+        &(struct interest_source){
+            .origin = interest_origin(cluster),
+            .cluster = leaf_cluster_name(leaf),
+            .is_hub = leaf->is_hub,
+            .hub_cid = leaf->is_hub ? leaf->peer.cid : 0,
+            .allowed = leaf->dial == nullptr ? &leaf->rules.permissions.subscribe_allow : nullptr});
     atomic_fetch_add(&account->leafnodes, 1);
     leaf->peer.shard->has_system_changes = true;
     init_view(leaf, cluster);

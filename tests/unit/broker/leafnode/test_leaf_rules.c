@@ -771,3 +771,26 @@ Test(leaf_rules, remote_can_be_isolated_and_can_ask_for_isolation)
     cr_expect_eq(count_of(greeting, "isolate") + count_of(greeting, "LS+ below"), 0);
     cr_expect_eq(count_of(greeting, "LS+ $LDS.below"), 1, "rings are still found");
 }
+
+Test(leaf_rules, queue_interest_is_announced_only_for_the_subjects_that_the_leaf_node_may_receive)
+{
+    struct fake_route *b = node_joins();
+    struct leaf *site, *other;
+
+    configure(SHOP("subscribe: [\"cmd.west\", \"*.all\", \"_INBOX.>\"]", "") "}");
+    other = leaf_joins_as("ali", "north", "");
+    site = leaf_joins_as("site", "west", "");
+    fake_route_heard(b);
+    fake_leaf_heard(other);
+    fake_leaf_say(site, "LS+ cmd.* w 2\r\n");
+    cr_expect_str_eq(fake_route_heard(b),
+                     "LS+ west SHOP cmd.west w 2\r\nLS+ west SHOP cmd.all w 2\r\n");
+    cr_expect_str_eq(fake_leaf_heard(other), "LS+ cmd.west w 2\r\nLS+ cmd.all w 2\r\n");
+    fake_leaf_say(site, "LS+ *.west w 1\r\nLS+ cmd.* w 3\r\n");
+    cr_expect_eq(count_of(fake_route_heard(b), "SHOP cmd.west w 4\r\n"), 1);
+    fake_leaf_say(site, "LS- cmd.* w\r\n");
+    cr_expect_str_eq(fake_route_heard(b),
+                     "LS+ west SHOP cmd.west w 1\r\nLS- west SHOP cmd.all w\r\n");
+    fake_leaf_say(site, "LS+ _INBOX.* w 1\r\n");
+    cr_expect_str_eq(fake_route_heard(b), "LS+ west SHOP _INBOX.* w 1\r\n");
+}
