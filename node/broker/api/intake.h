@@ -39,12 +39,13 @@ struct intake_callbacks {
     bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
     /* Takes a message; true applies backpressure. The home shard; do not publish. If <trace> is not NULL, add to it
      * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
-     * <is_rerouted>: it may have been meant for a member that did not take it. */
+     * <is_rerouted>: it may have been meant for a member that did not take it. <no_echo_cid>: its publisher, which
+     * must not receive it, if that is a client of this node with "echo: false"; otherwise 0. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
-                      struct message_trace *trace, bool is_rerouted);
+                      struct message_trace *trace, bool is_rerouted, uint64_t no_echo_cid);
     /* Replaces on_intake() if the publisher waits for the result in client_await_intakes(). Takes a message, and
      * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
-     * intake_confirm() later. It runs on the publisher's shard, and must not publish. */
+     * intake_confirm() later. It runs on the publisher's shard, and must not publish. message->id is <no_echo_cid>. */
     enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
     /* Whether on_confirmed_intake() would report a loss now. Any shard. */
     bool (*refuses_intake)(struct account *account, struct bytes subject, struct bytes group);

@@ -133,6 +133,7 @@ static void confirm_intake(struct client *c, const struct plan_queue *q,
         struct note note = {
             .account = batch->source.account,
             .slot = q->intake_slot,
+            .id = c->peer.echo ? 0 : c->peer.cid,
             .cid = c->is_in_acked_publish || table_count(&c->subs) == 0 ? c->peer.cid : 0,
             .group = batch->source.queues,
             .message = delivery_event_of(batch->subject, &batch->messages[at])};
@@ -164,6 +165,8 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
      * nodes would exchange the message for ever. */
     if (leaf != NULL && leaf->is_hub && !leaf->is_natter)
         batch.source.reroutes = 1;
+    if (c != nullptr && !c->peer.echo)
+        batch.source.flags |= MESSAGE_NO_ECHO;
     if (shard->index == SHARD_HOME)
         shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
     else
@@ -182,10 +185,12 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     }
     for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at]) {
         struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
+        uint64_t no_echo_cid =
+            (batch.source.flags & MESSAGE_NO_ECHO) != 0 ? batch.source.client_ref.cid : 0;
 
         e.reply.len -= reply_cut(d, false);
-        if (modules[q->intake_slot].module->intake->on_intake(q->intake, &e, shard->trace,
-                                                              batch.source.reroutes > 0))
+        if (modules[q->intake_slot].module->intake->on_intake(
+                q->intake, &e, shard->trace, batch.source.reroutes > 0, no_echo_cid))
             pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, e.tail.len));
     }
     shard->pace.least_pending = 0;

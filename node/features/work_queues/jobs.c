@@ -112,6 +112,7 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
     copy = job_new(q, &e, job->arrived_ns);
     if (copy != NULL) {
         copy->refused = job->refused;
+        copy->publisher = job->publisher;
         copy->flags = job->flags;
     }
     return copy;
@@ -225,7 +226,8 @@ void jobs_end_traces(struct work_queue *q)
 
 /* --- new jobs --------------------------------------------------------------------------------- */
 
-struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
+struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags,
+                    uint64_t no_echo_cid)
 {
     uint64_t after_ns = q->waiting.newest == NULL ? 0 : q->waiting.newest->arrived_ns + 1;
     struct job *job;
@@ -236,6 +238,7 @@ struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags)
     job = job_new(q, e, q->last_arrived_ns);
     if (job != NULL) {
         job->flags = flags;
+        job->publisher = no_echo_cid == 0 ? 0 : queue_owner_client_tag(q, nullptr, no_echo_cid);
         if (auth_is_external(shard_view(q->intake.home).options->auth) &&
             account_imports_service(q->intake.account, e->subject))
             job->flags |= JOB_EXPORTED;
@@ -270,14 +273,14 @@ bool job_leave_to_exporter(struct work_queue *q, struct job *job)
 }
 
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
-               bool is_rerouted)
+               bool is_rerouted, uint64_t no_echo_cid)
 {
     struct work_queue *q = (struct work_queue *)intake;
     struct job *job;
 
     if (trace != NULL && trace->is_only) {
         add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
-    } else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0)) != NULL) {
+    } else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0, no_echo_cid)) != NULL) {
         if (!job_leave_to_exporter(q, job))
             job_attach_trace(q, job, trace);
     }
@@ -413,7 +416,7 @@ enum loss job_release(struct shard *home, struct account *account, struct bytes 
     struct work_queue *successor = queue_find(account, e->subject, group, subject_matches);
 
     if (successor != NULL)
-        return job_add(successor, e, 0) == NULL ? LOSS_OUT_OF_MEMORY : LOSS_NONE;
+        return job_add(successor, e, 0, 0) == NULL ? LOSS_OUT_OF_MEMORY : LOSS_NONE;
     if (delivery_publish_to_group(home, account, group, e))
         return LOSS_NONE;
     job_refuse(home, account, e, LOSS_NO_QUEUE_MEMBER);

@@ -44,7 +44,8 @@ struct job {
     struct job_sender sender;
     /* The remote workers that may not take this job or cannot reply, as a set of their <bit> numbers. */
     uint64_t refused;
-    uint32_t serial; /* in flight: tells it from the others in that ring */
+    uint64_t publisher; /* its queue_owner_client_tag() if it has "echo: false"; otherwise 0 */
+    uint32_t serial;    /* in flight: tells it from the others in that ring */
     uint32_t subject_len;
     uint32_t reply_len;
     uint32_t header_len;
@@ -110,6 +111,7 @@ struct job_worker {
     unsigned bit; /* of a remote worker: its bit in job.refused */
 
     uint64_t cid;
+    uint64_t tag; /* queue_owner_client_tag() of its client, from worker_enlist() on */
     unsigned shard;
     uint32_t in_flight;
     uint32_t user;      /* a hash of the name and origin of its user; 0: it has none */
@@ -361,12 +363,13 @@ void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const 
 /* Ends the traces of the jobs that have to wait. */
 void jobs_end_traces(struct work_queue *q);
 
-/* Returns a new job that waits, or NULL when out of memory. */
-struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags);
+/* Returns a new job that waits, or NULL when out of memory. See on_intake() for <no_echo_cid>. */
+struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags,
+                    uint64_t no_echo_cid);
 
 /* See on_intake() in struct intake_callbacks. */
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
-               bool is_rerouted);
+               bool is_rerouted, uint64_t no_echo_cid);
 
 /* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
@@ -432,7 +435,7 @@ uint64_t worker_room(const struct job_worker *w);
 /* Updates the load of the worker and its client, by which dispatch.c compares workers. */
 void worker_update_load(struct job_worker *w);
 
-/* Whether any worker has subscribed to the job. */
+/* Whether any worker has subscribed to the job. A publisher with "echo: false" does not count. */
 bool workers_match(const struct work_queue *q, const struct job *job);
 
 /* Whether the worker has subscribed to the job, and may receive it. */
@@ -480,6 +483,11 @@ bool workers_on_publish(struct client *c, const struct event *e);
 /* --- queue_owner.c ---------------------------------------------------------------------------- */
 
 enum queue_rank queue_owner_rank(struct shard *home);
+
+/* Returns a number by which all nodes know the client <cid> of <node>, or of this node if that is NULL. Its lowest byte
+ * is 0, so that it crosses routes in one number with the flags of a job. */
+uint64_t queue_owner_client_tag(const struct work_queue *q, const struct queue_node *node,
+                                uint64_t cid);
 
 /* Whether this node has just started and is not ready yet. It may then lack the route for a response, so it gives the
  * owner no credit. The queue is looked at again when that ends. */

@@ -164,7 +164,8 @@ static enum status send_job(const struct work_queue *q, struct link *link,
     put_number(&line, job->refused);
     put_number(&line, job->arrived_ns);
     put_number(&line, job_age_ns(job, queue_now_ns(q)));
-    put_number(&line, (job->flags & ~(unsigned)JOB_HAS_INBOX) | (has_inbox ? JOB_HAS_INBOX : 0));
+    put_number(&line, job->publisher | (job->flags & ~(unsigned)JOB_HAS_INBOX) |
+                          (has_inbox ? JOB_HAS_INBOX : 0));
     return link_send_message(link, work_queues_slot, q->intake.account, buffer_bytes(&line), &e);
 }
 
@@ -246,6 +247,15 @@ static uint64_t score_of(const struct work_queue *q, const char *server_id)
 
     return rendezvous_score(bytes_digest(q->intake.group, key),
                             bytes_digest(bytes_of_str(server_id), 0));
+}
+
+uint64_t queue_owner_client_tag(const struct work_queue *q, const struct queue_node *node,
+                                uint64_t cid)
+{
+    uint64_t score =
+        node != nullptr ? node->score : score_of(q, shard_view(q->intake.home).server_id);
+
+    return (score + cid) << 8;
 }
 
 /* Whether cluster.permissions let this node share the queue with others. */
@@ -774,6 +784,7 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
     job->worker_id = numbers[FIELD_WORKER];
     job->worker_bit = numbers[FIELD_BIT] % 64;
     job->flags = (uint8_t)numbers[FIELD_FLAGS];
+    job->publisher = numbers[FIELD_FLAGS] - job->flags;
     /* Each owner assigns its own bits, so they must not reach the next one. */
     if (job->worker_id == 0 ? q->owner == NULL : is_from_owner)
         job->refused = numbers[FIELD_REFUSED];

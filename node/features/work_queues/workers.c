@@ -127,6 +127,7 @@ bool worker_enlist(struct job_worker *w)
     w->client = find_or_add_client(w->queue->owned_by, key);
     if (w->client == NULL)
         return false;
+    w->tag = queue_owner_client_tag(w->queue, w->node, w->cid);
     w->sibling_back = &w->client->workers;
     if ((w->next_sibling = w->client->workers) != NULL)
         w->next_sibling->sibling_back = &w->next_sibling;
@@ -443,7 +444,7 @@ uint64_t worker_room(const struct job_worker *w)
 bool workers_match(const struct work_queue *q, const struct job *job)
 {
     for (const struct job_worker *w = q->workers; w != NULL; w = w->next) {
-        if (subject_matches(w->pattern, job_event(job).subject))
+        if (job->publisher != w->tag && subject_matches(w->pattern, job_event(job).subject))
             return true;
     }
     return false;
@@ -454,7 +455,7 @@ bool worker_accepts(const struct job_worker *w, const struct job *job)
     struct event e = job_event(job);
     bool accepts;
 
-    if (!subject_matches(w->pattern, e.subject))
+    if (job->publisher == w->tag || !subject_matches(w->pattern, e.subject))
         return false;
     if (!w->is_restricted)
         return w->node == NULL || (job->refused >> w->bit & 1) == 0;
@@ -671,7 +672,8 @@ static void add_job(struct shard *home, const struct note *note, enum loss loss)
 {
     struct work_queue *q =
         queue_find(note->account, note->message.subject, note->group, subject_matches);
-    struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED);
+    uint64_t no_echo_cid = note->kind == NOTE_CONFIRMED ? note->id : 0;
+    struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED, no_echo_cid);
     struct job_sender sender = {.id = note->kind == NOTE_CONFIRMED ? note->cid : 0,
                                 .shard = note->from};
 

@@ -136,6 +136,26 @@ Test(work_queue, job_without_a_fitting_worker_holds_up_no_other)
     cr_expect_eq(stats().depth, 1);
 }
 
+Test(work_queue, worker_without_echo_leaves_its_own_jobs_to_others)
+{
+    const char *connects[] = {"{\"echo\":false}",
+                              "{\"echo\":false,\"headers\":true,\"publish_acks\":true}"};
+
+    begin_with(RULE("max_in_flight: 9"));
+    for (unsigned i = 0; i < 4; i++) {
+        struct client *own = join_saying(i % 2, connects[i / 2]);
+        struct client *other;
+
+        say(own, JOB("a", "1") "SUB jobs.> w 1\r\n" JOB("a", "2"));
+        say(publisher, JOB("a", "3"));
+        cr_expect_str_eq(jobs_of(own), "3");
+        other = worker_on(0, "jobs.>");
+        cr_expect_str_eq(jobs_of(other), "12");
+        leave(own);
+        leave(other);
+    }
+}
+
 Test(work_queue, permissions_hold_for_jobs_and_responses)
 {
     struct client *ann, *bob;
