@@ -742,7 +742,6 @@ void queue_owner_hand_over(struct work_queue *q)
 {
     uint64_t now_ns = queue_now_ns(q);
     uint64_t wait_ns = has_broken_link(q) ? INBOX_WITH_BROKEN_LINK_NS : INBOX_NS;
-    bool may_wait = true;
     struct job *job;
 
     /* First dismiss the workers that have left. workers.c may already have told their shard that no more jobs will come
@@ -751,15 +750,10 @@ void queue_owner_hand_over(struct work_queue *q)
     while ((job = q->arriving.oldest) != NULL) {
         struct job_worker *w = find_worker(q, NULL, job->worker_id);
 
-        if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) && may_wait &&
-            lacks_inbox(q, job) && !has_inbox_ended(q)) {
-            if (job_age_ns(job, now_ns) < wait_ns) {
-                queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
-                return;
-            }
-            /* The wait was in vain, and the requesters of the jobs behind this one may have given up meanwhile. If we
-             * waited for each of them, too, the queue would never catch up. */
-            may_wait = false;
+        if ((job->worker_id == 0 || (w != NULL && worker_room(w) > 0)) && lacks_inbox(q, job) &&
+            !has_inbox_ended(q) && job_age_ns(job, now_ns) < wait_ns) {
+            queue_wake_at(q, now_ns + ROUTE_RETRY_NS);
+            return;
         }
         QUEUE_REMOVE(&q->arriving, job);
         q->inbox_fence = 0;
@@ -791,6 +785,10 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
     q->has_refusals |= job->refused != 0;
     queue_mark_dirty(q);
     if (job->worker_id == 0 || (is_from_owner && find_worker(q, NULL, job->worker_id) != NULL)) {
+        /* A requester that is known now may give up while its job is behind others. Waiting for it then would delay
+         * further jobs until their requesters give up, too. */
+        if (q->arriving.oldest != nullptr && !lacks_inbox(q, job))
+            job->flags &= (uint8_t)~JOB_HAS_INBOX;
         QUEUE_ADD(&q->arriving, job);
         queue_owner_hand_over(q);
     } else {

@@ -441,6 +441,49 @@ Test(shared_queue, requesters_that_have_left_hold_up_other_jobs_only_once)
     cr_expect_str_eq(jobs_of(c), "123");
 }
 
+Test(shared_queue, request_behind_that_of_a_departed_caller_still_waits_for_its_inbox)
+{
+    struct client *c = worker_on(1, "jobs.>");
+    struct fake_route *b;
+
+    begin_with(RULE("max_in_flight: 9"));
+    b = node_with_rule("b", "2 0");
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 5 0 4 gone 0 1\r\n1\r\n");
+    wait_for(0.4);
+    fake_route_say(b, "MMSG $G jobs.a work_queues w 0 0 0 6 0 4 far 0 1\r\n2\r\n");
+    wait_for(0.15);
+    cr_expect_str_eq(jobs_of(c), "1");
+    fake_route_say(node_with_rule("c", "2 0"), "RS+ $G far\r\n");
+    wait_for(0.01);
+    cr_expect_str_eq(jobs_of(c), "2");
+}
+
+/* Returns the flags of the job in <text>, as they would come back from the other node. */
+static const char *flags_of_job(const char *text)
+{
+    char flags[32];
+
+    cr_assert_not_null(text = strstr(text, "MMSG "));
+    cr_assert_eq(sscanf(text, "MMSG $G jobs.a work_queues w %*s %*s %*s %*s %*s %31s", flags), 1);
+    return text_of("%s", flags);
+}
+
+Test(shared_queue, job_of_a_worker_without_echo_keeps_its_publisher_on_routes)
+{
+    struct client *c = join_saying(1, "{\"echo\":false}");
+    struct fake_route *b;
+    const char *flags;
+
+    begin_with(RULE(""));
+    b = node_with_rule("b", "3 1");
+    drain();
+    say(c, "SUB jobs.> w 1\r\n" JOB("a", "1"));
+    flags = flags_of_job(fake_route_heard(b));
+    fake_route_sayf(b, "MMSG $G jobs.a work_queues w 1 0 0 5 0 %s 0 1\r\n1\r\n", flags);
+    cr_expect_str_empty(jobs_of(c));
+    cr_expect_str_eq(flags_of_job(fake_route_heard(b)), flags);
+}
+
 Test(shared_queue, member_without_credit_at_a_node_with_the_rule_gets_a_waiting_job_once)
 {
     struct fake_route *b;
