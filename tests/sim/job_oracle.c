@@ -25,7 +25,6 @@ struct job {
     bool is_dead;
     bool has_response; /* its worker has sent one */
     bool is_answered;
-    bool may_lose_response; /* see skips_inbox_wait() */
     int on_wire;
     char reply[REPLY_MAX];
 };
@@ -48,7 +47,6 @@ struct watched_node {
     uint32_t incarnation;
     struct counts queue; /* all but <lost> and <perhaps>, which outlive the rule */
     struct counts node;
-    uint64_t backlog_ns; /* when a job last waited behind one that waited for an inbox */
     struct sim_client *publisher;
 };
 
@@ -122,8 +120,6 @@ static void copy_counters(struct sim_node *node)
         add_counts(&o.ended, &watched->queue, 1);
     }
     watched->queue = queue;
-    if (queue.arriving > 1)
-        watched->backlog_ns = o.sim->now_ns;
     watched->node.lost = (int64_t)(usage_lost_total(losses) - losses->by_reason[LOSS_WORKER_GONE] -
                                    losses->by_reason[LOSS_LATE_RESPONSE]);
     watched->node.cut_off = (int64_t)losses->by_reason[LOSS_ROUTE_CLOSED];
@@ -226,16 +222,6 @@ static struct job *take_once(const struct sim_client *c, const struct sim_receiv
     return job;
 }
 
-/* After a node has waited in vain for one inbox, it does not wait for those of the jobs behind it. One of their callers
- * may be at a new node, whose route is not up yet (docs/reference/known-problems.md). */
-static bool skips_inbox_wait(const struct sim_node *node, const struct job *job)
-{
-    const struct route *route = sim_node_route(node, &o.sim->nodes[job->node]);
-
-    return node->host.index != job->node && (route == NULL || !route->is_accepted) &&
-           o.sim->now_ns - o.nodes[node->host.index].backlog_ns < SLACK_NS;
-}
-
 static void receive_job(struct sim_client *c, const struct sim_received *m)
 {
     struct job *job = take_once(c, m);
@@ -259,7 +245,6 @@ static void receive_job(struct sim_client *c, const struct sim_received *m)
     worker->idle_since_ns = o.sim->now_ns;
     job->taker = c;
     job->taken_ns = o.sim->now_ns;
-    job->may_lose_response = skips_inbox_wait(c->socket.node, job);
     memcpy(job->reply, m->reply.data, m->reply.len);
     if (!worker->hangs)
         sim_set(o.sim, &job->finish, sim_between(o.sim, 0, work_ns));
@@ -492,7 +477,7 @@ void job_oracle_end(void)
             sim_fail("job %d has not become a dead letter", number_of(job));
         if (job->requester != NULL && !job->requester->is_gone && !job->is_answered &&
             (o.promises & JOBS_ALL_ANSWERED) != 0 &&
-            (job->taker == NULL ? --unread < 0 : job->has_response && !job->may_lose_response))
+            (job->taker == NULL ? --unread < 0 : job->has_response))
             sim_fail("job %d has got no answer", number_of(job));
     }
     if ((o.promises & JOBS_NONE_LOST) != 0 && count_phase().perhaps_jobs > 0)
