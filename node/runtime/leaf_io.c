@@ -305,12 +305,18 @@ static void start_dialler(struct leaf_dial *dial)
     dialler_start(&dial->dialler, &request);
 }
 
-/* A connection would fail while the local account is being loaded. */
+/* A connection would fail while the local account is being loaded. It could also fail while the account still has
+ * interest of a former hub, whose loop subjects would look like a ring to the next one. */
 static bool awaits_account(const struct leaf_dial *dial)
 {
     const struct shard *home = &dial->leaf_io->home->shard;
     const struct auth *auth = home->options->auth;
 
+    for (const struct leaf *l = home->broker->leafnodes->first; l != nullptr; l = l->next) {
+        if (l->link.is_dialled && l->link.shed_account != nullptr &&
+            strcmp(l->link.shed_account->name, dial->remote->account) == 0)
+            return true;
+    }
     return auth_is_external(auth) && auth->authority->is_loading(home, dial->remote->account);
 }
 
