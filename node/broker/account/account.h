@@ -154,6 +154,7 @@ struct account {
     _Atomic uint32_t logged_in;   /* those of them that have sent CONNECT */
     _Atomic uint32_t remote_connections; /* clients on other nodes, as far as known */
     _Atomic uint32_t leafnodes;          /* current connections to leaf nodes and hubs */
+    uint32_t loop_generation;            /* how often <leafnodes> has fallen to 0; the home shard */
     _Atomic uint32_t leaf_logins;        /* those of them that the other side has opened */
     struct shard_stats_shown past;       /* traffic of disconnected clients, leaf nodes and hubs */
     struct losses losses;

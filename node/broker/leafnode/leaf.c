@@ -81,7 +81,8 @@ static void write_loop_subject(const struct leaf *leaf, char out[LEAF_LOOP_SUBJE
     const struct broker *broker = leaf->peer.shard->broker;
 
     snprintf(out, LEAF_LOOP_SUBJECT_LEN + 1, INTEREST_LOOP_PREFIX "%016llx%06x",
-             keyed_digest(broker->server_id, (uint64_t)broker->loop_secret),
+             keyed_digest(broker->server_id,
+                          (uint64_t)broker->loop_secret + leaf->link.account->loop_generation),
              leaf->link.account->index & 0xffffff);
 }
 
@@ -490,7 +491,9 @@ void leaf_unregister(struct leaf *leaf)
         return;
     traffic = peer_traffic(&leaf->peer);
     usage_gather(&account->past, &traffic);
-    atomic_fetch_sub(&account->leafnodes, 1);
+    /* Other servers may keep our loop subject for minutes if our hub hangs, and would return it after a failover. */
+    if (atomic_fetch_sub(&account->leafnodes, 1) == 1)
+        account->loop_generation++;
     leaf->peer.shard->has_system_changes = true;
     end_interest(leaf);
     leaf->link.is_registered = false;

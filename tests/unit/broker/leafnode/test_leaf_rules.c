@@ -794,3 +794,26 @@ Test(leaf_rules, queue_interest_is_announced_only_for_the_subjects_that_the_leaf
     fake_leaf_say(site, "LS+ _INBOX.* w 1\r\n");
     cr_expect_str_eq(fake_route_heard(b), "LS+ west SHOP _INBOX.* w 1\r\n");
 }
+
+/* Returns the LS+ line with this node's loop subject from the last greeting. */
+static const char *own_loop_line(void)
+{
+    const char *line = strstr(greeting, "LS+ $LDS.");
+
+    cr_assert_not_null(line, "%s", greeting);
+    return text_of("%.*s\r\n", (int)strcspn(line, "\r"), line);
+}
+
+/* The next hub still knows the old loop subject, through a third hub and the one that hangs. */
+Test(leaf_rules, failover_from_a_hung_hub_is_no_ring)
+{
+    struct leaf *hub = hub_accepts("", "");
+    const char *stale = own_loop_line();
+
+    peer_close(&hub->peer, STATUS_PEER_CLOSED);
+    hub = hub_accepts("", "");
+    fake_leaf_say(hub, stale);
+    cr_assert_not(hub->peer.is_closing);
+    fake_leaf_say(hub, own_loop_line());
+    cr_expect(hub->peer.is_closing);
+}
