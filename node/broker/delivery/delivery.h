@@ -205,7 +205,7 @@ static inline bool delivery_would_return(const struct delivery *d, unsigned plac
 }
 
 /* Returns the account of the client or leaf connection whose message has passed a service import; for other sources,
- * the current account. Such a message must stay in order with the publisher's others, and slow down only that account. */
+ * the current account. Such a message must stay in order with the publisher's others. */
 const struct account *delivery_publisher_account(const struct delivery *d);
 
 /* Returns the whole current batch for shard <to>, which sees a source of this <kind> that names no queue groups. */
