@@ -279,6 +279,9 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 /* Removes and frees a subscription. */
 void client_drop_subscription(struct client *c, struct subscription *sub);
 
+/* Removes its subscriptions in queue groups, because it can receive nothing any more. */
+void client_leave_queue_groups(struct client *c);
+
 /* Frees all its subscriptions and their mirrors. Only for client_free(), since it skips what waits for them. */
 void client_drop_all_subscriptions(struct client *c);
 

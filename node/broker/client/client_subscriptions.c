@@ -177,6 +177,24 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     subscription_free(sub);
 }
 
+void client_leave_queue_groups(struct client *c)
+{
+    struct subscription *sub;
+
+    /* A removal can hide other items from the walk, so repeat it until it removes nothing. */
+    for (uint32_t before = 0; before != table_count(&c->subs);) {
+        before = table_count(&c->subs);
+        for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != nullptr;) {
+            if (subscription_queue(sub).len == 0)
+                continue;
+            if (c->waiting != nullptr)
+                waiting_forget(c, sub, LOSS_CONNECTION_CLOSED);
+            client_drop_subscription(c, sub);
+        }
+    }
+    c->peer.watch = WATCH_IDLE;
+}
+
 void client_drop_all_subscriptions(struct client *c)
 {
     struct importer importer = importer_of(c);

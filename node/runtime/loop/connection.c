@@ -377,7 +377,7 @@ static bool may_have_backlog(const struct peer *p)
  * write_deadline.
  *
  * The exception is a client that waits for its rate limit, because its share of a queue group's messages would be lost
- * for that long. A device that has had no such message (WATCH_NEVER) still stays, or its will could be wrong. */
+ * for that long. A device still stays, or its will could be wrong; connection_flush() takes it out of its groups. */
 static bool may_have_unread_input(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
@@ -385,7 +385,7 @@ static bool may_have_unread_input(const struct connection *conn)
     if (c == nullptr || !c->is_logged_in || c->peer.is_closing)
         return false;
     return !c->peer.has_delaying_limit || accepts_input(conn) || peer_is_held(&c->peer) ||
-           (client_protocols[c->port_kind].has_will && c->peer.watch != WATCH_NEVER);
+           client_protocols[c->port_kind].has_will;
 }
 
 /* Writes until the outbox is empty or the socket is full. After CONNECTION_WRITE_NS, the rest waits for the account's
@@ -412,7 +412,11 @@ static void write_outbox(struct connection *conn)
         if (is_measured)
             end_user_end_work(p);
         if (n < 0) {
+            bool was_reset = conn->is_reset;
+
             conn->is_reset = stream_was_reset(&conn->stream, n) && may_have_unread_input(conn);
+            if (conn->is_reset && !was_reset)
+                peer_mark_dirty(p);
             if (conn->is_reset || may_have_backlog(p)) {
                 keepalive_written(p, 0, true, begun_ns);
                 return;
@@ -458,6 +462,9 @@ bool connection_flush(struct connection *conn)
         write_outbox(conn);
     else
         keepalive_written(p, 0, true, conn->worker->shard.now_ns);
+    if (conn->is_reset && p->watch == WATCH_NEVER && !peer_is_closing(p) &&
+        client_protocols[client_of(p)->port_kind].has_will)
+        client_leave_queue_groups(client_of(p));
     /* Removing very many subscriptions takes long, so peer_shed() removes only some in each call. */
     if (peer_is_closing(p) && !peer_shed(p)) {
         peer_mark_dirty(p);

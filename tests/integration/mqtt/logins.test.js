@@ -198,8 +198,8 @@ it("a closed socket and an expired keep-alive publish the will", async (t) => {
 });
 
 // A device sends <text> and resets its connection, and a write to it fails before the node reads that text. Returns
-// a subscriber of its will, once the device has left.
-async function resetAfter(t, text, { limits = "", isEncrypted = false, filter = "flood" }) {
+// a subscriber of its will, once the device has left; with <stays>, once it has no subscriptions.
+async function resetAfter(t, text, { limits = "", isEncrypted = false, filter = "flood", stays = false }) {
     const node = await mqttNode(
         t,
         `write_deadline: "5m", no_auth_user: w, authorization { timeout: 45,
@@ -231,7 +231,8 @@ async function resetAfter(t, text, { limits = "", isEncrypted = false, filter = 
     device.close(); // with unread input, so the kernel resets the connection
     await device.closed();
     node.signal("SIGCONT");
-    await until(async () => !(await find()), "the device has left");
+    if (stays) await until(async () => (await find()).subscriptions === 0, "the device has no subscriptions");
+    else await until(async () => !(await find()), "the device has left");
     return watcher;
 }
 
@@ -246,6 +247,7 @@ for (const [name, options] of Object.entries({
     "over TCP": {},
     "over TLS": { isEncrypted: true },
     "behind a rate limit": { limits: rate(20) },
+    "behind a rate limit in a queue group": { limits: rate(20), filter: "$share/g/flood" },
 })) {
     it(`DISCONNECT ${name} drops the will, even if a write to the device fails before it is read`, async (t) => {
         const watcher = await resetAfter(t, publishes(4) + mqtt.encode.disconnect(), options);
@@ -260,6 +262,8 @@ it("after a failed write, the will follows the last messages of the device", asy
 });
 
 it("after a failed write, a device does not stay in its queue group to wait for a rate limit", async (t) => {
-    const watcher = await resetAfter(t, publishes(500), { limits: rate(1), filter: "$share/g/flood" });
-    await until(async () => (await watcher.next()).payload === "gone");
+    const watcher = await resetAfter(t, publishes(500), { limits: rate(1), filter: "$share/g/flood", stays: true });
+    await watcher.subscribe("$share/g/flood");
+    for (let i = 0; i < 20; i++) watcher.publish("flood", "job");
+    for (let i = 0; i < 20; i++) await until(async () => (await watcher.next()).payload === "job");
 });
