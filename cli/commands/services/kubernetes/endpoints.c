@@ -166,10 +166,10 @@ static bool precedes(const json_t *row, const json_t *other)
 
 static json_t *make_answer(const json_t *service, const char *id, const json_t *row, uint32_t port)
 {
-    json_t *metadata = json_deep_copy(json_object_get(service, "metadata"));
+    json_auto_t *metadata = json_deep_copy(json_object_get(service, "metadata"));
     const char *failure = column(row, FAILURE);
     json_auto_t *answer =
-        json_pack("{s:s, s:s, s:s, s:b, s:s, s:o, s:[{s:{s:s, s:s}}]}", "name",
+        json_pack("{s:s, s:s, s:s, s:b, s:s, s:O, s:[{s:{s:s, s:s}}]}", "name",
                   json_read_text(service, "name"), "id", id, "version", "0.0.0", MICRO_REPLICATED,
                   true, MICRO_ZONE, column(row, ZONE), "metadata", metadata, "endpoints", "data",
                   "check", *failure == '\0' ? "passing" : "failing", "output", failure);
