@@ -9,6 +9,7 @@ static void check_values(const struct conf_value *value)
 {
     assert(value->place.file != NULL && value->place.line > 0 && value->place.column > 0);
     assert(value->kind != CONF_STRING || value->text[value->text_len] == '\0');
+    conf_get_duration(value, &(int64_t){});
     if (value->kind != CONF_MAP && value->kind != CONF_ARRAY)
         return;
     for (const struct conf_value *member = value->first; member != NULL; member = member->next) {

@@ -2,6 +2,7 @@
  *
  * The first byte chooses the size of the pieces. The rest is the stream. However it is split, the parser must return
  * the same requests and end in the same state. All views must point into the input and stay within the limits. */
+#include "lib/base/text.h"
 #include "lib/net/http/authorization.h"
 #include "lib/net/http/origin.h"
 #include "lib/net/http/parse.h"
@@ -41,7 +42,30 @@ static void try_parameters(const struct http_request *request)
     assert(memchr(credentials.user, '\0', sizeof credentials.user) != NULL);
     assert(memchr(credentials.secret, '\0', sizeof credentials.secret) != NULL);
     assert(credentials.kind != HTTP_CREDENTIALS_TOKEN || credentials.secret[0] != '\0');
+}
+
+/* The request's own origin also serves as an entry of the list, where it must cover itself. */
+static void try_origins(const struct http_request *request)
+{
+    struct origin_policy policy = {.allowed = "https://*.app.example http://b.example:8080",
+                                   .is_same = request->method == HTTP_POST,
+                                   .is_encrypted = request->query.len > 0,
+                                   .is_loopback = true,
+                                   .ignores_credentials = true};
+    bool is_listed = origin_is_listed(&policy, request);
+    struct bytes origin;
+    char entry[300];
+
+    assert(!is_listed || !origin_is_foreign(&policy, request));
+    origin_is_allowed(&policy, request);
     origin_is_own(request);
+    origin_may_be_rebound(&policy, request);
+    origin_host_is_known(request, "*.example.com b.example");
+    if (origin_of(request, &origin) && text_copy(origin, entry, sizeof entry) &&
+        origin_check(entry) == nullptr && strpbrk(entry, "* ") == nullptr) {
+        policy.allowed = entry;
+        assert(origin_is_listed(&policy, request));
+    }
 }
 
 static uint32_t digest_of(const struct http_request *request)
@@ -55,6 +79,7 @@ static uint32_t digest_of(const struct http_request *request)
     for (size_t i = 0; i < request->header_count; i++)
         digest = mix(mix(digest, request->headers[i].name), request->headers[i].value);
     try_parameters(request);
+    try_origins(request);
     return digest;
 }
 

@@ -159,7 +159,8 @@ static void run_step(struct bytes text)
         nodes[0]->more = ",\"value_versions\":true";
         fake_route_introduces_itself(nodes[0]);
         configure("last_value: [ {subject: foo.k, history: 2, max_age: 9s}, "
-                  "{subject: \"foo.p.*\", presence: true, grace: 1s}, \"foo.>\" ]");
+                  "{subject: \"foo.p.*\", presence: true, grace: 1s}, "
+                  "{subject: foo.n, versioned: true}, \"foo.>\" ]");
     } else if (what == 'W' && rest.len > 0) {
         configure("");
     } else if (what == 'W') {

@@ -36,7 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
     "permissions: {publish: {deny: a.no}, subscribe: {allow: \"a.>\", deny: a.no}}} ]\n"           \
     "mappings: {\"m.*\": \"a.$1\"}, "                                                              \
     "last_value: [ \"a.v.>\", {subject: \"a.k.*\", history: 3}, {subject: \"a.p.*\", "             \
-    "presence: true} ]\n"                                                                          \
+    "presence: true}, {subject: \"a.n.*\", versioned: true} ]\n"                                   \
     "exports: [ {stream: \"a.>\"} ]\n"                                                             \
     "limits { " limits " } }\n"                                                                    \
     "WEB { users: [ {user: eve, password: x} ], "                                                  \
