@@ -274,13 +274,10 @@ Test(first_transfer, node_without_rules_neither_waits_nor_delays_others)
     cr_assert(becomes_ready(C, 1));
 }
 
-Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_another_route)
+static void expect_order_at_b_while_c_starts(void)
 {
     const char *text;
 
-    begin(JOIN_LOOKUPD);
-    start(B);
-    expect_ready_with_values(B, 80);
     sim->nodes[A].options.cluster_max_pending = 1 << 20;
     sim_subscribe(sim, NODE_B, "p.new");
     sim_run_seconds(sim, 1);
@@ -291,6 +288,8 @@ Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_anot
     /* C greets B only after it has fetched the newest value from A. */
     sim->network.bytes_a_second[B][C] = sim->network.bytes_a_second[C][B] = SLOW_BYTES_PER_SEC;
     start(C);
+    sim_run_seconds(sim, 1);
+    sim->network.bytes_a_second[B][C] = sim->network.bytes_a_second[C][B] = 0;
     sim_run_seconds(sim, 20);
     text = sim_delivered(sim, NODE_B);
     for (unsigned i = 0; i < 200; i++) {
@@ -298,6 +297,26 @@ Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_anot
         text += strlen("p.new ");
         cr_assert_eq(strtoul(text, NULL, 10), i, "message %.4s came in place of %u", text, i);
     }
+}
+
+Test(first_transfer, new_node_does_not_reorder_messages_that_are_delayed_on_another_route)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+    expect_order_at_b_while_c_starts();
+}
+
+Test(first_transfer, new_node_does_not_reorder_them_at_a_node_whose_rules_have_changed_earlier)
+{
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+    auth_without_rules = auth_build(&(struct auth_sources){}, &(struct auth_listener){});
+    sim_node_reload(&sim->nodes[B], auth_without_rules);
+    sim_node_reload(&sim->nodes[B], auth);
+    sim_run_seconds(sim, 100);
+    expect_order_at_b_while_c_starts();
 }
 
 /* B's version vector still covers the values that the first reload has removed, and C lacks them when B asks it. */

@@ -442,9 +442,10 @@ static enum status on_have(struct exchange *x, struct bytes words)
         x->was_unready = !is_ready_node(x);
         x->wants_everything |= store->needs_full_sync && exchange_is_equal(x);
         /* The messages that a starting node has fetched are probably on their way here too, and a transfer would
-         * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough if its version
-         * vector may overstate what it has. */
-        fetches = !x->was_unready || shard_view(x->partner->home).is_joining || x->wants_everything;
+         * overtake it. So a ready node waits, and asks only for holes that remain. That is not enough while it
+         * fetches the messages of new rules, since their only source may have failed. */
+        fetches =
+            !x->was_unready || shard_view(x->partner->home).is_joining || store->is_refetching;
         /* Even an empty store says for how long nobody has been revoked. */
         x->must_ask = fetches && (words.len > 0 || revocations_are_stored(store));
     }
