@@ -469,7 +469,7 @@ static void set_refill_allowance(const struct pressure_end *end, struct shard *s
 {
     uint64_t limit = end->budget.bytes / 100 * REFILL_PERCENT;
     uint64_t room = limit - min_of(limit, pressure_used_bytes(end->pressure));
-    unsigned shards = end->pressure->shard_count;
+    unsigned shards = broker_used_shard_count(shard->broker);
 
     shard->refills.bytes_max = max_of(end->budget.bytes / REFILL_PART_MIN / shards,
                                       room == 0 ? 0 : shard->refills.bytes + room / 4 / shards);

@@ -76,7 +76,7 @@ size_t unfinished_logins_bytes(struct connection *conn)
 
 static uint64_t limit_bytes(const struct worker *worker)
 {
-    return worker->pressure.budget.bytes / 4 / worker->pressure.pressure->shard_count;
+    return worker->pressure.budget.bytes / 4 / broker_used_shard_count(worker->shard.broker);
 }
 
 void unfinished_logins_count(struct connection *conn, size_t before)

@@ -104,6 +104,21 @@ it("keeps the newest logins while older ones fill the bound", { skip }, async (t
     assert.ok(sockets.slice(-250).every(({ isClosed }) => !isClosed));
 });
 
+// The node has a worker for each CPU, but its memory allows only one of them. 8 MB are a sixth of its limit.
+it("reserves no part of the bound for workers that get no connections", { skip }, async (t) => {
+    const options = `max_memory: ${MEMORY_MB}mb, max_control_line: 20kb, authorization { timeout: 45 }`;
+    const node = await startNode(options, "no_tls: true", { killAfter: t, args: ["--shards", "0"] });
+    const unfinished = `CONNECT {"name":"${"x".repeat(16_000)}`;
+    const sockets = [];
+    t.after(() => sockets.forEach((socket) => socket.destroy()));
+    for (let i = 0; i < 500; i++)
+        await new Promise((resolve) => (sockets[i] = listen(dial(node.port))).write(unfinished, resolve));
+    await logIn(node.port, {});
+    for (const socket of sockets) socket.write('"}\r\nPING\r\n');
+    await until(() => sockets.every(({ isClosed, text }) => isClosed || text.includes("PONG")), "all logins end");
+    assert.equal(sockets.filter(({ isClosed }) => isClosed).length, 0);
+});
+
 const UPGRADE =
     "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: x\r\nSec-WebSocket-Version: 13";
 const LONG = "x".repeat(15_000);
@@ -132,7 +147,7 @@ it("bounds the logins that wait for an auth callout service", { skip }, async (t
 });
 
 for (const [what, text, count] of [
-    ["long lines", CONNECT.slice(0, 4000), 2000],
+    ["long lines", CONNECT.slice(0, 4000), 4000],
     ["silent connections", "", 6000],
 ]) {
     it(`bounds ${what} at the port for leaf nodes`, { skip }, async (t) => {
