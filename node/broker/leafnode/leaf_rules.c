@@ -5,6 +5,7 @@
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/api/history.h"
 #include "node/broker/leafnode/leaf.h"
 
 #include <stdlib.h>
@@ -143,7 +144,7 @@ enum leaf_crossing leaf_rules_check_in(const struct leaf *leaf, struct bytes sub
     /* A hub accepts these subjects: the leaf node decides whether it sends them. */
     if (leaf->is_hub && leaf_view_blocks_js(&leaf->view, subject))
         return LEAF_JS_BLOCKED;
-    if (subject_is_revocation(subject))
+    if (subject_is_revocation(subject) || bytes_equal_str(subject, CATCH_UP_SUBJECT))
         return LEAF_DENIED;
     if (leaf->rules.listed_bytes[LEAF_INWARD] == 0 ||
         permissions_may_publish(&leaf->rules.permissions, subject))

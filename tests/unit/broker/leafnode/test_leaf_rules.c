@@ -102,6 +102,13 @@ static const char *accepted(struct leaf *leaf, struct client *c, const char *sub
     return result;
 }
 
+/* A reader takes a message with that subject for a notice of its node. */
+Test(leaf_rules, other_side_cannot_forge_the_notices_of_readers)
+{
+    cr_expect_str_eq(accepted(fake_leaf_joins("north"), join(0), "$SYS.CATCH_UP a"), "a");
+    cr_expect_str_eq(accepted(hub_accepts("", ""), join(1), "$SYS.CATCH_UP a"), "a");
+}
+
 /* --- JetStream -------------------------------------------------------------------------------- */
 
 Test(leaf_rules, hub_learns_no_interest_that_would_make_it_close_the_connection)
