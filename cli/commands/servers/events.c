@@ -4,6 +4,7 @@
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
 #include "cli/client/connection.h"
+#include "cli/client/inbox.h"
 #include "cli/print/headers.h"
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
@@ -266,7 +267,7 @@ static enum command_status start(struct connection *c, natsSubscription **sub)
     if (s == NATS_OK)
         s = natsConnection_SubscribeSync(sub, c->nats, "$SYS.>");
     if (s == NATS_OK)
-        s = natsSubscription_SetPendingLimits(*sub, -1, -1);
+        s = natsSubscription_SetPendingLimits(*sub, -1, INBOX_BYTES_MAX);
     if (s == NATS_OK)
         s = natsConnection_PublishString(c->nats, PING_SUBJECT, "");
     return s == NATS_OK ? connection_confirm(c, PING_TIMEOUT_MS)

@@ -108,3 +108,14 @@ test("other users are told what is missing", async () => {
     assert.match(events.stderr, /only users of the system account see events; log in with --user or --creds/);
     await broker.stop();
 });
+
+test("events that wait behind a full pipe are limited", async (t) => {
+    const cluster = await Cluster.start(natterNode);
+    const events = await watchBoth(["events", "--json", ...cluster.admin]);
+    t.after(() => events.child.kill("SIGKILL"));
+    const admin = await joinRaw(cluster.servers[0].port, { user: "admin", pass: "pw" });
+    const event = JSON.stringify({ client: { name: "x".repeat(1e6) } });
+    events.pauseOutput();
+    for (let i = 0; i < 280; i++) await admin.ask(`PUB $SYS.ACCOUNT.SHOP.CONNECT ${event.length}\r\n${event}\r\n`);
+    await events.says("stderr", /losing messages/);
+});
