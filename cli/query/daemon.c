@@ -134,8 +134,10 @@ CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64
         !set_text_option(curl, CURLOPT_PROXY, "") ||
         !set_text_option(curl, CURLOPT_CAINFO,
                          ca_file != NULL ? ca_file : system_file_ca_certificates()) ||
-        !set_text_option(curl, CURLOPT_CAPATH, ca_file != NULL ? NULL : system_file_ca_dirs()))
+        !set_text_option(curl, CURLOPT_CAPATH, system_file_ca_dirs()))
         return CURLE_OUT_OF_MEMORY;
+    if (ca_file != nullptr) /* libcurl has a directory by default, too */
+        curl_easy_setopt(curl, CURLOPT_CAPATH, (const char *)nullptr);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, append_body);
@@ -155,6 +157,11 @@ static CURLcode add_system_cas(CURL *, void *context, void *)
     return CURLE_OK;
 }
 
+void daemon_trust_system_cas(CURL *curl)
+{
+    curl_easy_setopt(curl, CURLOPT_SSL_CTX_FUNCTION, add_system_cas);
+}
+
 CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct command_common *common,
                                  int64_t timeout_ms, struct buffer *body, long *http_status)
 {
@@ -165,7 +172,7 @@ CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct comma
         !set_text_option(curl, CURLOPT_SSLKEY, files.tls_key))
         return CURLE_OUT_OF_MEMORY;
     if (files.tls_ca != nullptr && files.is_ca_inherited)
-        curl_easy_setopt(curl, CURLOPT_SSL_CTX_FUNCTION, add_system_cas);
+        daemon_trust_system_cas(curl);
     return daemon_transfer(curl, url, files.tls_ca, timeout_ms, body, http_status);
 }
 

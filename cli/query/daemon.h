@@ -125,9 +125,12 @@ void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure 
 CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64_t timeout_ms,
                          struct buffer *body, long *http_status);
 
-/* The same for a lookup daemon or a monitoring port, with the TLS files of <common>, or else of the variables. An
- * inherited CA is trusted in addition to those of the system: it is that of the nodes, and this server may have a
- * public certificate. */
+/* Lets the next daemon_transfer() trust the system's CAs beside its <ca_file>, which otherwise replaces them. */
+void daemon_trust_system_cas(CURL *curl);
+
+/* Like daemon_transfer() for a lookup daemon or a monitoring port, with the TLS files of <common>, or else of the
+ * variables. An inherited CA is trusted in addition to those of the system: it is that of the nodes, and this server
+ * may have a public certificate. */
 CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct command_common *common,
                                  int64_t timeout_ms, struct buffer *body, long *http_status);
 

@@ -54,6 +54,9 @@ static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE
     curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 10L);
     curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, c->skips_verify ? 0L : 1L);
     curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, c->skips_verify ? 0L : 2L);
+    if (c->ca_file !=
+        nullptr) /* it applies to all checks, and others may have public certificates */
+        daemon_trust_system_cas(curl);
     code = daemon_transfer(curl, c->tcp != NULL ? c->tcp : c->url, c->ca_file, c->timeout_ms, NULL,
                            &http_status);
     curl_easy_cleanup(curl);

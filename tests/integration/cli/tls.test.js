@@ -1,7 +1,7 @@
 "use strict";
 // If the command line asks for TLS, nothing is sent unencrypted: no password, not a single byte.
 const assert = require("node:assert/strict");
-const { execFileSync } = require("node:child_process");
+const { execFileSync, spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const https = require("node:https");
@@ -9,8 +9,8 @@ const net = require("node:net");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
 const tls = require("node:tls");
-const { endAll, makeKeys, newFolder } = require("../../support/harness");
-const { run, start, startLookupd } = require("../../support/harness/cli.js");
+const { endAll, makeKeys, newFolder, programs, until } = require("../../support/harness");
+const { Program, run, start, startLookupd } = require("../../support/harness/cli.js");
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -273,6 +273,31 @@ const httpCommands = {
     pub: (url) => ["pub", "a", "x", "--lookupd", url],
     "server list": (url) => ["server", "list", "--http", url],
 };
+
+const UNSHARE = ["--mount", "--map-root-user"];
+const cannotMount =
+    spawnSync("unshare", [...UNSHARE, "mount", "--bind", folder, "/etc/ssl/certs"]).status !== 0 &&
+    "this machine does not allow mount namespaces";
+
+test("--tlsca replaces libcurl's own directory of CAs, and --check-ca does not", { skip: cannotMount }, async (t) => {
+    const system = newFolder();
+    fs.copyFileSync(key("ca.pem"), path.join(system, "ca-certificates.crt"));
+    execFileSync("openssl", ["rehash", system]);
+    const mount = 'mount --bind "$0" /etc/ssl/certs && exec "$@"';
+    const onSystem = (...args) =>
+        new Program("unshare", [...UNSHARE, "sh", "-c", mount, system, programs.natter, ...args], {
+            env: { SSL_CERT_FILE: "/etc/ssl/certs/ca-certificates.crt" },
+        });
+    const { url, paths } = await httpsServer(t);
+
+    await onSystem("nodes", "--lookupd", url, "--tlsca", key("chains/roots.pem")).ends();
+    assert.deepEqual(paths, []);
+
+    const check = ["--check-http", `${url}/health`, "--check-ca", key("chains/roots.pem")];
+    const sidecar = onSystem("register", "web", "--server", "127.0.0.1:1", ...check);
+    t.after(() => sidecar.child.kill("SIGKILL"));
+    await until(() => paths.includes("/health"));
+});
 
 for (const [name, command] of Object.entries(httpCommands)) {
     test(`${name}: the CA and the certificate apply to https://, wherever they are given`, async (t) => {
