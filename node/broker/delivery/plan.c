@@ -516,6 +516,16 @@ static bool add_plain_link(struct plan *p, const struct plan_match *match)
     return true;
 }
 
+/* Leaf connections that know the subject by the same name become neighbours, so that they share their texts. */
+static int compare_links(const void *left, const void *right)
+{
+    const struct plan_link *a = left;
+    const struct plan_link *b = right;
+    int order = compare_numbers(a->name.end, b->name.end);
+
+    return order != 0 ? order : compare_numbers(a->cid, b->cid);
+}
+
 /* Adds the plain subscriptions, which come first in the sorted matches. Returns how many there
  * are, or -1 when out of memory. */
 static int64_t add_groups(struct plan *p, struct plan_cache *cache)
@@ -549,6 +559,9 @@ static int64_t add_groups(struct plan *p, struct plan_cache *cache)
     }
     if (needs_split && !plan_split_groups(p, cache))
         p->delivers_singly = true;
+    if (p->has_stream_imports && p->plain_link_count > p->plain_node_count)
+        qsort(p->links + p->plain_node_count, p->plain_link_count - p->plain_node_count,
+              sizeof *p->links, compare_links);
     return i;
 }
 

@@ -7,7 +7,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { connectLine, startMember, until } = require("../../support/harness");
+const { connectLine, natsClient, startMember, startServer, until } = require("../../support/harness");
 const { join, pub, say, times } = require("../../support/js/memory.js");
 const mqtt = require("../../support/js/mqtt.js");
 const { Client, LAST_NUMBER, natsPublish, payloadOf } = require("./clients.js");
@@ -105,16 +105,38 @@ function mixedMember(node, id, login = {}, subject = "feed") {
 it("delivers long messages to queue groups with and without support for headers", (t) =>
     burstReachesAll(t, { ...LONG, open: mixedMember }));
 
-it("delivers long messages to queue groups in many importing accounts", (t) => {
-    const importer = (i) => `I${i} { users: [ { user: u${i}, password: p } ]
-        imports: [ { stream: { account: SOURCE, subject: feed }, prefix: p${i} } ] }`;
-    return burstReachesAll(t, {
+const importer = (i) => `I${i} { users: [ { user: u${i}, password: p } ]
+    imports: [ { stream: { account: SOURCE, subject: feed }, prefix: p${i} } ] }`;
+const IMPORTERS = `accounts {
+    SOURCE { users: [ { user: backend, password: example } ], exports: [ { stream: feed } ] }
+    ${times(9, importer).join("\n")} }`;
+
+it("delivers long messages to queue groups in many importing accounts", (t) =>
+    burstReachesAll(t, {
         ...LONG,
-        rules: `accounts {
-            SOURCE { users: [ { user: backend, password: example } ], exports: [ { stream: feed } ] }
-            ${times(9, importer).join("\n")} }`,
+        rules: IMPORTERS,
         open: (node, id) => mixedMember(node, id, { user: `u${id % 9}`, pass: "p" }, `p${id % 9}.feed`),
-    });
+    }));
+
+// Leaf nodes that connect one after the other know the subject by different names. A copy for each would take 120 MB.
+it("delivers a burst to paused leaf nodes in many importing accounts", async (t) => {
+    const config = ({ leafPort }) =>
+        `max_memory: 32mb\n${IMPORTERS}\n${PATIENT}\nleafnodes { listen: "127.0.0.1:${leafPort}" }`;
+    const node = await startServer({ config, killAfter: t });
+    const leafs = [];
+    t.after(() => leafs.forEach((leaf) => leaf.destroy()));
+    for (let i = 0; i < 200; i++) {
+        const greeting = connectLine({ name: `n${i}`, cluster: "edge", user: `u${i % 9}`, pass: "p" });
+        leafs.push(natsClient(node.leafPort, { keepsText: false }));
+        assert.ok(await say(leafs[i], `${greeting}LS+ p${i % 9}.feed\r\n`));
+        leafs[i].pause();
+    }
+
+    assert.ok(await say(await join(node), numbered(600, 1000)));
+    leafs.forEach((leaf) => leaf.resume());
+    await until(() => leafs.every(({ isClosed, tail }) => isClosed || tail.includes(payloadOf(599))), "the burst ends");
+    assert.equal(leafs.filter(({ isClosed }) => isClosed).length, 0);
+    assert.doesNotMatch(node.log, /message\.lost/);
 });
 
 it("delivers a burst on a stored subject to 1,200 sids", (t) =>
