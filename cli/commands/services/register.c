@@ -49,7 +49,7 @@ struct registration {
     size_t check_count;
 };
 
-/* What is known about the server's refusals on one connection. */
+/* The server's refusals on one connection. */
 struct refusals {
     uint64_t seen; /* for micro_service_is_refused() */
     bool has_warned;

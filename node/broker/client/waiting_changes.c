@@ -1,4 +1,4 @@
-/* What happens to waiting messages when their client changes: it unsubscribes, gets other rules, moves to another shard
+/* Handles waiting messages when their client changes: it unsubscribes, gets other rules, moves to another shard
  * or closes. See waiting.h. */
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/client.h"

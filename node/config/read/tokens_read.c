@@ -95,7 +95,7 @@ static const struct block_key issuer_keys[] = {
     {.more = key_source_keys, .is_separate = true},
     {}};
 
-/* What the rules between entries need to know of the earlier ones, so that no entry is compared with all others. */
+/* A summary of the earlier entries for the rules between them, so that no entry is compared with all others. */
 struct earlier_issuers {
     struct token_issuer *last;
     struct table by_claims; /* see tokens_is_same_issuer() */

@@ -33,7 +33,7 @@ struct counter {
     char text[];
 };
 
-/* What one client has asked for. */
+/* The requests of one client. */
 struct count_watch {
     struct count_watch *next;
     struct count_request request;

@@ -36,7 +36,7 @@ export function setParameters(changes) {
     redraw();
 }
 
-// What the user has typed into the search field.
+// The text in the search field.
 export const searchText = () => parameter("search").trim();
 export const searchWords = () => searchText().toLowerCase().split(/\s+/).filter(Boolean);
 

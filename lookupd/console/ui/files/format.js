@@ -80,7 +80,7 @@ const LOSSES = {
     shutdown: "could not leave a stopping node",
 };
 
-// What happened to a lost job, by the reason of the node: "The job ...".
+// The fate of a lost job, by the reason of the node: "The job ...".
 export const lossText = (reason) => LOSSES[reason] ?? `got lost (${reason.replaceAll("_", " ")})`;
 
 export const isolate = (text) =>
