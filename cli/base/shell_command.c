@@ -290,15 +290,16 @@ bool shell_command_run(const struct shell_command *c, struct buffer *out,
     code = WEXITSTATUS(status);
     if (out->has_failed)
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command's output is too large for a reply");
-    else if (has_background)
+    else if (has_background) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE,
                  "the command timed out, because a background process kept its output open");
-    else if (!is_complete || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL))
+    } else if (!is_complete || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "the command timed out");
-    else if (!WIFEXITED(status))
+    } else if (!WIFEXITED(status)) {
         snprintf(error, SHELL_COMMAND_ERROR_SIZE, "signal %d killed the command", WTERMSIG(status));
-    else
+    } else {
         has_exited = true;
+    }
     if (has_exited && c->exit_status != NULL)
         *c->exit_status = code;
     if (has_exited && code != 0)

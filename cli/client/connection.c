@@ -492,10 +492,11 @@ static bool check_file(const char *option, const char *name)
         return true;
     if (stat(name, &status) != 0)
         reason = strerror(errno);
-    else if (S_ISFIFO(status.st_mode) || /* it can be read only once */
-             (text = text_file_read(name, TEXT_FILE_PEM_BYTES_MAX, TEXT_FILE_ANY, &reason)) != NULL)
-        return true;
-    return report_error("%s: cannot read %s: %s", option, name, reason);
+    else if (S_ISFIFO(status.st_mode))
+        return true; /* it can be read only once */
+    else
+        text = text_file_read(name, TEXT_FILE_PEM_BYTES_MAX, TEXT_FILE_ANY, &reason);
+    return text != nullptr || report_error("%s: cannot read %s: %s", option, name, reason);
 }
 
 const char *connection_urls(const struct command_common *common)

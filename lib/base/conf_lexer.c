@@ -230,10 +230,11 @@ static bool take_character(struct conf_lexer *lx, char **to)
         uint32_t point;
         size_t len = utf8_read_escape(bytes_of(lx->at, (size_t)(lx->end - lx->at)), &point);
 
-        if (len == 0)
+        if (len == 0) {
             return conf_lexer_fail(lx, place,
                                    "expected a Unicode character in four hexadecimal digits after "
                                    "\\u; write \\\\ for a backslash");
+        }
         lx->at += len; /* none of these is a newline */
         *to += utf8_write(point, *to);
         return true;
@@ -241,7 +242,7 @@ static bool take_character(struct conf_lexer *lx, char **to)
         if ((c = take_hex(lx, "\\x", 2)) < 0)
             return conf_lexer_fail(lx, place, "expected two hexadecimal digits after \\x");
     } else if ((name = memchr(names, peek_second(lx), sizeof names - 1)) != NULL) {
-        c = bytes[name - names];
+        c = (unsigned char)bytes[name - names];
         lx->at += 2;
     } else {
         return conf_lexer_fail(
@@ -404,10 +405,11 @@ static bool take_word(struct conf_lexer *lx, struct conf_scalar *out)
             return false;
     }
     out->text = bytes_of(from, (size_t)(to - from));
-    if (!has_escapes && bytes_equal_nocase(out->text, "null"))
+    if (!has_escapes && bytes_equal_nocase(out->text, "null")) {
         return conf_lexer_fail(lx, place,
                                "null is not a value; set one, remove the entry, or write \"null\" "
                                "in quotes for that text");
+    }
     if (c == '\'') /* ends the word but is not part of it */
         conf_lexer_step(lx);
     else if (!has_escapes)

@@ -32,10 +32,11 @@ static void load_once(void)
 
 #define LOAD(name) has_all = has_all && (*(void **)&libcrypto.name = dlsym(library, #name)) != NULL;
     LIBCRYPTO_FUNCTIONS(LOAD)
-    if (!has_all)
+    if (!has_all) {
         snprintf(reason, sizeof reason,
                  "TLS, public keys and the HTTP API need " LIBRARY " (Debian: package libssl3): %s",
                  dlerror());
+    }
 }
 
 const char *libcrypto_load(void)

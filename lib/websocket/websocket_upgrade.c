@@ -133,11 +133,12 @@ static struct refusal check_request(const struct http_request *request,
 
     if (websocket_upgrade_is_health_check(request))
         return (struct refusal){.status = 200};
-    if (websocket_upgrade_is_plain_http(request))
+    if (websocket_upgrade_is_plain_http(request)) {
         return (struct refusal){.status = 400,
                                 .why = "this port serves only WebSocket; set http: true in the "
                                        "websocket block of the node",
                                 .is_explained = true};
+    }
     if (request->method != HTTP_GET)
         return (struct refusal){.status = 405, .why = "not a GET request"};
     if (!http_request_header(request, "Host", &host) || host.len == 0)

@@ -678,13 +678,14 @@ const struct user *tokens_log_in(const struct token_login *login, struct login_r
     *refusal = (struct login_refusal){.kind = refusal_kind_of(result)};
     if (result != JWT_OK)
         refusal->text = jwt_result_text(result);
-    else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX)
+    else if (name[0] == '\0' || strlen(name) > AUTH_USER_NAME_MAX) {
         refusal->text =
             "the claim sub (or name_claim) is missing, too long, or not a string or integer";
-    else if (!user_allows_connection(&issuer->user, login->type))
+    } else if (!user_allows_connection(&issuer->user, login->type)) {
         refusal->text = "connection type is not allowed";
-    else
+    } else {
         t = issue_user(login, jwt.claims, name, &refusal->text);
+    }
     if (t != NULL)
         t = set_lifetime(t, issued_s, (uint64_t)jwt_time_s(&jwt, "exp") * CLOCK_NS_PER_SEC,
                          refusal);

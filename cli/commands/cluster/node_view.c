@@ -135,10 +135,11 @@ static void warn_of_loss(struct daemon *d, const json_t *node)
     for (size_t i = 0; i < sizeof nouns / sizeof nouns[0]; i++) {
         unsigned long long count = json_read_number(counts, nouns[i][0]);
 
-        if (count > 0)
+        if (count > 0) {
             report_notice("stopping this node would lose %llu %s%s that no other node has; first "
                           "start another node with the same rules",
                           count, nouns[i][1], REPORT_PLURAL(count));
+        }
     }
 }
 

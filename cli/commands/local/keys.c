@@ -42,11 +42,12 @@ static bool read_password(const struct keys_options *o, char password[ASK_SECRET
 
     if (o->password != NULL)
         snprintf(password, ASK_SECRET_SIZE, "%s", o->password);
-    else if (ask_secret("Password", password))
+    else if (ask_secret("Password", password)) {
         is_same = *password == '\0' ||
                   (ask_secret("Repeat the password", again) && strcmp(password, again) == 0);
-    else if (!ask_read_line(password, ASK_SECRET_SIZE))
+    } else if (!ask_read_line(password, ASK_SECRET_SIZE)) {
         return false;
+    }
     explicit_bzero(again, sizeof again);
     if (!is_same || *password == '\0')
         return report_error("%s", is_same ? "the password is empty" : "the passwords differ");

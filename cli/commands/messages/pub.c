@@ -156,10 +156,11 @@ static enum command_status read_more(struct publisher *p, struct buffer *input)
     len = TEMP_FAILURE_RETRY(read(STDIN_FILENO, room, READ_BYTES));
     if (len < 0)
         return report_failure(COMMAND_FAILED, "cannot read standard input: %s", strerror(errno));
-    if (memchr(room, '\0', (size_t)len) != nullptr)
+    if (memchr(room, '\0', (size_t)len) != nullptr) {
         return report_failure(COMMAND_FAILED,
                               "--lines: the input is not UTF-8 text (it contains "
                               "a NUL byte); convert it, or send it without --lines");
+    }
     buffer_commit(input, (size_t)len);
     return COMMAND_DONE;
 }

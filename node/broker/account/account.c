@@ -292,8 +292,7 @@ static bool count_pattern(struct account *account, const struct subscription *su
 static bool exceeds_permissions(const struct subscription *sub,
                                 const struct interest_source *source)
 {
-    if (source->allowed == nullptr || subscription_is_plain(sub) ||
-        !subject_has_wildcard(subscription_pattern(sub)))
+    if (subscription_is_plain(sub) || !subject_has_wildcard(subscription_pattern(sub)))
         return false;
     for (uint32_t i = 0; i < source->allowed->count; i++) {
         if (subject_covers(source->allowed->entries[i].subject, subscription_pattern(sub)))
@@ -329,7 +328,7 @@ static bool announce(struct account *account, const struct subscription *sub,
 {
     uint32_t done;
 
-    if (!exceeds_permissions(sub, source))
+    if (source->allowed == nullptr || !exceeds_permissions(sub, source))
         return count_pattern(account, sub, source, subscription_pattern(sub), true);
     done = count_allowed_parts(account, sub, source, source->allowed->count, true);
     if (done < source->allowed->count)
@@ -340,7 +339,7 @@ static bool announce(struct account *account, const struct subscription *sub,
 static void withdraw(struct account *account, const struct subscription *sub,
                      const struct interest_source *source)
 {
-    if (exceeds_permissions(sub, source))
+    if (source->allowed != nullptr && exceeds_permissions(sub, source))
         count_allowed_parts(account, sub, source, source->allowed->count, false);
     else
         count_pattern(account, sub, source, subscription_pattern(sub), false);

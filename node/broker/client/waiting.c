@@ -102,10 +102,11 @@ static bool add_message(struct waiting_queue *q, const struct waiting_messages *
             drop_oldest(client_of_queue(q), q);
     }
     /* The first subscription that has to wait copies a large payload, and the others share that copy. */
-    if (is_shared && what->payloads[at] == NULL)
+    if (is_shared && what->payloads[at] == NULL) {
         what->payloads[at] = is_whole
                                  ? batch_render_alone(what->form, m, &shard->blocks)
                                  : waiting_copy_to_block(shard, end - m->size - 2, m->size + 2);
+    }
     if (is_shared && what->payloads[at] == NULL)
         return false;
     /* An older entry of the subject keeps its place in the queue. Its memory is reused if the size is about right. */

@@ -90,10 +90,11 @@ static inline void apply_backpressure(struct shard *shard)
 {
     const struct delivery *d = shard->delivery;
 
-    if (pace_has_notes(&shard->pace))
+    if (pace_has_notes(&shard->pace)) {
         pace_end_batch(shard, &d->source,
                        delivery_source_bytes(d, d->batch.count, d->batch.tail_bytes),
                        count_receivers(d->current.plan));
+    }
 }
 
 /* Counts the work and a loss, and records the results. */

@@ -133,13 +133,14 @@ static void request_values(struct client *c, struct subscription *inbox, const s
 {
     struct bytes pattern = bytes_after(e->payload, e->header_len);
 
-    if (bytes_equal_str(e->subject, COUNT_REQUEST_SUBJECT))
+    if (bytes_equal_str(e->subject, COUNT_REQUEST_SUBJECT)) {
         stored_count(
             c, &(struct count_request){.pattern = pattern, .address = e->reply, .inbox = inbox});
-    else if (waiting_begin(c) && store_callbacks->request(inbox, e->reply, pattern))
+    } else if (waiting_begin(c) && store_callbacks->request(inbox, e->reply, pattern)) {
         peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
-    else
+    } else {
         peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+    }
 }
 
 uint32_t system_service_answer(struct shard *shard, const struct source *from,

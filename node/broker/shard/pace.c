@@ -194,10 +194,11 @@ void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes
     bytes = min_of(bytes, notes.copied_bytes);
     hold->ns_per_byte = CLIENT_NS_PER_BYTE;
     /* Receivers that keep up count too, because they share the network and often a host with those that are behind. */
-    if (source->type != PEER_CLIENT)
+    if (source->type != PEER_CLIENT) {
         hold->ns_per_byte = min_of(max_of(LINK_NS_PER_BYTE * notes.copied_bytes / bytes,
                                           LINK_NS_PER_BYTE * receiver_count),
                                    CLIENT_NS_PER_BYTE);
+    }
     bytes = count_new_bytes(hold, from, bytes);
     hold->until_ns = max_of(hold->until_ns, shard->now_ns) + bytes * hold->ns_per_byte;
     hold->bytes += bytes;

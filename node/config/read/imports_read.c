@@ -9,6 +9,7 @@
 #include "node/config/read/auth_read.h"
 #include "node/config/read/pattern_index.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -260,6 +261,7 @@ static bool find_export(struct reading *reading, struct conf_place place,
     if (candidates == nullptr) {
         auth_report(reading->r, place, "out of memory");
     } else {
+        assert(numbers.count == 0 || reading->exports != nullptr);
         for (uint32_t i = 0; i < numbers.count; i++)
             candidates[i] = reading->exports[numbers.items[i]];
         found = exports_find(candidates, numbers.count, entry, lists_importer, entry->importer);

@@ -74,10 +74,12 @@ static void read_list(struct auth_reading *r, const struct conf_value *value, vo
     const struct list_block *block = field;
 
     /* As in nats-server. Only users with tokens need an entry for each subject. */
-    if (value->kind == CONF_ARRAY && value->first == nullptr && !block->denies && !r->is_in_tokens)
+    if (value->kind == CONF_ARRAY && value->first == nullptr && !block->denies &&
+        !r->is_in_tokens) {
         auth_warn(r, value->place,
                   "%s: an empty list restricts nothing; to allow no subject, write deny: \">\"",
                   value->key);
+    }
     CONF_EACH (item, value)
         read_entry(r, item, block);
 }

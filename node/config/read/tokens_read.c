@@ -224,10 +224,11 @@ static void check_issuer(struct auth_reading *r, const struct token_issuer *issu
         auth_report(r, place, "tokens: max_deliveries_per_second does not apply to backends");
     /* A provider signs tokens for other applications with the same keys. */
     if (issuer->keys != NULL && issuer->keys->format == JWT_KEYS_JWKS &&
-        (issuer->issuer == NULL || !names_application(issuer)))
+        (issuer->issuer == NULL || !names_application(issuer))) {
         auth_report(r, place,
                     "tokens: keys of a provider need an issuer and an audience; "
                     "if its tokens have no aud, use require { azp: ... } for the latter");
+    }
 }
 
 /* Two issuers can both have a user "ann", and those must not share an inbox. So only the first origin in an account

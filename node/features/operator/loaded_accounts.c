@@ -347,11 +347,12 @@ static void on_fetched(void *all, const char *key, struct account_claims *claims
         account_claims_unref(provisional);
         if (st == STATUS_NODE_FULL)
             call_waiters(entry, st, no_room);
-        else if (st == STATUS_ACCOUNT_EXPIRED)
+        else if (st == STATUS_ACCOUNT_EXPIRED) {
             call_waiters(entry, STATUS_NOT_AUTHORIZED,
                          "the account's token has expired, or is not valid yet");
-        else if (entry->claims == NULL)
+        } else if (entry->claims == NULL) {
             call_waiters(entry, failure, reason);
+        }
     }
     loaded_accounts_unref(entry);
 }

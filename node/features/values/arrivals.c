@@ -246,11 +246,12 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
             has_won = a.has_won;
     }
     /* A message that was lost for lack of memory must not count as arrived, so that the node fetches it later. */
-    if (has_hole)
+    if (has_hole) {
         sequences_note_time(store, arrival->stamp.sequence_id,
                             arrival->stamp.time_ns + stamped - 1);
-    else if (stamped > 0)
+    } else if (stamped > 0) {
         sequences_note_messages(store, &arrival->stamp, stamped);
+    }
     return has_won;
 }
 

@@ -397,12 +397,13 @@ bool store_evict_for_memory(struct store *store)
     /* Tombstones go only if they have used up their reserve, or if no entry can go. */
     if (store->tombstones == NULL ||
         (e != NULL && store->tombstone_bytes < store->figures.bytes / TOMBSTONE_RESERVE_PART)) {
-        if (e != nullptr && entry_body(e).len > 0)
+        if (e != nullptr && entry_body(e).len > 0) {
             store_report(
                 store,
                 "Stored messages are evicted, because the stores of all accounts have filled "
                 "their memory. Raise max_memory or max_store_percent, or lower the limits of the "
                 "rules.");
+        }
         return evict(store, e, LIMIT_MAX_MEMORY);
     }
     tombstone_forget(store, tombstone_choose_victim(store));

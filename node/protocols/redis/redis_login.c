@@ -22,14 +22,15 @@ void redis_send_error(struct client *c, enum status st)
      * than these, the connection closes without a text. */
     if (st == STATUS_TOO_MANY_CONNECTIONS || st == STATUS_ACCOUNT_FULL || st == STATUS_NODE_FULL)
         client_send(c, bytes_of_str("-ERR max number of clients reached\r\n"));
-    else if (st == STATUS_ADDRESS_BLOCKED)
+    else if (st == STATUS_ADDRESS_BLOCKED) {
         client_send(
             c, bytes_of_str(
                    "-ERR too many failed logins from this address; try again in a minute\r\n"));
-    else if (st == STATUS_UNSUPPORTED)
+    } else if (st == STATUS_UNSUPPORTED) {
         client_send(c, bytes_of_str("-ERR not supported; refuse_unsupported is set\r\n"));
-    else if (st == STATUS_NOT_AUTHORIZED && r->is_logging_in)
+    } else if (st == STATUS_NOT_AUTHORIZED && r->is_logging_in) {
         client_send(c, bytes_of_str("-" WRONGPASS "\r\n"));
+    }
 }
 
 static bool has_users(const struct redis_client *r)
