@@ -19,7 +19,6 @@
 enum {
     CUT_OFF_RECEIVE_BYTES = 65536, /* small, so that slow consumers fill it quickly */
     EXIT_DEADLINE_MS = 45000,
-    RELOAD_TEXT_BYTES = 4096
 };
 
 struct client {
@@ -353,11 +352,8 @@ static bool reload(struct play *play, const struct step *step)
 {
     const char *done = node_is_reference() ? "Reloaded server configuration" : "reload.done";
     int count = node_log_count(play->node, done) + 1;
-    char config[RELOAD_TEXT_BYTES];
 
-    snprintf(config, sizeof config, "%s\n%s\n",
-             play->script->config == NULL ? "" : play->script->config, step->text);
-    node_configure(play->node, config);
+    node_configure(play->node, step->text);
     node_signal(play->node, SIGHUP);
     return node_await_log_count(play->node, done, count) >= count ||
            report_failure(play, step, "the node did not reload");
