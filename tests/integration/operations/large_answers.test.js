@@ -127,13 +127,21 @@ describe("a lookup daemon", () => {
     it(
         "sends more than 16 MiB of metrics",
         withCluster(async (cluster) => {
-            // One thread plays all nodes. They log in 200 at a time, and would not try again.
+            // One thread plays all nodes. They log in 200 at a time, and would not try again. Each group is a cluster,
+            // because the daemon introduces every new node to all others of its cluster.
             const lines = "ping_max: 1000, cluster { authorization { timeout: 10m } }";
             const daemon = await cluster.daemon({ lines });
             const groups = [];
             try {
                 for (let count = 0; count < 1800; count += 200) {
-                    groups.push(startFakeNodes(daemon, { count: 200, first: count + 1, prefix: '\\"'.repeat(240) }));
+                    groups.push(
+                        startFakeNodes(daemon, {
+                            count: 200,
+                            first: count + 1,
+                            cluster: `c${count}`,
+                            prefix: '\\"'.repeat(240),
+                        }),
+                    );
                     await until(async () => (await daemon.json("/nodes?limit=1")).total === count + 200);
                 }
                 const { status, body } = await daemon.get("/metrics");
@@ -141,7 +149,6 @@ describe("a lookup daemon", () => {
                 assert.ok(body.length > 16 << 20);
                 assert.equal(countSamples(body).get("natter_node_subjects"), 1800);
             } finally {
-                await daemon.kill(); // it would take long to review so many lost nodes
                 for (const group of groups) group.end();
             }
         }),

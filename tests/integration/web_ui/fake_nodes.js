@@ -12,7 +12,7 @@ const LOAD_MS = 5000; // between two reports, as real nodes
 const idOf = (number) => `N${String(number).padStart(55, "A")}`;
 
 class PretendedNode {
-    constructor(daemon, { number, prefix, zones, subjects, routes }) {
+    constructor(daemon, { number, cluster, prefix, zones, subjects, routes }) {
         this.id = idOf(number);
         this.routes = routes;
         this.name = `${prefix}-${number}`;
@@ -23,9 +23,9 @@ class PretendedNode {
         this.socket.on("error", () => {});
         this.socket.on("data", (data) => this.answer(String(data)));
         this.socket.write(
-            `CONNECT {"echo":true,"headers":true,"name":"${this.id}","cluster":"crowd"}\r\n` +
+            `CONNECT {"echo":true,"headers":true,"name":"${this.id}","cluster":"${cluster}"}\r\n` +
                 `INFO {"server_id":"${this.id}","server_name":"${this.name}","version":"2.11.0-natter.0.1.0","proto":1,"host":"0.0.0.0","port":6222,` +
-                `"headers":true,"max_payload":1048576,"cluster":"crowd","zone":"${this.zone}","connect_urls":["10.1.${number >> 8}.${number & 255}:4222"]} \r\n` +
+                `"headers":true,"max_payload":1048576,"cluster":"${cluster}","zone":"${this.zone}","connect_urls":["10.1.${number >> 8}.${number & 255}:4222"]} \r\n` +
                 subjects.map((subject) => `RS+ $G ${subject}\r\n`).join(""),
         );
         this.report();
@@ -77,7 +77,10 @@ class PretendedNode {
 
 // The nodes are called <prefix>-1, <prefix>-2 and so on. Each subject is like "plant-3.line-14.machine-7", and belongs
 // to one node. routeOf(a, b) gets the numbers of two nodes, and returns null, or { rate } and any fields of /routez.
-function startFakeNodes(daemon, { count, first = 1, subjects = 0, zones = 6, prefix = "node", routeOf = () => ({}) }) {
+function startFakeNodes(
+    daemon,
+    { count, first = 1, subjects = 0, zones = 6, cluster = "crowd", prefix = "node", routeOf = () => ({}) },
+) {
     const routesOf = (from) =>
         Array.from({ length: count }, (_, i) => first + i)
             .filter((to) => to !== from && routeOf(from, to) !== null)
@@ -91,6 +94,7 @@ function startFakeNodes(daemon, { count, first = 1, subjects = 0, zones = 6, pre
         (_, i) =>
             new PretendedNode(daemon, {
                 number: first + i,
+                cluster,
                 prefix,
                 zones,
                 routes: () => routesOf(first + i),
