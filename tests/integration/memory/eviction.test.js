@@ -6,7 +6,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { assertInTime, connectLine, pause, startMember, until } = require("../../support/harness");
+const { assertInTime, connectLine, pause, resetSocket, startMember, until } = require("../../support/harness");
 const { BACKEND, join, person, pub, say, times } = require("../../support/js/memory.js");
 const { tokenEntry } = require("../../support/js/tokens.js");
 const { Client, natsPublish, payloadOf } = require("./clients.js");
@@ -206,6 +206,6 @@ it("returns the memory of waiting messages to the system, although the store has
     for (let i = 0; i < 20_000; i++) await say(publisher, pub("feed", 50)); // a batch would be stored in one piece
     assert.ok((await resident()) > before + 60 * MB);
 
-    for (const socket of stalled) socket.resetAndDestroy();
+    for (const socket of stalled) resetSocket(socket);
     await until(async () => (await resident()) < before + 30 * MB, "the memory is returned", 60_000);
 });

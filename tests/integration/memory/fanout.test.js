@@ -7,7 +7,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { connectLine, natsClient, startMember, startServer, until } = require("../../support/harness");
+const { connectLine, natsClient, resetSocket, startMember, startServer, until } = require("../../support/harness");
 const { join, pub, say, times } = require("../../support/js/memory.js");
 const mqtt = require("../../support/js/mqtt.js");
 const { Client, LAST_NUMBER, natsPublish, payloadOf } = require("./clients.js");
@@ -227,7 +227,7 @@ async function burstWaitsWithinLimit(t, rules) {
     const publisher = await join(node);
     await say(publisher, times(1000, (i) => pub(`feed.${i}`, 1000)).join(""));
     const readers = [];
-    t.after(() => readers.forEach((reader) => reader.resetAndDestroy()));
+    t.after(() => readers.forEach(resetSocket));
     while (readers.length < 2000) readers.push((await join(node)).pause());
     const before = (await node.page("varz")).subscriptions;
     readers.forEach((reader) => reader.write("SUB feed.* 1\r\n"));

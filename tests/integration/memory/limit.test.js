@@ -10,6 +10,7 @@ const {
     dial,
     listen,
     programs,
+    resetSocket,
     startMember,
     startServer,
     until,
@@ -36,7 +37,7 @@ const AS_BACKEND = { authorization: `Basic ${btoa("backend:example")}` };
 const web = (node, path, options) =>
     fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, { headers: AS_BACKEND, ...options });
 const peakBytes = (node) => 1024 * fs.readFileSync(`/proc/${node.pid}/status`, "utf8").match(/VmHWM:\s*(\d+)/)[1];
-const closeAll = (sockets) => sockets.forEach((socket) => socket.resetAndDestroy());
+const closeAll = (sockets) => sockets.forEach(resetSocket);
 
 async function post(node, subject, body) {
     const response = await web(node, `publish/${subject}`, { method: "POST", body });

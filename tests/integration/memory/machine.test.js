@@ -5,7 +5,7 @@ const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
-const { file, programs, startNode, until } = require("../../support/harness");
+const { file, programs, resetSocket, startNode, until } = require("../../support/harness");
 const { condition, join, pub, say, times } = require("../../support/js/memory.js");
 
 const MIB = 2 ** 20;
@@ -32,7 +32,7 @@ function startOnMachine(t, mib, options = "") {
 it("closes stalled subscribers before they fill the machine, and serves a reader meanwhile", { skip }, async (t) => {
     const node = await startOnMachine(t, 128, 'write_deadline: "10m"');
     const stalled = await Promise.all(times(8, async (i) => (await join(node, {}, `SUB feed.${i} 1\r\n`)).pause()));
-    t.after(() => stalled.forEach((socket) => socket.resetAndDestroy()));
+    t.after(() => stalled.forEach(resetSocket));
     const reader = await join(node, {}, "SUB feed.0 1\r\n");
     const publisher = await join(node);
     const peakBytes = () => 1024 * fs.readFileSync(`/proc/${node.pid}/status`, "utf8").match(/VmHWM:\s*(\d+)/)[1];

@@ -7,7 +7,7 @@
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { startMember, until } = require("../../support/harness");
+const { resetSocket, startMember, until } = require("../../support/harness");
 const { condition, join, pub, say, times } = require("../../support/js/memory.js");
 
 // Returns the memory that a node without a backlog uses. The node only samples it, so the latest growth can be missing.
@@ -34,7 +34,7 @@ async function survivors(t, reading) {
     const reader = setInterval(() => sockets[reading].forEach((socket) => socket.read()), 200);
     t.after(() => {
         clearInterval(reader);
-        [...sockets.own, ...sockets.shared].forEach((socket) => socket.resetAndDestroy());
+        [...sockets.own, ...sockets.shared].forEach(resetSocket);
     });
     for (const [name, bytes] of [
         ["shared", 12e6],
@@ -62,7 +62,7 @@ it("closes readers that are behind, and not the publisher whose large message is
     const timer = setInterval(() => readers.forEach((socket) => socket.read()), 200);
     t.after(() => {
         clearInterval(timer);
-        readers.forEach((socket) => socket.resetAndDestroy());
+        readers.forEach(resetSocket);
     });
     while ((await node.page("connz")).connections[0].pending_bytes < 12e6) await say(publisher, pub("shared", 100_000));
     const message = pub("other", 1_000_000);
@@ -78,7 +78,7 @@ it("closes stalled subscribers with small backlogs, and not the publisher whose 
     const node = await startMember(t, 'max_memory: 128mb, write_deadline: "10m"');
     const stalled = await Promise.all(times(100, async (i) => (await join(node, {}, `SUB own.${i} 1\r\n`)).pause()));
     const publisher = await join(node);
-    t.after(() => stalled.forEach((socket) => socket.resetAndDestroy()));
+    t.after(() => stalled.forEach(resetSocket));
     while ((await node.page("connz")).connections[0].pending_bytes < 150_000)
         await say(publisher, times(stalled.length, (i) => pub(`own.${i}`, 20_000)).join(""));
     await sleep(2100);

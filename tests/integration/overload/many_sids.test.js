@@ -3,7 +3,7 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { startMember, until } = require("../../support/harness");
+const { resetSocket, startMember, until } = require("../../support/harness");
 const { BACKEND, fill, join, say, times } = require("../../support/js/memory.js");
 
 const READERS = 700;
@@ -30,5 +30,5 @@ it("delivers a batch with several subjects and sizes to hundreds of sids", async
         await until(() => text().length >= expected.length);
         assert.equal(text(), expected);
     }
-    readers.forEach((socket) => socket.resetAndDestroy());
+    readers.forEach(resetSocket);
 });

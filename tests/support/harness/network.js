@@ -168,7 +168,11 @@ function tcpResponse(port, text) {
     });
 }
 
+// Closes a socket with a reset, unless it is closing already: Node.js would fail with EINVAL, and spin at its exit.
+const resetSocket = (socket) => (socket.writableEnded ? socket.destroy() : socket.resetAndDestroy());
+
 module.exports = {
+    resetSocket,
     accepts,
     delayingProxy,
     dial,
