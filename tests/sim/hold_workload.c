@@ -26,6 +26,7 @@ static struct run {
     struct sim_client *clients[CLIENTS];
     unsigned sent[CLIENTS];
     unsigned last[CLIENTS][CLIENTS]; /* the number of the last message, by receiver and publisher */
+    unsigned sent_before[CLIENTS];   /* by earlier clients in the same place */
     bool has_held;
 } r;
 
@@ -36,7 +37,8 @@ static bool is_there(const struct sim_client *c)
     return c != nullptr && !c->is_gone && !c->is_draining;
 }
 
-/* A payload begins with the place of its publisher and its number. Only sid 1 has a single path from each publisher. */
+/* A payload begins with the place of its publisher and its number. Only sid 1 has a single path from each publisher.
+ * The messages of a replaced publisher have no order with those of its successor. */
 static void receive(struct sim_client *c, const struct sim_received *m)
 {
     struct bytes words = m->payload;
@@ -47,7 +49,7 @@ static void receive(struct sim_client *c, const struct sim_received *m)
     assert(is_intact);
     r.report->received++;
     for (unsigned to = 0; to < CLIENTS; to++) {
-        if (r.clients[to] != c || m->sid != 1)
+        if (r.clients[to] != c || m->sid != 1 || number <= r.sent_before[from])
             continue;
         if (number <= r.last[to][from])
             sim_fail("c%u gets message %d after %u", c->index, (int)number, r.last[to][from]);
@@ -67,6 +69,7 @@ static void replace_missing_clients()
         r.clients[i]->receive = receive;
         r.clients[i]->is_slow = r.clients[i]->has_stalled = true;
         memset(r.last[i], 0, sizeof r.last[i]);
+        r.sent_before[i] = r.sent[i];
         snprintf(own, sizeof own, "to.%u", i);
         sim_client_subscribe(r.clients[i], own, nullptr);
         sim_client_subscribe(r.clients[i], "all", nullptr);
