@@ -197,9 +197,12 @@ for (const [which, index] of Object.entries({ first: 0, standby: 1 })) {
             await cluster.isMeshed();
             register(t, "-s", nodes[0].url, "--connections", "2");
             await spreads(nodes, "1,1");
+            const registered = async () =>
+                (await nodes[index].page("connz?subs=1")).connections.find((c) => c.subscriptions > 0);
+            const { cid } = await until(registered);
             await nodes[index].reloadAndWait(["news"]);
             await until(
-                async () => (await nodes[index].page("connz?state=closed")).connections.some(({ name }) => name),
+                async () => (await nodes[index].page(`connz?state=closed&cid=${cid}`)).connections.length > 0,
                 "the sidecar has given up that connection",
             );
             await nodes[index].reloadAndWait([">"]);
