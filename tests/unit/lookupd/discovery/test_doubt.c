@@ -1,4 +1,4 @@
-/* What a daemon says about services while it misses nodes. */
+/* The answers of a daemon about services while it misses nodes. */
 #include "lookupd/registry/members/lost_nodes.h"
 #include "tests/unit/lookupd/api_request.h"
 #include "tests/unit/lookupd/discovery/two_nodes.h"

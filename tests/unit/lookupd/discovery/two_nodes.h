@@ -21,7 +21,7 @@ void register_nodes(void);
 /* Lets time pass while the programs answer. */
 void run_for(double seconds);
 
-/* What a node tells the daemon about programs[id]. ends() is a deregistration, followed by the close. */
+/* The reports of a node about programs[id]. ends() is a deregistration, followed by the close. */
 struct program *starts(struct server *server, unsigned id, const char *metadata);
 void says_deregistration(unsigned id, int seconds);
 void is_closed_by_node(unsigned id);
@@ -39,7 +39,7 @@ struct directory_query of_web(struct directory_query query);
 /* Returns "1:ok 2:silent". */
 const char *list_of(struct directory_query query);
 
-/* What DNS says: list_of(PASSING), or "unknown". */
+/* The DNS answer: list_of(PASSING), or "unknown". */
 const char *served(void);
 
 /* Expects <part> among the events since the last call. */
