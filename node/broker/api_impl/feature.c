@@ -160,15 +160,11 @@ struct link *shard_find_link(const struct shard *home, uint64_t cid)
 bool link_send_line(struct link *link, unsigned slot, const char *words, struct bytes rest)
 {
     struct peer *p = &link->peer;
-    const char *parts[] = {"MOD ", modules[slot].name, " ", words};
 
     if (!cluster_has_node(route_of(p)) || !route_is_natter(route_of(p)))
         return false;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        peer_send(p, bytes_of_str(parts[i]));
-    if (rest.len > 0)
-        peer_send(p, rest);
-    peer_send(p, bytes_of_str("\r\n"));
+    PEER_SEND(p, bytes_of_str("MOD "), bytes_of_str(modules[slot].name), bytes_of_str(" "),
+              bytes_of_str(words), rest, bytes_of_str("\r\n"));
     return !p->is_closing;
 }
 

@@ -1,5 +1,6 @@
 #include "node/broker/client/client.h"
 
+#include "lib/base/text.h"
 #include "lib/nats/route_url.h"
 #include "node/auth/certificate.h"
 #include "node/broker/account/stream_import.h"
@@ -32,12 +33,6 @@ void client_send_ok(struct client *c)
         peer_send(&c->peer, bytes_of_str("+OK\r\n"));
 }
 
-static void send_text(struct client *c, const char *text)
-{
-    if (text != NULL)
-        peer_send(&c->peer, bytes_of_str(text));
-}
-
 void client_deny(struct client *c, const struct denial *denial)
 {
     peer_log_refusal(&c->peer, STATUS_DENIED);
@@ -51,20 +46,11 @@ void client_deny(struct client *c, const struct denial *denial)
     }
     if (c->peer.kind->send_error != NULL)
         return;
-    send_text(c, "-ERR 'Permissions Violation for ");
-    send_text(c, denial->what);
-    send_text(c, " \"");
-    peer_send(&c->peer, denial->name);
-    if (denial->queue.len > 0) {
-        send_text(c, "\" using queue \"");
-        peer_send(&c->peer, denial->queue);
-    }
-    send_text(c, "\"");
-    send_text(c, denial->more);
-    if (denial->of.len > 0)
-        peer_send(&c->peer, denial->of);
-    send_text(c, denial->end);
-    send_text(c, "'\r\n");
+    PEER_SEND(&c->peer, bytes_of_str("-ERR 'Permissions Violation for "),
+              bytes_of_str(denial->what), bytes_of_str(" \""), denial->name,
+              bytes_of_str(denial->queue.len > 0 ? "\" using queue \"" : ""), denial->queue,
+              bytes_of_str("\""), bytes_of_str(text_or_empty(denial->more)), denial->of,
+              bytes_of_str(text_or_empty(denial->end)), bytes_of_str("'\r\n"));
 }
 
 void client_answer_publish(struct client *c, struct bytes subject, enum loss loss)

@@ -399,11 +399,8 @@ void stored_send_notice(struct client *c, struct bytes sid, struct bytes id, str
 
     BUFFER_FORMAT(&end, id.len > 0 ? " " CATCH_UP_PREFIX "%" : "%", id);
     buffer_printf(&end, " %zu\r\n", text.len);
-    peer_send(&c->peer, bytes_of_str("MSG " CATCH_UP_SUBJECT " "));
-    peer_send(&c->peer, sid);
-    peer_send(&c->peer, buffer_bytes(&end));
-    peer_send(&c->peer, text);
-    peer_send(&c->peer, bytes_of_str("\r\n"));
+    PEER_SEND(&c->peer, bytes_of_str("MSG " CATCH_UP_SUBJECT " "), sid, buffer_bytes(&end), text,
+              bytes_of_str("\r\n"));
 }
 
 void client_notify(struct client *c, struct bytes sid, enum notice notice, struct bytes id)

@@ -47,14 +47,14 @@ void key_sharing_send(struct route *route)
     for (const struct token_keys *keys = first_keys(route->cluster); keys != NULL;
          keys = keys->next) {
         char start[32];
+        const char *json = "";
 
         if (keys->current == NULL)
             continue;
         snprintf(start, sizeof start, "KEYS %llu ", (unsigned long long)source_of(keys));
-        peer_send(&route->peer, bytes_of_str(start));
         if (keys->url != NULL && strlen(jwt_keys_json(keys->current)) <= KEY_SHARING_BYTES_MAX)
-            peer_send(&route->peer, bytes_of_str(jwt_keys_json(keys->current)));
-        peer_send(&route->peer, bytes_of_str("\r\n"));
+            json = jwt_keys_json(keys->current);
+        PEER_SEND(&route->peer, bytes_of_str(start), bytes_of_str(json), bytes_of_str("\r\n"));
     }
 }
 

@@ -70,11 +70,8 @@ void no_responders_send(struct client *c, struct bytes reply)
         client_protocols[c->port_kind].notify(c, NOTICE_NO_RESPONDERS, bytes_of("", 0));
         return;
     }
-    peer_send(&c->peer, bytes_of_str("HMSG "));
-    peer_send(&c->peer, reply);
-    peer_send(&c->peer, bytes_of_str(" "));
-    peer_send(&c->peer, subscription_sid(inbox));
-    peer_send(&c->peer, bytes_of_str(" 16 16\r\n" HEADERS_NO_RESPONDERS "\r\n"));
+    PEER_SEND(&c->peer, bytes_of_str("HMSG "), reply, bytes_of_str(" "), subscription_sid(inbox),
+              bytes_of_str(" 16 16\r\n" HEADERS_NO_RESPONDERS "\r\n"));
 }
 
 /* --- requests that went to other shards ------------------------------------------------------- */

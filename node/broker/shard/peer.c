@@ -190,17 +190,30 @@ void peer_set_held(struct peer *p, unsigned by, bool is_held)
     p->shard->step.is_over |= is_held && p->shard->step.sender == p;
 }
 
-void peer_send(struct peer *p, struct bytes text)
+void peer_send_parts(struct peer *p, const struct bytes parts[], size_t count)
 {
+    bool has_memory = true;
+
     if (p->is_closing)
         return;
-    if (protocol_log_is_on())
-        protocol_log_text(p, text);
-    if (!outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->blocks, text, true))
+    for (size_t i = 0; i < count && has_memory; i++) {
+        if (parts[i].len == 0)
+            continue;
+        if (protocol_log_is_on())
+            protocol_log_text(p, parts[i]);
+        has_memory =
+            outbox_append_copy(&p->outbox, &p->shard->slices, &p->shard->blocks, parts[i], true);
+    }
+    if (!has_memory)
         peer_close(p, STATUS_OUT_OF_MEMORY);
     else if (p->outbox.pending > p->kind->pending_max(p) + p->excused_bytes)
         peer_close(p, STATUS_SLOW_PENDING);
     peer_mark_unwritten(p);
+}
+
+void peer_send(struct peer *p, struct bytes text)
+{
+    peer_send_parts(p, &text, 1);
 }
 
 void peer_send_error(struct peer *p, struct bytes text)

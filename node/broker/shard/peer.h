@@ -403,6 +403,13 @@ static inline bool peer_is_ending(const struct peer *p)
 /* Queues a copy of protocol text. Does nothing if the peer is closing. */
 void peer_send(struct peer *p, struct bytes text);
 
+/* The same for a line or message in several parts. The limit of pending output applies only after the last one, because
+ * a peer that exceeds it may still get its output. */
+void peer_send_parts(struct peer *p, const struct bytes parts[], size_t count);
+#define PEER_SEND(p, ...)                                                                          \
+    peer_send_parts(p, (const struct bytes[]){__VA_ARGS__},                                        \
+                    sizeof(const struct bytes[]){__VA_ARGS__} / sizeof(struct bytes))
+
 /* Queues "-ERR '<text>' CRLF". */
 void peer_send_error(struct peer *p, struct bytes text);
 
