@@ -41,6 +41,7 @@ packages_test=(
     bind9-dnsutils             # dig
     valgrind                   # instruction counts for the benchmarks
     iproute2 nftables          # test networks that lose packets and split
+    procps                     # ps, pgrep and sysctl
 )
 
 # For tests/tools/coverage.
