@@ -128,26 +128,29 @@ describe("a lookup daemon", () => {
         "sends more than 16 MiB of metrics",
         withCluster(async (cluster) => {
             // One thread plays all nodes. They log in 200 at a time, and would not try again. Each group is a cluster,
-            // because the daemon introduces every new node to all others of its cluster.
-            const lines = "ping_max: 1000, cluster { authorization { timeout: 10m } }";
+            // because the daemon introduces every new node to all others of its cluster. The daemon's work grows with
+            // the square of their number, so the size comes from long labels, and each node reports only once.
+            const lines = "ping_interval: 10m, cluster { authorization { timeout: 10m } }";
+            const quotes = '\\"'.repeat(240);
             const daemon = await cluster.daemon({ lines });
             const groups = [];
             try {
-                for (let count = 0; count < 1800; count += 200) {
+                for (let count = 0; count < 1000; count += 200) {
                     groups.push(
                         startFakeNodes(daemon, {
                             count: 200,
                             first: count + 1,
-                            cluster: `c${count}`,
-                            prefix: '\\"'.repeat(240),
+                            cluster: `c${count}${quotes}`,
+                            prefix: quotes,
                         }),
                     );
+                    for (const node of groups.at(-1).nodes) clearInterval(node.timer);
                     await until(async () => (await daemon.json("/nodes?limit=1")).total === count + 200);
                 }
                 const { status, body } = await daemon.get("/metrics");
                 assert.equal(status, 200);
                 assert.ok(body.length > 16 << 20);
-                assert.equal(countSamples(body).get("natter_node_subjects"), 1800);
+                assert.equal(countSamples(body).get("natter_node_subjects"), 1000);
             } finally {
                 for (const group of groups) group.end();
             }
