@@ -217,8 +217,13 @@ natter_test_unsanitized(memory/machine)
 natter_test_unsanitized(memory/shared_backlog SHARDS 1 LABELS slow)
 natter_test_unsanitized(memory/full_node SHARDS auto LABELS slow)
 natter_test_unsanitized(memory/fanout VARIANT quick ARGS "--test-name-pattern=node to 1,200|faster subscribers")
+# On a busy machine, the cases that fill a node with clients need the time limit of a test for themselves.
+set(filling "^(serves its clients|counts as full|refuses end users|closes nobody)")
 foreach(shards 1 4)
-    natter_test_unsanitized(memory/limit VARIANT shards_${shards} SHARDS ${shards} LABELS slow)
+    natter_test_unsanitized(memory/limit VARIANT full/shards_${shards} SHARDS ${shards} LABELS slow
+        ARGS "--test-name-pattern=${filling}")
+    natter_test_unsanitized(memory/limit VARIANT others/shards_${shards} SHARDS ${shards} LABELS slow
+        ARGS "--test-skip-pattern=${filling}")
     natter_test_unsanitized(memory/eviction VARIANT shards_${shards} SHARDS ${shards} LABELS slow)
     natter_test_unsanitized(memory/fanout VARIANT shards_${shards} SHARDS ${shards})
 endforeach()
@@ -286,6 +291,7 @@ natter_test_timed(overload/fairness ARGS --test-name-pattern=large)
 natter_test_timed(overload/malicious_clients ARGS --jobs 1)
 natter_test_timed(overload/message_cost)
 natter_test_timed(overload/rate_limits)
+natter_test_timed(web_ui/views ARGS "--test-name-pattern=stay (fluid|quick)")
 
 if(NOT NATTER_SANITIZE)
     add_subdirectory(compare)

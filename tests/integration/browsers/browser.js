@@ -115,8 +115,8 @@ class Look {
         );
     }
 
-    // Returns the milliseconds of CPU time that the page needs until act() is done. Other work on the machine
-    // does not count.
+    // Returns the milliseconds of CPU time that the page needs until act() is done. That includes its updates
+    // meanwhile, so it grows on a busy machine.
     async busyMs(act) {
         const session = await this.page.createCDPSession();
         const now = async () =>

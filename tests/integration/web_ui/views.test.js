@@ -3,7 +3,7 @@
 
 const assert = require("node:assert/strict");
 const { after, before, test } = require("node:test");
-const { Cluster, OPERATOR, until } = require("../../support/harness");
+const { Cluster, OPERATOR, assertInTime, until } = require("../../support/harness");
 const { openBrowser } = require("../browsers/browser");
 const { accessibilityFaults, overlappingLabels, tooWide } = require("./checks");
 const { compareFigures } = require("./compare");
@@ -430,7 +430,7 @@ test("ten thousand subjects stay fluid", () =>
                 );
             }
         });
-        assert.ok(busyMs < STEP_MS_MAX, `five jumps took ${busyMs} ms`);
+        assertInTime(busyMs, STEP_MS_MAX);
         assert.ok(
             (await page.evaluate(() => document.querySelectorAll(".row").length)) < 100,
             "only the rows in view exist",
@@ -513,8 +513,5 @@ test("two hundred nodes stay quick, and fit all screens", () =>
                 await has(page, 34, "tbody tr");
             },
         };
-        for (const [name, act] of Object.entries(steps)) {
-            const busyMs = await page.busyMs(act);
-            assert.ok(busyMs < STEP_MS_MAX, `${name}: ${busyMs} ms`);
-        }
+        for (const [name, act] of Object.entries(steps)) assertInTime(await page.busyMs(act), STEP_MS_MAX, name);
     }));

@@ -25,8 +25,8 @@ async function until(isTrue, what = String(isTrue), timeout = TIMEOUT_MS) {
 
 // Use this for every upper limit on a duration. It checks only if tests/tools/timed runs the test, alone on an idle
 // machine.
-function assertInTime(tookMs, maxMs) {
-    if (process.env.NATTER_TIMED) assert.ok(tookMs <= maxMs, `it took ${tookMs} ms; the limit is ${maxMs} ms`);
+function assertInTime(tookMs, maxMs, what = "it") {
+    if (process.env.NATTER_TIMED) assert.ok(tookMs <= maxMs, `${what} took ${tookMs} ms; the limit is ${maxMs} ms`);
 }
 
 module.exports = { TIMEOUT_MS, assertInTime, pause, until };
