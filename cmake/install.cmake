@@ -49,6 +49,8 @@ endif()
 
 # Only `cmake --install` knows the prefix, so it writes the files that contain paths.
 function(natter_install_service server title component)
+    set(written ${CMAKE_BINARY_DIR}/installed-files/${server})
+    file(MAKE_DIRECTORY ${written}) # now, or it would belong to root after `sudo cmake --install`
     install(CODE "
         set(SERVER ${server})
         set(TITLE \"${title}\")
@@ -56,7 +58,7 @@ function(natter_install_service server title component)
         set(DOCDIR \"${CMAKE_INSTALL_DOCDIR}\")
         set(SYSCONFDIR \"${CMAKE_INSTALL_SYSCONFDIR}\")
         set(templates \"${CMAKE_SOURCE_DIR}/deploy/systemd\")
-        set(written \"${CMAKE_BINARY_DIR}/installed-files/${server}\")
+        set(written \"${written}\")
         include(\"${CMAKE_SOURCE_DIR}/cmake/install_server.cmake\")" COMPONENT ${component})
 endfunction()
 
