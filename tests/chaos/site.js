@@ -206,7 +206,7 @@ class Site {
     async memory() {
         const [node, other] = this.running(NODE);
         const backend = await nats.connect({ servers: other.ip, ...BACKEND });
-        const local = await nats.connect({ servers: node.ip, ...BACKEND });
+        const locals = [];
         const stalled = Array(STALL.subscribers).fill({ destroyed: true });
         const stall = (i) => {
             const socket = net.connect(4222, node.ip).on("error", () => {});
@@ -216,20 +216,27 @@ class Site {
         };
         const offset = node.log.length;
         let isOver = false;
+        let isShort = false;
         const shortage = node
             .logs("memory.pressure", offset)
-            .then(() => pause(STALL.forMs))
+            .then(() => {
+                isShort = true;
+                return pause(STALL.forMs);
+            })
             .finally(() => {
                 isOver = true;
             });
         for (; !isOver; await Promise.race([pause(STALL.everyMs), shortage])) {
+            // The node slows each publisher down, so it may close the stalled subscribers before it is full.
+            if (locals.length === 0 || (!isShort && stalled[0].destroyed))
+                locals.push(await nats.connect({ servers: node.ip, ...BACKEND }));
             stalled.forEach((socket, i) => (socket.destroyed ? (stalled[i] = stall(i)) : socket.write("PONG\r\n")));
             for (let i = 0; i < STALL.batch; i++) backend.publish("reports", STALL.payload);
-            stalled.forEach((_, i) => local.publish(`exports.${i}`, STALL.ownPayload));
-            await Promise.race([local.flush().catch(() => {}), shortage]); // the node may slow it down
+            for (const local of locals) stalled.forEach((_, i) => local.publish(`exports.${i}`, STALL.ownPayload));
+            await Promise.race([Promise.allSettled(locals.map((local) => local.flush())), shortage]);
         }
         for (const socket of stalled) socket.destroy();
-        await Promise.all([backend.close(), local.close()]);
+        await Promise.all([backend, ...locals].map((connection) => connection.close()));
     }
 
     async kill(noticed, nodes = this.running(NODE).slice(0, 1)) {
