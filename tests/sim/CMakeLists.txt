@@ -57,8 +57,9 @@ natter_add_test(sim/last_values_late_eviction LABELS sim
 # A transfer ends just before the check, and a reader's shard has not had its turn yet.
 natter_add_test(sim/last_values_late_delivery LABELS sim same_in_asan
     COMMAND $<TARGET_FILE:natter-sim> --last-values --seed 597785206052)
-# A node trims a history during a transfer, and crashes before it has sent the newer messages.
-foreach(seed 633195354548 938767726156)
+# A node trims a history during a transfer, and crashes before it has sent the newer messages. With the last
+# seed, a third node has copied the partner meanwhile.
+foreach(seed 633195354548 938767726156 523511458040)
     natter_add_test(sim/last_values_trimmed_${seed} LABELS sim same_in_asan
         COMMAND $<TARGET_FILE:natter-sim> --last-values --seed ${seed})
 endforeach()

@@ -36,6 +36,7 @@
 #define STALL_NS (30 * CLOCK_NS_PER_SEC) /* see exchange_delays_readiness() */
 #define RETRY_NS CLOCK_NS_PER_SEC        /* before a failed transfer is repeated */
 #define NAME_SIZE 512
+#define REPAIRED_WORD " repaired=" /* ends a HAVE, where version 1.0 ignores it */
 
 /* --- lines ------------------------------------------------------------------------------------ */
 
@@ -67,9 +68,12 @@ static void write_have(struct exchange *x, const char *word, struct buffer *out)
             if (store->sequences.items[i].change > x->announced)
                 progress_write(progress_of(&store->sequences.items[i]), out);
         }
+        if (x->repaired_node_id != 0)
+            buffer_printf(out, REPAIRED_WORD "%u", x->repaired_node_id);
     } else {
         buffer_put_str(out, " 0 0");
     }
+    x->repaired_node_id = 0;
     x->announced = store->change;
     x->announced_ns = store->now_ns;
     x->must_announce = false;
@@ -135,6 +139,7 @@ static void write_want(struct exchange *x, struct buffer *out)
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
     buffer_put_str(out, revocations_are_stored(store) ? " " REVOCATIONS_WORD : "");
     x->wants_skipped = false;
+    x->asked_node_id = x->lost_node_id;
     x->lost_node_id = 0;
 }
 
@@ -272,6 +277,22 @@ static void ask_all_nodes(struct store *store, bool for_skipped)
         x->must_ask |= both_have_rules(x);
         x->wants_skipped |= for_skipped;
     }
+}
+
+void exchange_note_repair(const struct exchange *x, const struct stamp *stamp)
+{
+    const struct sequence *sequence = sequences_find(&x->store->sequences, stamp->sequence_id);
+
+    if ((stamp->sequence_id & SEQUENCE_NODE_MASK) != x->asked_node_id || sequence == nullptr ||
+        stamp->time_ns > sequence->complete_ns)
+        return;
+    for (struct exchange *other = x->store->exchanges; other != nullptr; other = other->next) {
+        if (other != x && both_have_rules(other)) {
+            other->repaired_node_id = x->asked_node_id;
+            other->must_announce = true;
+        }
+    }
+    store_wake(x->store, x->partner->home);
 }
 
 /* Asks all nodes for a hole that has lasted too long. If all have answered and the hole remains, its messages are
@@ -448,6 +469,11 @@ static enum status on_have(struct exchange *x, struct bytes words)
             !x->was_unready || shard_view(x->partner->home).is_joining || store->is_refetching;
         /* Even an empty store says for how long nobody has been revoked. */
         x->must_ask = fetches && (words.len > 0 || revocations_are_stored(store));
+    }
+
+    if (both_have_rules(x) && progress_parse_suffix(words, REPAIRED_WORD, UINT32_MAX, &node)) {
+        x->lost_node_id = (uint32_t)node;
+        x->must_ask = x->wants_lost_history = true;
     }
 
     /* Note how far the partner has each sequence. Up to <complete_ns>, a node lacks nothing. Up to <settled_ns>, each

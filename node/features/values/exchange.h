@@ -77,6 +77,7 @@ struct exchange {
     /* sending to the partner */
     uint64_t announced; /* the store's change at the last HAVE */
     uint64_t announced_ns;
+    uint32_t repaired_node_id; /* for the next HAVE: see exchange_note_repair(); 0: none */
     struct hold_cursor holds;
     struct transfer transfer;
 
@@ -87,6 +88,7 @@ struct exchange {
     bool wants_skipped;      /* ask for the holes that this node has skipped, too */
     uint32_t lost_node_id;   /* ask for all values that a lost node has published; 0: none */
     bool wants_lost_history; /* and for all its history messages */
+    uint32_t asked_node_id;  /* the <lost_node_id> of the last WANT */
     /* The partner has sent no HAVE or CHECK since its DONE. This node may lack values that changed during the
      * transfer, and would not know it. */
     bool may_lack_values;
@@ -119,6 +121,10 @@ bool exchange_follow_rules(struct store *store);
 
 /* Sends what is due, and asks for holes. */
 void exchange_maintain(struct store *store, struct shard *home);
+
+/* Call it when a transfer has brought a new value. If that is of a lost node, and this node has claimed to have its
+ * sequence that far, then its own transfers have lacked the value. So it tells the other partners to ask again. */
+void exchange_note_repair(const struct exchange *x, const struct stamp *stamp);
 
 /* Whether a node has yet to answer, or to send what it was asked for. Takes no lock. */
 bool exchange_is_fetching(const struct store *store);

@@ -81,12 +81,10 @@ void revocations_maintain(struct store *store)
 
 void revocations_adopt_time(struct store *store, struct bytes done, bool is_ready)
 {
-    const char *space = memrchr(done.data, ' ', done.len);
-    struct bytes word = space == nullptr ? done : bytes_after(done, (size_t)(space - done.data));
     uint64_t time_ns;
 
     /* Version 1.0 sends no time. It accepts all tokens that its store does not revoke, and so may this node. */
-    if (!bytes_skip(&word, " " REVOCATIONS_WORD "=") || !bytes_to_u64(word, NEVER, &time_ns))
+    if (!progress_parse_suffix(done, " " REVOCATIONS_WORD "=", NEVER, &time_ns))
         time_ns = is_ready ? 0 : NEVER;
     if (revocations_are_stored(store))
         store->all_revoked_ns = min_of(store->all_revoked_ns, time_ns);

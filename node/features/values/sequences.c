@@ -266,6 +266,14 @@ bool progress_parse(struct bytes *words, struct progress *progress)
            progress->complete_ns <= progress->settled_ns;
 }
 
+bool progress_parse_suffix(struct bytes line, const char *name, uint64_t max, uint64_t *number)
+{
+    const char *space = memrchr(line.data, ' ', line.len);
+    struct bytes word = space == nullptr ? line : bytes_after(line, (size_t)(space - line.data));
+
+    return bytes_skip(&word, name) && bytes_to_u64(word, max, number);
+}
+
 /* --- version vectors -------------------------------------------------------------------------- */
 
 static int compare_items(const void *key, const void *item)

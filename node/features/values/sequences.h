@@ -150,6 +150,9 @@ void progress_write(struct progress progress, struct buffer *out);
 /* Takes such a word from the front of *words. False at the end, or if the word has another form. */
 bool progress_parse(struct bytes *words, struct progress *progress);
 
+/* Reads the number after <name>, such as " repaired=", if that begins the last word of a line with progress. */
+bool progress_parse_suffix(struct bytes line, const char *name, uint64_t max, uint64_t *number);
+
 void sequences_free(struct store *store);
 
 /* --- version vectors -------------------------------------------------------------------------- */

@@ -378,6 +378,8 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     x->partner->has_missed_line |= a->is_missing && rule_has_presence(rule);
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_add_gap_if_late(store, &a->stamp, x->wants_everything);
+    if (a->is_new && a->has_won)
+        exchange_note_repair(x, &a->stamp);
     x->taken += a->is_new;
     store->figures.fetched += a->is_new;
     if (!a->is_new || !a->has_won || (s->value != NULL && a->age_ns >= entry_expiry_ns(s->value)))

@@ -218,6 +218,58 @@ Test(value_exchange, expired_value_that_has_replaced_another_leaves_a_deletion)
     cr_expect_eq(version_of("p.new"), 0);
 }
 
+Test(value_exchange, repaired_value_of_a_lost_node_is_announced_to_the_other_nodes)
+{
+    const unsigned sequence = sequence_of("b", SEQUENCE_VALUES);
+    const char *repaired = nullptr;
+    unsigned long long time_ns = 0;
+    struct fake_route *b = nullptr;
+    struct fake_route *c = nullptr;
+    struct fake_route *d = nullptr;
+
+    begin(1, PRICES);
+    time_ns = in(-SECOND);
+    repaired = text_of(" repaired=%u\r\n", sequence_of("b", 0));
+    c = met_node("c");
+    d = met_node("d");
+    b = answer_greeting(new_node("b"), progress(sequence, time_ns));
+    fake_route_say(b, entry("p.a", time_ns - 1, "a")); /* p.b has changed during the transfer */
+    done(b, progress(sequence, time_ns));
+    fake_route_leaves(b);
+    settle();
+    for (int i = 0; i < 2; i++) { /* they are asked one after another */
+        struct fake_route *asked = is_asked(c) ? c : d;
+        struct fake_route *other = asked == c ? d : c;
+
+        fake_route_say(asked, entry("p.a", time_ns - 1, "a"));
+        fake_route_say(asked, entry("p.b", time_ns, "b"));
+        settle();
+        cr_expect_eq(count_of(fake_route_heard(other), repaired), i == 0 ? 1U : 0U);
+        fake_route_heard(asked);
+        done(asked, progress(sequence, time_ns));
+    }
+    cr_expect_str_eq(value_of("p.b"), "b");
+}
+
+Test(value_exchange, announced_repair_makes_a_node_ask_for_all_of_the_lost_node)
+{
+    const char *vector = nullptr;
+    const char *want = nullptr;
+    struct fake_route *c = nullptr;
+
+    begin(1, PRICES);
+    vector = progress(sequence_of("b", SEQUENCE_VALUES), in(-SECOND));
+    c = answer_greeting(new_node("c"), vector);
+    done(c, vector);
+    fake_route_heard(c);
+    have(c, "more", vector);
+    cr_expect_not(is_asked(c));
+    have(c, "more", text_of("%s repaired=%u", vector, sequence_of("b", 0)));
+    want = strstr(fake_route_heard(c), " WANT ");
+    cr_assert_not_null(want);
+    cr_expect_null(strstr(want, vector), "%s", want);
+}
+
 Test(value_exchange, higher_version_wins)
 {
     struct fake_route *b;
