@@ -72,7 +72,9 @@ for (const [what, header] of [
                         done,
                     ),
                 );
-                if (i % 10 === 9) assert.ok((await fetch(`${daemon.url}/livez`)).ok); // lets the daemon keep up
+                // Lets the daemon keep up. A kept connection has no login, so the daemon could close it to make room.
+                if (i % 10 === 9)
+                    assert.ok((await fetch(`${daemon.url}/livez`, { headers: { connection: "close" } })).ok);
             }
             if (!process.env.NATTER_SANITIZED)
                 assert.ok(residentBytes() - before < 30 << 20, `${residentBytes() - before} bytes`);
