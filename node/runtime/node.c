@@ -318,6 +318,7 @@ static void close_routes(struct node *node)
 {
     struct worker *home = &node->workers[0];
 
+    stop_the_world(node, nullptr, nullptr); /* wills may still be on their way from other shards */
     node->has_left_cluster = true;
     /* Stop accepting first: otherwise other nodes reconnect instead of reading the rest. */
     cluster_io_stop(&node->cluster_io);
