@@ -22,10 +22,21 @@ static struct bytes responses; /* the rest of the script */
 static int listener_fd = -1;
 static int server_fd = -1;
 
+/* Debian 12's libcurl uses freed memory if a response begins with a folded header (curl issue 11101). With it, a
+ * response ends before its first folded line. */
+static struct bytes avoid_libcurl_bug(struct bytes response)
+{
+    for (size_t i = 1; i < response.len && !CURL_AT_LEAST_VERSION(8, 14, 0); i++) {
+        if (response.data[i - 1] == '\n' && (response.data[i] == ' ' || response.data[i] == '\t'))
+            return bytes_of(response.data, i);
+    }
+    return response;
+}
+
 /* libcurl calls this when it has connected. */
 static int respond(void *, char *, char *, int, int)
 {
-    struct bytes response = bytes_take_until(&responses, '~');
+    struct bytes response = avoid_libcurl_bug(bytes_take_until(&responses, '~'));
     bool is_written;
 
     if (server_fd >= 0)
