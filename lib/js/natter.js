@@ -238,6 +238,7 @@ class Connection {
     #leaving; // the result of leave()
     #flushes = []; // { resolve, subject, denial } of each PING without a PONG
     #sentAt = performance.now();
+    #heardAt = performance.now();
     #timer; // closes the connection if <#expectsData>, and otherwise sends a PING
     #expectsData = false;
 
@@ -288,6 +289,11 @@ class Connection {
         const prefix = ageMs === undefined ? "" : `$SYS.RETRY.${Math.ceil(ageMs)}.`;
         this.unconfirmed.set(this.#sendMessage(prefix + subject, body, head), publish);
         return (publish.result = new Promise((resolve) => (publish.resolve = resolve)));
+    }
+
+    // The time that is left for a silent node if the client sends nothing.
+    get idleMsLeft() {
+        return Math.max(this.#heardAt + HEARTBEAT_MS - performance.now(), 0) + SILENCE_MS;
     }
 
     get isWindowFull() {
@@ -349,6 +355,7 @@ class Connection {
     // a PING alone gets as much time as an idle connection. Reconnecting would only fetch the same frames again.
     #noteInput() {
         this.#expectsData = false;
+        this.#heardAt = performance.now();
         clearTimeout(this.#timer);
         if (this.unconfirmed.size > 0) this.#expectData(SILENCE_MS);
         else this.#timer = setTimeout(() => this.flush(), HEARTBEAT_MS);
@@ -988,7 +995,7 @@ class Client {
         options.publish_acks = true;
         if (!login.token) Object.assign(options, { user: this.#options.user, pass: this.#options.pass });
         connection.send(`CONNECT ${JSON.stringify({ ...options, [field]: login.token?.trim() || undefined })}\r\n`);
-        const accepted = connection.flush(undefined, HEARTBEAT_MS + SILENCE_MS); // the PONG can be in a full frame
+        const accepted = connection.flush(undefined, connection.idleMsLeft); // the PONG can be in a full frame
         this.#sentNumber = login.number;
         for (const hold of this.#holds.values()) {
             if (hold.tokenNumber >= login.number) hold.isSent = false; // this token may no longer allow it

@@ -583,6 +583,15 @@ describe("natter.js", { concurrency: 3 }, () => {
         await receives(room, ["missed"]);
     });
 
+    it("leaves a silent node no later if it renews its token meanwhile", async (t) => {
+        const site = await Site.start(t);
+        const natter = await site.connect(() => ({ exp: inSeconds(10) }), { HEARTBEAT_MS: 10_000, SILENCE_MS: 1000 });
+        await subscribe(natter, "room.a");
+        site.silenceStreams();
+        await pause(14_000); // the client's timer is in this process, so it fires first on a busy machine too
+        assert.notDeepEqual(natter.states, ["live"]);
+    });
+
     it("catches up over a slow link, on which a PONG waits behind frames that take seconds", async (t) => {
         const site = await Site.start(t);
         const messages = Array.from({ length: 3 }, (_, i) => String(i).repeat(15000));
