@@ -137,8 +137,12 @@ function shutdownTests(kind) {
         subscribe(bulk.publisher, "bulk", () => {});
         await bulk.send();
         await bulk.publisher.close();
-        await pair.near.stop();
-        await bulk.assertArrives();
+        // Input for a closed socket would reset it, with the rest of its output.
+        const chatter = setInterval(() => subscribe(bulk.subscriber, `new.${Math.random()}`, () => {}), 100);
+        await pair.near
+            .stop()
+            .then(() => bulk.assertArrives())
+            .finally(() => clearInterval(chatter));
     });
 
     it(`a draining node does not wait for drain_timeout if ${kind} has stopped`, async (t) => {
