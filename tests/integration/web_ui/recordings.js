@@ -124,7 +124,7 @@ class Terminal {
 
 async function recordTop(terminal) {
     await terminal.type("natter top");
-    await terminal.sees(/[1-9] out/); // the second look at the nodes; the first has no rates
+    await terminal.sees(/[1-9]\S* to them/); // the second look at the nodes; the first has no rates
     await terminal.record(4000);
     terminal.press("Right");
     await terminal.record(3000);
