@@ -155,8 +155,7 @@ static struct ending *make_ending(struct connection *conn)
     ending->lacks_login = unfinished_logins_bytes(conn) > 0;
     ending->is_limited = ending->lacks_login || p->kind->is_unauthenticated(p);
     ending->is_of_end_user = p->is_end_user;
-    ending->is_of_link = client_of(p) == nullptr;
-    ending->link_bytes = UINT32_MAX;
+    ending->linger_bytes = UINT32_MAX;
     ending->is_of_nats_client =
         client_of(p) != NULL && !client_protocol_is_module(client_of(p)->port_kind);
     ev_init(&ending->timer, on_end_timer);
@@ -222,16 +221,16 @@ static bool other_side_is_idle(const struct connection *conn)
            ioctl(conn->stream.fd, FIONREAD, &unread) == 0 && unread == 0;
 }
 
-/* At a shutdown, a link lingers as long as its kernel is sending. On a slow one that takes seconds, and any input for
- * a closed socket would discard the rest. */
+/* At a shutdown, a connection lingers as long as its kernel is sending. On a slow one that takes seconds, and any
+ * input for a closed socket would discard the rest. */
 static void extend_lingering(struct connection *conn)
 {
     struct ending *ending = conn->ending;
     uint32_t bytes = tcp_socket_unsent_bytes(conn->stream.fd);
 
-    if (bytes > 0 && bytes < ending->link_bytes)
+    if (bytes > 0 && bytes < ending->linger_bytes)
         ending->ends_by_ns = clock_now_ns() + (uint64_t)(LINGER_SECONDS * 1e9);
-    ending->link_bytes = bytes;
+    ending->linger_bytes = bytes;
 }
 
 static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
@@ -242,7 +241,7 @@ static void on_end_timer(struct ev_loop *loop, ev_timer *timer, int events)
 
     (void)loop;
     (void)events;
-    if (is_shutdown && ending->is_of_link && ending->is_written)
+    if (is_shutdown && ending->is_written)
         extend_lingering(conn);
     if (ending->is_delivering || (ending->is_written && clock_now_ns() >= ending->ends_by_ns)) {
         close_when_delivered(conn);

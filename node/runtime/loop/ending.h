@@ -9,7 +9,7 @@
  * discarded. connection_abort() closes the socket and frees the connection, also at a normal end.
  *
  * Threads   the connection's worker
- * Limits    write_deadline for the output, then a second, which a stopping node repeats while a link still sends;
+ * Limits    write_deadline for the output, then a second, which a stopping node repeats while the kernel sends;
  *           LINGERING_MAX connections of unauthenticated peers; DELIVERING_MAX that wait for the kernel */
 #ifndef NATTER_NODE_RUNTIME_LOOP_ENDING_H
 #define NATTER_NODE_RUNTIME_LOOP_ENDING_H
@@ -32,11 +32,10 @@ struct ending {
     bool lacks_login;       /* its output counts for unfinished_logins.h */
     bool is_of_nats_client; /* over TCP or WebSocket */
     bool is_of_end_user;    /* the client was an end user with a token */
-    bool is_of_link;        /* a route or a leaf connection */
     struct unsent unsent;   /* output left when the session ended */
     size_t discarded_bytes; /* input discarded since then */
     uint32_t kernel_bytes;  /* output in the socket, if that was measured */
-    uint32_t link_bytes;    /* the same for a link, at its last check while lingering */
+    uint32_t linger_bytes;  /* the same, at the last check while lingering */
     ev_timer timer;
     uint64_t moved_ns;       /* when the socket last took output */
     uint64_t ends_by_ns;     /* stop writing or lingering at this time */

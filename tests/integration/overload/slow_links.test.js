@@ -157,6 +157,22 @@ function shutdownTests(kind) {
     });
 }
 
+function slowClientTest() {
+    it("a stopping node flushes the output of a client on a slow connection", async (t) => {
+        const node = await startWith(t, "");
+        const publisher = await client(t, node);
+        const reader = await joinRaw(node.port, {}, "SUB bulk 1\r\n");
+        t.after(() => reader.destroy());
+        limitRate(reader.localPort, 1, LINK_BYTES_PER_SEC); // nothing uses port 1
+        for (let i = 0; i < 2 * MESSAGES_PER_SEC; i++) publisher.publish("bulk", "x".repeat(MESSAGE_BYTES));
+        publisher.publish("bulk", "last");
+        await publisher.flush();
+        const chatter = setInterval(() => reader.post("PUB elsewhere 0\r\n\r\n"), 100);
+        await Promise.all([node.stop(), reader.closes()]).finally(() => clearInterval(chatter));
+        assert.ok(reader.text.includes("\r\nlast\r\n"), `only ${reader.text.length} bytes arrived`);
+    });
+}
+
 // --- PINGs and interest
 
 function keepaliveTest(kind) {
@@ -453,6 +469,7 @@ describe("slow links", { concurrency: true }, () => {
         shutdownTests(kind);
         keepaliveTest(kind);
     }
+    slowClientTest();
     historyTest("near", "far");
     historyTest("far", "near");
     jobTest("in a roomy queue", "max_wait: 5m");
