@@ -460,16 +460,18 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->kind->writable(p, n);
     if (!p->is_closing)
         peer_refill(p, REFILL_SOME);
+    /* A full socket has room again, so the peer is slow, not gone: its PONG is queued behind this data. Filling the
+     * socket proves nothing, since the kernel of a hung process accepts that much too. */
+    if (n > 0 && was_blocked) {
+        p->pings_out = 0;
+        p->write_progress_ns = now_ns;
+    }
     if (!is_blocked) {
         p->blocked_ns = 0;
         return;
     }
     if (n > 0 || !was_blocked)
         p->blocked_ns = now_ns;
-    if (n > 0) { /* its PONG is queued behind this data: it is slow, not gone */
-        p->pings_out = 0;
-        p->write_progress_ns = now_ns;
-    }
     if (!was_blocked)
         keepalive_set_timer(p);
 }

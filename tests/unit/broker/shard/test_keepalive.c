@@ -194,6 +194,21 @@ Test(keepalive, slow_reader_is_not_stale)
     }
 }
 
+/* The kernel of a hung process accepts data until its buffers are full. */
+Test(keepalive, filling_the_socket_is_no_sign_of_life)
+{
+    struct client *c = join_and_answer_ping();
+
+    say(c, "SUB foo 1\r\n");
+    pass(2.5 * SHORT);
+    cr_assert_eq(count_of(heard(c), "PING"), 2);
+    say_large(join(0), "foo", 'x', 100000);
+    take(c, 1000);
+    cr_assert_neq(c->peer.blocked_ns, 0);
+    pass(0.6 * SHORT);
+    cr_expect_eq(c->peer.status, STATUS_STALE);
+}
+
 /* A socket that makes progress every 100 ms. Reports each step once. */
 static bool takes_slowly(struct peer *p)
 {
