@@ -631,13 +631,16 @@ uint64_t store_read_version(struct bytes headers)
 }
 
 /* Compares a message with the value of <s>, which may be NULL. Positive if the message wins. Bodies break a tie, so
- * that all nodes choose the same value. */
+ * that all nodes choose the same value. If the value was dropped, the end of the history stands in for it, so that no
+ * earlier message takes its place. */
 static int compare_with_value(const struct subject *s, const struct addition *a)
 {
     const struct entry *value = s == NULL ? NULL : s->value;
     struct bytes body = bytes_after(a->message.payload, a->message.header_len);
     uint64_t version_ns = a->stamp.version_ns;
 
+    if (value == nullptr && s != nullptr)
+        value = entry_before(s->history, IN_HISTORY, entry_key_behind(NEVER));
     if (value == NULL)
         return 1;
     if (s->rule->is_versioned) {

@@ -119,3 +119,19 @@ Test(entering_messages, value_that_was_dropped_for_a_message_does_not_return)
         cr_expect_not(strstr(value_of(subject), "old"), "%s", subject);
     }
 }
+
+Test(entering_messages, earlier_history_message_does_not_replace_a_dropped_value)
+{
+    unsigned history = sequence_of("b", SEQUENCE_HISTORY);
+    struct fake_route *b;
+
+    begin(1, "last_value: { subject: \"p.>\", history: 3 }");
+    b = met_node("b");
+    fake_route_say(b, entry_in(history, "p.a", in(-SECOND), "old"));
+    fake_route_say(b, "RMSG $G p.a 9\r\nunstamped\r\n");
+    fake_route_say(b, entry_in(history, "p.a", in(-2 * SECOND), "older"));
+    cr_expect_eq(count_of(probe_history(&fixture.broker.global, "p.a"), "old"), 2);
+    cr_expect_not(strstr(value_of("p.a"), "old"));
+    fake_route_say(b, entry_in(history, "p.a", in(0), "new"));
+    cr_expect_str_eq(value_of("p.a"), "new");
+}
