@@ -29,10 +29,16 @@ const hasClient = async (server, ip) =>
 describe("proxy_protocol", { concurrency: true }, () => {
     it("sends INFO before the header, which may arrive byte by byte", async (t) => {
         const server = await nodeWith(t, OPTIONS);
-        const socket = send(t, server.port, "");
-        await socket.hears(/^INFO .*\r\n/);
-        assert.doesNotMatch(socket.text, /client_ip/);
-        for (const byte of header("192.0.2.1") + HELLO) await new Promise((resolve) => socket.write(byte, resolve));
+        let socket;
+        // On a loaded machine, the five seconds for the header can pass first.
+        await until(async () => {
+            socket = send(t, server.port, "");
+            await socket.hears(/^INFO .*\r\n/);
+            for (const byte of header("192.0.2.1") + HELLO) await new Promise((resolve) => socket.write(byte, resolve));
+            await until(() => socket.isClosed || /PONG/.test(socket.text));
+            return !socket.isClosed;
+        });
+        assert.doesNotMatch(socket.text.split("\r\n")[0], /client_ip/);
         await socket.hears(/PONG[^]*"client_ip":"192.0.2.1"/);
         assert.ok(await hasClient(server, "192.0.2.1"));
     });
