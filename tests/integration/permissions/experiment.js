@@ -2,11 +2,12 @@
 // experiment: sends the operations of a setup to two nodes, and records what each connection sends and receives.
 
 const { TIMEOUT_MS, clusterBlock, startNode, until } = require("../../support/harness");
-const drivers = require("./drivers.js");
-const { configOf } = require("./generate.js");
+const drivers = require("../../support/js/drivers.js");
+const { GROUPS, configOf } = require("./generate.js");
 const { tryRevocations } = require("./revocations.js");
 
 const BATCH_SIZE = 100; // operations between two barriers
+const LEAF_GROUPS = [...GROUPS, "absent"]; // the queue groups that a leaf node names in its messages
 
 const range = (first, last) => Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
@@ -51,7 +52,7 @@ class Experiment {
     }
 
     send(operation) {
-        const message = { payload: `m${operation.id}`, ...operation, epochs: this.epochs };
+        const message = { payload: `m${operation.id}`, ...operation, epochs: this.epochs, groups: LEAF_GROUPS };
         this.log(() => describeMessage(message));
         this.messages.set(message.payload, message);
         this.connections.get(message.client).driver.publish(message);

@@ -12,11 +12,10 @@
 
 const http = require("node:http");
 const net = require("node:net");
-const { connectLine, natsParser } = require("../../support/harness");
-const mqtt = require("../../support/js/mqtt.js");
-const resp = require("../../support/js/resp.js");
-const { tokenOf } = require("../../support/js/tokens.js");
-const { GROUPS } = require("./generate.js");
+const { connectLine, natsParser } = require("../harness");
+const mqtt = require("./mqtt.js");
+const resp = require("./resp.js");
+const { tokenOf } = require("./tokens.js");
 
 class Driver {
     isClosed = false;
@@ -159,8 +158,8 @@ class Leaf extends Nats {
     }
 
     // A leaf node names the queue groups that shall receive a message.
-    publish({ subject, reply, payload }) {
-        const queues = [...GROUPS, "absent"].join(" ");
+    publish({ subject, reply, payload, groups }) {
+        const queues = groups.join(" ");
         this.send(`LMSG ${subject} ${reply ? `+ ${reply}` : "|"} ${queues} ${payload.length}\r\n${payload}`);
     }
 
