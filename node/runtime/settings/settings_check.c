@@ -296,6 +296,23 @@ static void check_leafnodes(struct reading *r, const struct options *o)
     }
 }
 
+/* A node that knows no other node is ready at once. After a restart it would serve an empty store, until one of the
+ * others dials it. Retained messages and revocations need no such rule: a subscriber gets retained messages that arrive
+ * late, and a node that lacks revocations refuses all older tokens. */
+static void check_store_sources(struct reading *r, const struct options *o)
+{
+    if (o->cluster_port == 0 || o->seeds.count > 0 || o->lookupds.count > 0)
+        return;
+    for (size_t i = 0; i < o->auth->account_count; i++) {
+        if (o->auth->accounts[i].last_value.rule_count > 0) {
+            reading_report(r, true, reading_place(r, "cluster.port", "cluster.listen"),
+                           "cluster: after a restart, this node could not fetch the messages of "
+                           "last_value; list the other nodes in cluster.routes, or set lookupd");
+            return;
+        }
+    }
+}
+
 static void report_auth_error(void *arg, struct conf_place place, const char *text)
 {
     reading_report(arg, true, place, "%s", text);
@@ -422,6 +439,7 @@ void settings_derive(struct reading *r, struct options *o)
     MODULES_CALL(derive, r, o);
     port_access_check(r, o);
     check_leafnodes(r, o);
+    check_store_sources(r, o);
     note_token_defaults(r, o->auth);
     if (!auth_is_external(o->auth) && o->websocket_login.jwt_cookie[0] != '\0') {
         reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),

@@ -27,9 +27,9 @@ const addressOf = (instance) => `10.0.${instance >> 8}.${instance & 255}`;
 
 // What natter and nats-server have in common. The second server of a <link> connects to the <first>.
 function brokerConfig(side, ports, first) {
-    const url = `"nats://${HOST}:${first?.route}"`;
+    const url = `"nats://${HOST}:${(first ?? ports).route}"`; // a node with last_value needs a route
     const links = {
-        route: `cluster { name: bench, ${listen(ports.route)}, routes: [${first ? url : ""}], ${side.linkConfig} }`,
+        route: `cluster { name: bench, ${listen(ports.route)}, routes: [${url}], ${side.linkConfig} }`,
         leaf: `leafnodes { ${first ? `remotes: [{ url: ${url}, ${side.linkConfig} }]` : listen(ports.route)} }`,
     };
     return `${listen(ports.nats)}, http: "${HOST}:${ports.http}"

@@ -111,7 +111,8 @@ static void write_config(unsigned index, const char *lanes)
                 "  lanes: %s, ping_interval: %s, ping_max: 1000\n"
                 "  authorization { user: node, password: node, timeout: \"10m\" }\n  routes: [\n",
                 hub_config, proxy_port(index), lanes, index == PINGING_NODE ? "500ms" : "1h");
-        for (unsigned other = 0; other < index; other++)
+        /* A node with last_value needs a route, so the first one names itself. */
+        for (unsigned other = 0; other < (index == 0 ? 1 : index); other++)
             fprintf(file, "    \"nats-route://node:node@127.0.0.1:%u\"\n", proxy_port(other));
         fprintf(file, "] }\n");
     }

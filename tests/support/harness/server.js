@@ -37,19 +37,26 @@ class Server extends Process {
         return file(`${this.port}.conf`);
     }
 
+    // A node with last_value needs a route. The first node of a test has nobody to dial, so it gets one to itself.
+    #writeConfig(text) {
+        const ownRoute = `routes: [ "nats://127.0.0.1:${this.routePort}" ]`;
+        const complete = /\blast_value\b/.test(text) ? text.replace(/routes: \[\s*\]/, ownRoute) : text;
+        fs.writeFileSync(this.config, `${complete}\n`);
+    }
+
     // Writes the configuration file, and returns the arguments for it. <config> is a text, or a function that returns
     // one. The function gets this server, which then has a free port under each of PORT_NAMES.
     async configure(config) {
         if (config === undefined) return [];
         if (typeof config === "function") for (const name of PORT_NAMES) this[name] ??= await freePort();
         this.#makeConfig = (...args) => (typeof config === "function" ? config(this, ...args) : config);
-        fs.writeFileSync(this.config, `${await this.#makeConfig()}\n`);
+        this.#writeConfig(await this.#makeConfig());
         return ["-c", this.config];
     }
 
     // Calls the function of configure() again, with <args> after the server, and tells the server to reload.
     reload(...args) {
-        fs.writeFileSync(this.config, `${this.#makeConfig(...args)}\n`);
+        this.#writeConfig(this.#makeConfig(...args));
         this.signal("reload");
     }
 

@@ -202,6 +202,23 @@ Test(settings, conflicting_options_are_rejected)
         "n.conf:1:14: server_name: the name must not contain spaces or control characters"));
 }
 
+Test(settings, stored_subjects_in_a_cluster_need_routes_or_lookupd)
+{
+    const char *remedy = "list the other nodes in cluster.routes, or set lookupd";
+
+    cr_expect_null(config("last_value: a, cluster { port: 6222 }"));
+    cr_expect_not_null(strstr(err_text, remedy), "%s", err_text);
+    cr_expect_null(
+        config("accounts { A { last_value: a } }, cluster { listen: 6222, routes: [] }"));
+    cr_expect_not_null(strstr(err_text, remedy), "%s", err_text);
+
+    cr_expect_not_null(config("last_value: a"));
+    cr_expect_not_null(config("cluster { port: 6222 }"));
+    cr_expect_not_null(config("last_value: a, cluster { port: 6222 }, lookupd: [\"127.0.0.1\"]"));
+    cr_expect_not_null(
+        config("last_value: a, cluster { port: 6222, routes: [\"nats://127.0.0.1:6223\"] }"));
+}
+
 Test(settings, trace_verbose_implies_trace)
 {
     cr_expect(config("trace_verbose: true")->process.trace);
