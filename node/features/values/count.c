@@ -6,6 +6,9 @@
  * changed, the clients that look count the subjects again, one chunk each. So publishing costs nothing extra, and the
  * work per second is the sum of the watchers and the values, rather than their product.
  *
+ * A single request must include all that was stored before it. It shares the counter too, but if the store has changed,
+ * it waits for the next counting, and begins that at once.
+ *
  * A client that may receive only some of the matching subjects has a counter of its own. */
 #include "node/config/permissions.h"
 #include "node/features/values/store_client.h"
@@ -21,14 +24,16 @@ struct counter {
     struct store *store;
     uint32_t watch_count;
     bool is_shared;
-    uint64_t count;
-    uint64_t due_ns; /* until then <count> is recent enough; 0: there is none yet */
+    uint64_t countings; /* that have begun */
+    uint64_t count;     /* of the last one that has ended */
+    uint64_t due_ns;    /* until then <count> is recent enough for watchers */
     /* The store's <change> and number of values when the last counting began. Each addition changes the first, and each
      * removal one of the two. */
     uint64_t change;
     uint64_t values;
     struct subject_key *from; /* where the running counting goes on; NULL: none runs */
     uint64_t visits;          /* of that counting */
+    uint64_t matches;         /* of that counting */
     struct bytes pattern;
     char text[];
 };
@@ -39,6 +44,7 @@ struct count_watch {
     struct count_request request;
     struct counter *counter; /* NULL: the account has no store, or memory has run out */
     const struct permissions *permissions; /* with which it has got <counter>; only compared */
+    uint64_t counting; /* the number of the counting that it waits for; 0: it has not chosen one */
     uint64_t due_ns;
     uint64_t sent_count; /* NEVER: none yet */
     char text[];         /* the bytes of <request> */
@@ -91,36 +97,64 @@ static bool is_counted(const struct counter *c, const struct subject *s,
             permissions_may_deliver(p, c->pattern, subject_name(s), bytes_of("", 0)));
 }
 
-/* Returns true if the count is recent enough, and false if the counting needs another chunk. An update does not move a
- * subject in the order of names, so each one is counted once. */
-static bool update_counter(struct counter *c, const struct permissions *p, uint64_t *visits)
+/* Returns the number of the earliest counting whose result is recent enough for a client that asks now. */
+static uint64_t choose_counting(const struct counter *c, bool is_watched)
+{
+    const struct store *store = c->store;
+    bool is_unchanged = c->change == store->change && c->values == store->figures.values;
+    bool serves_watchers = c->from != nullptr || store->now_ns < c->due_ns;
+    bool is_recent = c->countings > 0 && (is_unchanged || (is_watched && serves_watchers));
+
+    return is_recent ? c->countings : c->countings + 1;
+}
+
+static bool has_ended(const struct counter *c, uint64_t counting)
+{
+    return counting < c->countings || (counting == c->countings && c->from == nullptr);
+}
+
+/* Goes on with the running counting, or begins the next. Returns false if that needs another chunk. An update does not
+ * move a subject in the order of names, so each one is counted once. */
+static bool count_subjects(struct counter *c, const struct permissions *p, uint64_t *visits)
 {
     const struct store *store = c->store;
 
     if (c->from == nullptr) {
-        if (store->now_ns < c->due_ns ||
-            (c->due_ns != 0 && c->change == store->change && c->values == store->figures.values))
-            return true;
         c->from = calloc(1, sizeof *c->from);
         if (c->from == nullptr)
             return false;
+        c->countings++;
         c->change = store->change;
         c->values = store->figures.values;
-        c->count = c->visits = 0;
+        c->matches = c->visits = 0;
     }
     if (subject_has_wildcard(c->pattern)) {
         for (const struct subject *s; (s = subject_seek(store, c->pattern, c->from)) != nullptr;) {
-            c->count += is_counted(c, s, p);
+            c->matches += is_counted(c, s, p);
             c->visits++;
             if (++*visits > VISITS_MAX)
                 return false;
         }
     } else {
-        c->count = is_counted(c, subject_find(store, c->pattern), p);
+        c->matches = is_counted(c, subject_find(store, c->pattern), p);
     }
     free(c->from);
     c->from = nullptr;
+    c->count = c->matches;
     c->due_ns = store->now_ns + COUNT_NS * (1 + c->visits / VISITS_PER_REST);
+    return true;
+}
+
+/* Returns true if the counter's <count> is recent enough for <w>, and false if that needs another chunk. */
+static bool update_counter(struct count_watch *w, uint64_t *visits)
+{
+    if (w->counting == 0)
+        w->counting = choose_counting(w->counter, w->request.is_watched);
+    while (!has_ended(w->counter, w->counting)) {
+        if (!count_subjects(w->counter, w->permissions, visits))
+            return false;
+    }
+    w->counting = 0;
     return true;
 }
 
@@ -141,6 +175,7 @@ static void leave_counter(struct count_watch *w, struct shard *shard)
     release_counter(w->counter);
     store_write_end(store, shard);
     w->counter = nullptr;
+    w->counting = 0;
 }
 
 static void remove_watch(struct store_client *sc, struct count_watch **at)
@@ -229,7 +264,7 @@ static enum status read_count(struct client *client, struct count_watch *w, uint
     if (w->counter == nullptr)
         w->counter = take_counter(store, pattern, is_shared);
     if (w->counter != nullptr) {
-        st = update_counter(w->counter, view.permissions, visits) ? STATUS_OK : STATUS_MORE;
+        st = update_counter(w, visits) ? STATUS_OK : STATUS_MORE;
         *count = w->counter->count;
     }
     store_write_end(store, view.shard);

@@ -89,6 +89,30 @@ Test(count, watcher_gets_each_change_at_most_once_per_second)
     cr_expect_eq(table_count(&store_of(backend->account)->counters), 0);
 }
 
+Test(count, request_includes_the_latest_values_while_somebody_watches_the_count)
+{
+    struct client *watcher = join_as(1, "backend");
+
+    say(watcher, "SUB $SYS.READ.COUNT.p.* 1\r\n");
+    cr_expect_str_eq(bodies(watcher), "count 3 ");
+    say(backend, "PUB p.c 1\r\nx\r\n");
+    cr_expect_str_eq(ask(backend, "p.*"), "MSG _INBOX.a 9 1\r\n4\r\n");
+    cr_expect_str_eq(after(1.5, watcher), "count 4 ");
+}
+
+/* The new subject sorts before those that the running counting has yet to visit. */
+Test(count, request_does_not_use_a_counting_that_began_before_its_value)
+{
+    struct client *first = join_as(1, "backend");
+
+    for (int i = 0; i < 5000; i++)
+        sayf(backend, "PUB q.%d 1\r\nx\r\n", i);
+    turn_input(&first->peer, bytes_of_str("SUB i 1\r\nPUB $SYS.REQ.COUNT i 3\r\nq.*\r\n"), nullptr,
+               fixture.now_ns);
+    say(backend, "PUB q.! 1\r\nx\r\nSUB i 1\r\nPUB $SYS.REQ.COUNT i 3\r\nq.*\r\n");
+    cr_expect_str_eq(after(0.25, backend), "5002 ");
+}
+
 Test(count, watchers_share_a_counter_unless_their_permissions_differ)
 {
     struct client *all[] = {join_as(0, "backend"), join_as(1, "backend")};
