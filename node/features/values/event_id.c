@@ -106,6 +106,24 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
     return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
+/* Appends a second id, whose only pair is the message. Versions 1.0 and 1.1 ignore it. The position has just reached the
+ * message, so if the store has forgotten its sequence, the default is its time. */
+static void write_message(const struct store *store, const struct version_vector *position,
+                          uint32_t sequence_id, struct buffer *out)
+{
+    const struct sequences *sequences = &store->sequences;
+    const struct sequence *sequence = sequences_find(sequences, sequence_id);
+    struct id id = {.account = digest_account(store->name), .count = 1};
+
+    id.listed[0].sequence_id = sequence_id;
+    if (sequence != nullptr)
+        id.listed[0].time_ns =
+            reached_ns(sequences, position, (uint32_t)(sequence - sequences->items));
+    else
+        id.listed[0].time_ns = position == nullptr ? sequences->horizon_ns : position->default_ns;
+    write_id(&id, out);
+}
+
 void event_id_write(const struct store *store, const struct version_vector *position,
                     uint32_t message_sequence_id, struct buffer *out)
 {
@@ -141,6 +159,8 @@ void event_id_write(const struct store *store, const struct version_vector *posi
             id.rank = rank_of(&id, i);
     }
     write_id(&id, out);
+    if (message_sequence_id != 0 && id.rank == NO_MESSAGE)
+        write_message(store, position, message_sequence_id, out);
 }
 
 void event_id_fold_sequences(struct store *store)
@@ -217,10 +237,10 @@ static bool take_id(struct bytes *text, struct id *id)
     return is_valid;
 }
 
-/* Finds the first id of this account in a text that may have several. */
-static bool find_id(const char *account, struct bytes text, struct id *id)
+/* Finds the next id of this account in a text that may have several, and moves *text past it. */
+static bool find_id(const char *account, struct bytes *text, struct id *id)
 {
-    while (take_id(&text, id)) {
+    while (take_id(text, id)) {
         if (id->account == digest_account(account))
             return true;
     }
@@ -231,7 +251,7 @@ bool event_id_is_valid(const struct account *account, struct bytes text)
 {
     struct id id;
 
-    return find_id(account_view(account).name, text, &id);
+    return find_id(account_view(account).name, &text, &id);
 }
 
 /* Compares the listed sequences with what this node has. */
@@ -253,7 +273,43 @@ static enum id_result check_listed(const struct sequences *sequences, const stru
     return result;
 }
 
-enum id_result event_id_read(const struct store *store, struct bytes text, bool omits_message,
+/* Returns the pair of the message that has this id, or zeros if it belongs to no message. <rest> follows the id. */
+static struct vector_item find_message(const struct store *store, const struct id *id,
+                                       struct bytes rest)
+{
+    struct id second;
+
+    if (id->rank == NO_MESSAGE)
+        return find_id(store->name, &rest, &second) ? second.listed[0] : (struct vector_item){};
+    for (uint32_t i = 0; i < id->count; i++) {
+        if (rank_of(id, i) == id->rank)
+            return id->listed[i];
+    }
+    return (struct vector_item){};
+}
+
+/* Turns the position of an id into the end of the page before it.
+ *
+ * The default stands for all sequences that the store has forgotten, perhaps only since it wrote the id. The page has
+ * these up to the latest time that the id has for any of them. */
+static void end_page(const struct sequences *sequences, const struct id *id,
+                     struct vector_item message, struct version_vector *end)
+{
+    const struct sequence *sequence = sequences_find(sequences, (uint32_t)message.sequence_id);
+    uint64_t forgotten_ns = max_of(id->default_ns, id->floor_ns);
+    uint64_t *time_ns =
+        sequence == nullptr ? &end->default_ns : &end->items[sequence - sequences->items].time_ns;
+
+    for (uint32_t i = 0; i < id->count; i++) {
+        if (sequences_find(sequences, (uint32_t)id->listed[i].sequence_id) == nullptr)
+            forgotten_ns = max_of(forgotten_ns, id->listed[i].time_ns);
+    }
+    end->default_ns = min_of(forgotten_ns, sequences->horizon_ns);
+    if (message.time_ns > 0)
+        *time_ns = min_of(*time_ns, message.time_ns - 1);
+}
+
+enum id_result event_id_read(const struct store *store, struct bytes text, bool ends_page,
                              struct version_vector *position)
 {
     const struct sequences *sequences = &store->sequences;
@@ -261,14 +317,8 @@ enum id_result event_id_read(const struct store *store, struct bytes text, bool 
     struct version_vector listed;
     struct id id;
 
-    if (!find_id(store->name, text, &id))
+    if (!find_id(store->name, &text, &id))
         return ID_IS_FOREIGN;
-    for (uint32_t i = 0; omits_message && id.rank != NO_MESSAGE && i < id.count; i++) {
-        if (rank_of(&id, i) == id.rank) {
-            id.listed[i].time_ns -= id.listed[i].time_ns > 0;
-            break;
-        }
-    }
     result = check_listed(sequences, &id);
     listed = (struct version_vector){NEVER, id.listed, id.count};
     /* The default applies to sequences that the store learns of later. Those begin at the horizon, and a later default
@@ -285,6 +335,11 @@ enum id_result event_id_read(const struct store *store, struct bytes text, bool 
         else if (time_ns == NEVER && sequence_is_history(sequence->id))
             id.digest -= digest_end(sequence, &id);
         position->items[i].time_ns = min_of(time_ns, sequence->released_ns);
+    }
+    if (ends_page) {
+        end_page(sequences, &id, find_message(store, &id, text), position);
+        if (id.default_ns < sequences->horizon_ns)
+            return result; /* the digest may include sequences that the store has forgotten since */
     }
     if (result != ID_IS_KNOWN || id.digest == 0)
         return result;

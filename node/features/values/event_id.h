@@ -12,6 +12,7 @@
  * sequences than the id's author did, its digest differs, and the reader gets a gap.
  *
  * The id of a message also says which of its pairs is that message, so that a page of history can end just before it.
+ * If the id does not list the message, or too many pairs are later, a second id follows with only that pair.
  *
  * Threads    The store must be locked.
  * Limits     EVENT_ID_SEQUENCES_MAX listed sequences. An id that would need more causes a gap. */
@@ -40,9 +41,9 @@ void event_id_write(const struct store *store, const struct version_vector *posi
 
 /* Accepts any bytes. Sets the times of an aligned position, also if the result means a gap. The text may have
  * several ids, as after publishes to the histories of imported services. If none is valid and for the store's account,
- * this returns ID_IS_FOREIGN and leaves the position unchanged. With <omits_message>, the position lacks the message
- * that has this id. */
-enum id_result event_id_read(const struct store *store, struct bytes text, bool omits_message,
+ * this returns ID_IS_FOREIGN and leaves the position unchanged. With <ends_page>, the position is the end of the
+ * page before this id, and lacks the message that has the id. */
+enum id_result event_id_read(const struct store *store, struct bytes text, bool ends_page,
                              struct version_vector *position);
 
 /* False if event_id_read() would return ID_IS_FOREIGN. The account needs no store, and this needs no lock. */

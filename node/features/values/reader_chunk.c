@@ -216,9 +216,13 @@ static bool wants_entry(struct chunk *chunk, const struct entry *e)
 {
     const struct sequence *sequence =
         sequences_find(&chunk->reader->store->sequences, e->sequence_id);
+    uint64_t end_ns = NEVER;
 
-    return e->is_history &&
-           (sequence == NULL || e->time_ns <= sequence_end_ns(sequence, read_limit(chunk))) &&
+    if (sequence != nullptr)
+        end_ns = sequence_end_ns(sequence, read_limit(chunk));
+    else if (reads_page(chunk->reader))
+        end_ns = chunk->reader->range->end.default_ns;
+    return e->is_history && e->time_ns <= end_ns &&
            lacks_message(chunk, e->subject, e->sequence_id, e->time_ns);
 }
 

@@ -118,6 +118,70 @@ Test(history_pages, page_ends_before_a_message_that_has_arrived_late)
     cr_expect_str_eq(page("long.a", last_id(), 9), "1 beginning ");
 }
 
+/* Sends one message of a node that has been started for the <start>th time. Its body is that number. */
+static void publish_after_start(struct fake_route *b, unsigned start, unsigned long long time_ns)
+{
+    fake_route_sayf(b, "LVER 1 %llu %u 0 %llu 0\r\nRMSG $G long.a 3\r\n%03u\r\n", time_ns,
+                    4000000000U + 8 * (start * 7919 % 1000) + SEQUENCE_HISTORY, time_ns, start);
+    pass(0.001);
+    fake_route_heard(b);
+}
+
+/* Expects that the page before the message of this start ends with the message of the start before it. */
+static void expect_page_before(unsigned start, const char *id)
+{
+    const char *words = page("long.a", id, 2);
+
+    cr_expect_str_eq(words, text_of("%03u %03u more ", start - 2, start - 1), "%u: %s", start,
+                     words);
+    words = page("long.a", before, 2);
+    cr_expect_str_eq(words, text_of("%03u %03u more ", start - 4, start - 3), "%u: %s", start,
+                     words);
+}
+
+Test(history_pages, pages_neither_overlap_nor_skip_after_the_store_has_forgotten_old_sequences)
+{
+    enum { STARTS = SEQUENCES_MAX + 40 };
+    const char *early_id = nullptr;
+    unsigned long long first_ns;
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, ROOMS);
+    b = met_node("b");
+    c = subscriber(0, "SUB $SYS.READ.ALL.long.a 1\r\n");
+    first_ns = in(-700 * SECOND);
+    for (unsigned start = 1; start <= STARTS; start++) {
+        publish_after_start(b, start, first_ns + 1000 * start);
+        if (start == 20 && strstr(bodies(c), "020") != nullptr)
+            early_id = last_id();
+    }
+    cr_assert_not_null(early_id);
+    expect_page_before(20, early_id);
+    for (unsigned start = 10; start <= 60; start += 5) {
+        c = join(0);
+        sayf(c, "SUB $SYS.READ.ALL.long.a 1\r\nUNSUB 1 %u\r\n", start);
+        cr_assert_eq(count_of(bodies(c), " "), start);
+        expect_page_before(start, last_id());
+    }
+}
+
+Test(history_pages, page_ends_before_a_message_that_twenty_nodes_have_overtaken)
+{
+    struct fake_route *b;
+    struct client *c;
+
+    begin(1, ROOMS);
+    b = met_node("b");
+    c = subscriber(0, "SUB $SYS.READ.ALL.long.a 1\r\n");
+    for (unsigned node = 1; node <= 20; node++)
+        publish_after_start(b, node, in(0));
+    publish_after_start(b, 21, in(-SECOND));
+    cr_assert_not_null(strstr(bodies(c), "021"));
+    cr_expect_null(strstr(page("long.a", last_id(), 50), "021"));
+    cr_expect_eq(count_of(page("long.a", last_id(), 50), " "), 21);
+}
+
 Test(history_pages, last_page_says_whether_the_history_was_trimmed)
 {
     begin(1, ROOMS);
