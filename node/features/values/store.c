@@ -785,6 +785,8 @@ static void enforce_limits(struct store *store, const struct rule *rule, const s
 
 void store_add_id(struct store *store, const struct rule *rule, const struct addition *a)
 {
+    /* A transfer begins at the first time of each sequence, and the id may be older than all else that is left. */
+    sequences_note_time(store, a->stamp.sequence_id, a->stamp.time_ns);
     message_id_add(store, a);
     enforce_limits(store, rule, a);
 }

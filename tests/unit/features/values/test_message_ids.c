@@ -184,6 +184,24 @@ Test(message_ids, transfer_has_ids_only_for_a_node_that_asks_for_them)
     cr_expect_str_eq(history_of("c.a"), "");
 }
 
+/* Each round is one step of a rolling restart: a new node fetches all that the last one has. */
+Test(message_ids, id_of_a_trimmed_message_is_handed_on_from_node_to_node)
+{
+    begin(1, ROOMS);
+    say(join(0), hpub("c.a", "x", "1"));
+    say(join(0), "PUB c.a 1\r\n2\r\nPUB c.a 1\r\n3\r\nPUB c.a 1\r\n4\r\n");
+    for (int round = 0; round < 3; round++) {
+        char *transfer = strdup(strstr(fetch(met_node("b"), " message_ids"), "LVAL "));
+
+        fixture_close();
+        begin(1, ROOMS);
+        fake_route_say(met_node("c"), transfer);
+        free(transfer);
+    }
+    say(join(0), hpub("c.a", "x", "1"));
+    cr_expect_str_eq(history_of("c.a"), "3 4 ");
+}
+
 Test(message_ids, marked_retry_is_published_once_or_refused)
 {
     static const char *const unchecked[] = {"0.plain", "0.p.a", "120000.c.b", "0.sampled"};
