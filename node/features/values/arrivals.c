@@ -58,8 +58,10 @@ static uint32_t cid_of(struct client *client)
  * this node's monotonic clock, so the clocks of other nodes do not matter. */
 static bool has_overtaken(const struct subject *s, struct client *client, uint64_t time_ns)
 {
-    return s != NULL && s->value != NULL && s->publisher_cid != cid_of(client) &&
-           (int64_t)(s->value->created_ns - time_ns) > 0;
+    const struct entry *known = subject_entry_to_beat(s);
+
+    return known != nullptr && s->publisher_cid != cid_of(client) &&
+           (int64_t)(known->created_ns - time_ns) > 0;
 }
 
 bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t time_ns)
@@ -81,7 +83,7 @@ bool arrivals_is_overtaken(struct client *client, struct bytes subject, uint64_t
  * connection began. If the known value has overtaken the will, the will gets a version that loses. */
 static uint64_t backdated_version(const struct store *store, const struct arrival *arrival)
 {
-    const struct entry *known = store->pinned == NULL ? NULL : store->pinned->value;
+    const struct entry *known = subject_entry_to_beat(store->pinned);
     uint64_t since_ns = min_of(min_of(arrival->connected_ns, arrival->dated_ns), store->now_ns);
     uint64_t earliest_ns = store->wall_ns - min_of(store->wall_ns, store->now_ns - since_ns + 1);
 

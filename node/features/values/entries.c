@@ -119,6 +119,14 @@ struct entry *subject_find_id(const struct subject *s, uint64_t digest)
     return e != nullptr && e->id_digest == digest ? e : nullptr;
 }
 
+const struct entry *subject_entry_to_beat(const struct subject *s)
+{
+    if (s == nullptr)
+        return nullptr;
+    return s->value != nullptr ? s->value
+                               : entry_before(s->history, IN_HISTORY, entry_key_behind(NEVER));
+}
+
 /* --- subjects --------------------------------------------------------------------------------- */
 
 static int subject_compare(const void *name, const struct tree_node *node)
@@ -379,7 +387,7 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
     store->latest_entry_ns = max_of(store->latest_entry_ns, e->time_ns);
 }
 
-void entry_remove(struct store *store, struct entry *e)
+void entry_detach(struct store *store, struct entry *e)
 {
     struct subject *s = e->subject;
 
@@ -395,6 +403,13 @@ void entry_remove(struct store *store, struct entry *e)
     } else if (e->expiry_s > 0) {
         tree_remove(&store->expiring, compare_ends, e);
     }
+}
+
+void entry_remove(struct store *store, struct entry *e)
+{
+    struct subject *s = e->subject;
+
+    entry_detach(store, e);
     free(e);
     subject_release(store, s);
 }

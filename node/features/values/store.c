@@ -20,6 +20,7 @@
 
 #include "node/features/values/dispatch.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 /* The memory budget. A constant whose name ends in _PART is a divisor: 8 means an eighth.
@@ -182,51 +183,79 @@ static struct entry *oldest_of(const struct entry_set *set, enum order order)
     return entry_first(set->entries, order);
 }
 
-void store_end(struct store *store, struct entry *e, enum value_end why)
+static void queue_notice(struct store *store, const struct entry *e, enum value_end why)
 {
-    struct subject *s = e->subject;
+    const struct subject *s = e->subject;
 
     if (s->value == e && subject_has_value(s) && !s->rule->is_retained && !s->rule->is_revocation &&
         !s->rule->is_retired)
         dispatch_queue_notice(store, subject_name(s), why,
                               (struct share *)share_find(&s->rule->shares, e->end_user));
+}
+
+void store_end(struct store *store, struct entry *e, enum value_end why)
+{
+    queue_notice(store, e, why);
     entry_remove(store, e);
 }
 
-/* Returns a deletion with the stamp and the version of <e>, or NULL when out of memory. */
-static struct entry *new_deletion(const struct entry *e)
+/* Makes a deletion with this stamp the value of the pinned subject. <version> is as store_read_version() returns it.
+ * The deletion takes over the memory of the old value, so this can fail only for a subject without one. */
+static void put_deletion(struct store *store, struct stamp stamp, uint64_t version,
+                         uint64_t created_ns)
 {
-    bool is_versioned = e->subject->rule->is_versioned;
-    unsigned size = is_versioned ? e->header_len : 0;
-    struct entry *deletion = malloc(sizeof *deletion + size);
+    struct subject *s = store->pinned;
+    struct entry *old = s->value != nullptr && !s->value->is_history ? s->value : nullptr;
+    char text[sizeof HEADERS_VERSION "\r\n" VERSION_HEADER ": \r\n\r\n" + BYTES_U64_MAX];
+    struct buffer written = buffer_over(text, sizeof text);
+    struct bytes headers;
+    struct entry *e;
 
-    if (deletion == NULL)
-        return NULL;
-    *deletion = (struct entry){.subject = e->subject,
-                               .time_ns = e->time_ns,
-                               .version_ns = e->version_ns,
-                               .created_ns = e->created_ns,
-                               .sequence_id = e->sequence_id,
-                               .end_user = is_versioned ? e->end_user : 0,
-                               .size = size & INT32_MAX,
-                               .header_len = size & (UINT32_MAX >> 3)};
-    memcpy(deletion->payload, e->payload, size);
-    return deletion;
+    if (version > 0 && s->rule->is_versioned) {
+        buffer_printf(&written, HEADERS_VERSION "\r\n" VERSION_HEADER ": %" PRIu64 "\r\n\r\n",
+                      version - 1);
+    }
+    headers = bytes_of(text, written.len);
+    if (old != nullptr)
+        entry_detach(store, old);
+    subject_drop_value(store, s);
+    e = realloc(old, sizeof *e + headers.len);
+    if (e == nullptr) {
+        if (old == nullptr)
+            return;
+        e = old;
+        if (e->size < headers.len) /* there is only room for the old version */
+            headers = entry_headers(e);
+    }
+    *e = (struct entry){.subject = s,
+                        .time_ns = stamp.time_ns,
+                        .version_ns = stamp.version_ns,
+                        .created_ns = created_ns,
+                        .sequence_id = stamp.sequence_id,
+                        .end_user = headers.len > 0 ? stamp.end_user : 0,
+                        .size = headers.len & INT32_MAX,
+                        .header_len = headers.len & (UINT32_MAX >> 3)};
+    memmove(e->payload, headers.data, headers.len);
+    entry_add(store, e, true);
 }
 
+/* The deletion is a new message of this node, which the others fetch when they notice the hole. Its version only just
+ * beats the value. A node that is stopping makes none, because they might notice too late. */
 void store_drop_value(struct store *store, struct subject *s)
 {
-    struct entry *deletion;
+    const struct entry *value = s->value;
+    struct stamp stamp;
 
-    if (s->value == nullptr)
+    if (value == nullptr || (!value->is_history && !subject_has_value(s)))
         return;
-    /* A history keeps the message itself, and a device would take a deletion for a live message. */
-    deletion = s->value->is_history || s->rule->is_retained ? nullptr : new_deletion(s->value);
-    subject_drop_value(store, s);
-    if (deletion != nullptr) {
-        deletion->created_ns = store->now_ns;
-        entry_add(store, deletion, true);
+    if (value->is_history || store->node->is_stopping) { /* a history keeps the message itself */
+        subject_drop_value(store, s);
+        return;
     }
+    stamp = (struct stamp){.version_ns = value->version_ns + 1, .end_user = value->end_user};
+    sequences_stamp(store, s->rule->is_retained ? SEQUENCE_RETAINED : SEQUENCE_VALUES, 1, &stamp);
+    sequences_note_messages(store, &stamp, 1);
+    put_deletion(store, stamp, store_read_version(entry_headers(value)), store->now_ns);
 }
 
 /* Returns the oldest history message that is not the value, or NULL. */
@@ -551,17 +580,21 @@ static bool has_expired(struct store *store, uint64_t age_ns, uint64_t max_ns)
 }
 
 /* Ends a value at its own expiry. Another node may have missed it, and still have the value before it, which may not
- * expire at all. So a deletion with the same stamp takes its place, if memory allows. */
+ * expire at all. So a deletion with the same stamp takes its place. */
 static void expire_early(struct store *store, struct entry *e)
 {
-    struct entry *deletion =
-        e->may_have_replaced || e->subject->rule->is_versioned ? new_deletion(e) : NULL;
+    struct stamp stamp = {.version_ns = e->version_ns,
+                          .time_ns = e->time_ns,
+                          .sequence_id = e->sequence_id,
+                          .end_user = e->end_user};
 
-    if (deletion != NULL)
-        store->pinned = e->subject; /* or store_end() could free it */
-    store_end(store, e, VALUE_EXPIRED);
-    if (deletion != NULL)
-        entry_add(store, deletion, true);
+    if (!e->may_have_replaced && !e->subject->rule->is_versioned) {
+        store_end(store, e, VALUE_EXPIRED);
+        return;
+    }
+    queue_notice(store, e, VALUE_EXPIRED);
+    store->pinned = e->subject;
+    put_deletion(store, stamp, store_read_version(entry_headers(e)), e->created_ns);
     store->pinned = NULL;
 }
 
@@ -631,16 +664,13 @@ uint64_t store_read_version(struct bytes headers)
 }
 
 /* Compares a message with the value of <s>, which may be NULL. Positive if the message wins. Bodies break a tie, so
- * that all nodes choose the same value. If the value was dropped, the end of the history stands in for it, so that no
- * earlier message takes its place. */
+ * that all nodes choose the same value. */
 static int compare_with_value(const struct subject *s, const struct addition *a)
 {
-    const struct entry *value = s == NULL ? NULL : s->value;
+    const struct entry *value = subject_entry_to_beat(s);
     struct bytes body = bytes_after(a->message.payload, a->message.header_len);
     uint64_t version_ns = a->stamp.version_ns;
 
-    if (value == nullptr && s != nullptr)
-        value = entry_before(s->history, IN_HISTORY, entry_key_behind(NEVER));
     if (value == NULL)
         return 1;
     if (s->rule->is_versioned) {
@@ -723,6 +753,32 @@ static struct entry *new_entry(const struct store *store, const struct addition 
     return e;
 }
 
+/* Drops the value of the pinned subject for a message that has won, but cannot be stored. A deletion with the message's
+ * stamp stands in for it, here and in transfers, so that no earlier message becomes the value. Under a versioned rule,
+ * the deletion has the version before, since the publisher may send the same version again. */
+static void drop_value_for(struct store *store, const struct addition *a)
+{
+    uint64_t version = store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
+
+    if (sequence_is_history(a->stamp.sequence_id)) /* a deletion would become a history message */
+        store_drop_value(store, store->pinned);
+    else
+        put_deletion(store, a->stamp, version - (version > 0), store->now_ns);
+}
+
+/* Whether <e>, which has the stamp of the message, is the deletion that drop_value_for() has left in its place. The
+ * deletion of expire_early() has that stamp, too, but is older than the message's expiry. */
+static bool stands_in_for(const struct store *store, const struct entry *e,
+                          const struct addition *a)
+{
+    uint64_t expiry_s;
+
+    if (e->is_history || entry_body(e).len > 0 || a->message.payload.len == a->message.header_len)
+        return false;
+    expiry_s = read_expiry_s(bytes_of(a->message.payload.data, a->message.header_len));
+    return expiry_s == 0 || entry_age_ns(e, store->now_ns) < expiry_s * CLOCK_NS_PER_SEC;
+}
+
 /* Counts and reports a refused message. If the message would have become the value, the old value is dropped: a new
  * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value or a
  * revocation, or if only the publisher's own share is full. */
@@ -755,8 +811,8 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
      * a value that the store does not have. */
     if (subject_has_value(s) ? ends_value && !rule->is_retained : rule_has_presence(rule))
         dispatch_queue_notice(store, name, VALUE_EVICTED, NULL);
-    if (ends_value && s != NULL)
-        store_drop_value(store, s);
+    if (ends_value && s != NULL && (s->value != nullptr || limit == LIMIT_OUT_OF_MEMORY))
+        drop_value_for(store, a);
     a->has_won = false;
 }
 
@@ -821,6 +877,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     /* Step 1: does the message become the value? The version decides, then the body, then the key, so all nodes agree.
      * There is nothing to add if it is here already, or if it loses and belongs to no history. */
     e = is_latest ? nullptr : find_same(s, key);
+    if (e != nullptr && stands_in_for(store, e, a))
+        e = nullptr;
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);

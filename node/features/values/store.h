@@ -411,6 +411,10 @@ struct entry *subject_find_id(const struct subject *s, uint64_t digest);
 struct subject *subject_find(const struct store *store, struct bytes name);
 struct tombstone *tombstone_after(const struct store *store, uint64_t change);
 
+/* Returns the entry that a message has to beat to become the value of <s>, or NULL. That is the value, or the end of
+ * the history if the value was dropped. Accepts NULL. */
+const struct entry *subject_entry_to_beat(const struct subject *s);
+
 /* Returns the subject after *key, and moves *key there. */
 struct subject *subject_next(const struct store *store, struct subject_key *key);
 
@@ -458,6 +462,9 @@ void entry_add(struct store *store, struct entry *e, bool is_value);
 
 /* Frees <e>, and perhaps its subject. A history message leaves a tombstone. Subscribers learn nothing. */
 void entry_remove(struct store *store, struct entry *e);
+
+/* The same for an entry of the pinned subject, whose memory then belongs to the caller. */
+void entry_detach(struct store *store, struct entry *e);
 
 /* Records that a history message is gone. If <s> is NULL or memory runs out, only its sequence records that, as after
  * tombstone_forget(). */
@@ -519,8 +526,8 @@ void store_trim(struct store *store, struct subject *s);
  * retired rules. */
 void store_end(struct store *store, struct entry *e, enum value_end why);
 
-/* Drops the value of the pinned subject <s> for a later message that cannot be stored. If memory allows, a deletion
- * with its stamp keeps it and earlier values from returning. Subscribers learn nothing. */
+/* Drops the value of the pinned subject <s> for a later message that has no stamp. A deletion keeps it and earlier
+ * values from returning, and also ends it at the nodes that have missed the message. Subscribers learn nothing. */
 void store_drop_value(struct store *store, struct subject *s);
 
 /* Evicts one entry or tombstone, because all stores together use too much memory. False if nothing may be evicted. */

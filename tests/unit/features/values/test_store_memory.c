@@ -78,6 +78,43 @@ Test(store_memory, live_message_that_fails_is_fetched_before_it_is_confirmed)
     expect_confirmation_after_transfer();
 }
 
+/* Returns a live message of b to <subject>. Its body and its version are <number>, which has two digits. */
+static const char *live_value(const char *subject, unsigned number)
+{
+    return text_of("%sHMSG $G %s 30 32\r\nNATS/1.0\r\nNats-Version: %u\r\n\r\n%u\r\n",
+                   lver(time_ns + number, 1), subject, number, number);
+}
+
+/* Lets the allocations for message 30 fail, after a message 10. Then 20 is late, and 30 arrives again. */
+static void expect_no_older_value(const char *subject, bool for_good)
+{
+    uint32_t nth = 0;
+
+    do {
+        fixture_close();
+        begin(1, "last_value: [ p, {subject: v, versioned: true} ]");
+        b = met_node("b");
+        time_ns = in(0);
+        fake_route_say(b, live_value(subject, 10));
+        cr_assert(receive_without_memory(++nth, for_good, live_value(subject, 30)));
+    } while (figures().refused == 0);
+    b = met_node("c");
+    fake_route_say(b, live_value(subject, 20));
+    cr_expect_str_eq(value_of(subject), "", "%s, for_good: %d", subject, for_good);
+    fake_route_say(b, live_value(subject, 30));
+    cr_expect_str_eq(value_of(subject), "30", "%s, for_good: %d", subject, for_good);
+    probe_check(&fixture.broker.global);
+}
+
+Test(store_memory, late_message_does_not_become_the_value_in_place_of_one_that_has_failed)
+{
+    begin_attempt(1);
+    for (int for_good = 0; for_good < 2; for_good++) {
+        expect_no_older_value("p", for_good);
+        expect_no_older_value("v", for_good);
+    }
+}
+
 Test(store_memory, transfer_with_a_failed_entry_is_repeated_after_a_pause)
 {
     const char *text;
