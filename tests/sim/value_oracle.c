@@ -45,6 +45,7 @@ struct value_subscriber {
     bool may_miss;                         /* its node has lacked the option, or memory */
     uint32_t by_publisher[PUBLISHERS_MAX]; /* the latest live message */
     uint32_t by_subject[SUBJECTS_MAX];     /* the last one that it has received */
+    uint32_t highest[SUBJECTS_MAX];        /* of those that it has received */
     bool is_deleted[SUBJECTS_MAX];         /* by a stored deletion since then */
 };
 
@@ -57,6 +58,7 @@ struct value_node {
 
 static struct value_oracle {
     struct sim *sim;
+    bool has_histories;
     struct published_value *messages;
     uint32_t count;
     uint32_t calm_from; /* the first message of this calm time; 0: it is not calm */
@@ -269,6 +271,12 @@ static void check_message(struct value_subscriber *s, const struct sim_received 
     if (!is_stored && number <= s->by_publisher[m->publisher])
         sim_fail("c%u receives %u after %u of the same publisher", c->index, number,
                  s->by_publisher[m->publisher]);
+    /* A message that was delivered, but failed for an allocation, is fetched later. */
+    if (oracle.has_histories && is_stored && number == s->highest[m->subject] &&
+        stores_figures(c->socket.node).refused == 0)
+        sim_fail("c%u receives the history message %u again", c->index, number);
+    if (number > s->highest[m->subject])
+        s->highest[m->subject] = number;
     if (s->is_calm && !is_stored && !s->is_deleted[m->subject])
         check_calm(s, number);
     s->by_subject[m->subject] = number;
@@ -328,10 +336,11 @@ static uint32_t value_on(const struct sim_node *node, const struct value_subject
     return stores_value(node, subject->account, subject->name);
 }
 
-/* A message that has no stamp or fails for an allocation ends the value <before> it, and leaves no deletion. */
+/* In a history, a message that has no stamp or fails for an allocation ends the value <before> it, and leaves no
+ * deletion. */
 static bool may_have_refused_successor(const struct sim_node *node, uint32_t before)
 {
-    return oracle.subjects[oracle.messages[before].subject].last > before &&
+    return oracle.has_histories && oracle.subjects[oracle.messages[before].subject].last > before &&
            stores_figures(node).refused > 0;
 }
 
@@ -369,7 +378,7 @@ static bool must_be_last(const struct value_subject *subject)
 
 static const char *subscriber_flaw(const struct value_subscriber *s)
 {
-    if (s->client == NULL || s->client->is_gone || s->may_miss)
+    if (s->client == NULL || s->client->is_gone || s->may_miss || oracle.has_histories)
         return NULL;
     for (unsigned i = 0; i < oracle.subject_count; i++) {
         const struct value_subject *subject = &oracle.subjects[i];
@@ -478,10 +487,10 @@ void value_oracle_count(uint64_t *published, uint64_t *received)
     *received += oracle.received;
 }
 
-void value_oracle_init(struct sim *sim)
+void value_oracle_init(struct sim *sim, bool has_histories)
 {
     assert(sim->node_count <= VALUE_NODES_MAX);
-    oracle = (struct value_oracle){.sim = sim};
+    oracle = (struct value_oracle){.sim = sim, .has_histories = has_histories};
     for (unsigned i = 0; i < SHARED_COUNT; i++)
         add_subject(i / VALUE_SHARED_SUBJECTS);
     sim->after_turn = after_turn;

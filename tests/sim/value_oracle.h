@@ -2,7 +2,8 @@
  *
  * Each publisher has subjects of its own. A few others are shared. The oracle always checks that
  * - a subscription receives only messages of its account
- * - it receives the live messages of one publisher in order, and none twice. Stored values may repeat them
+ * - it receives the live messages of one publisher in order, and none twice. Stored values may repeat them, unless
+ *   their subjects have histories
  * - a node's value never goes back to an earlier message if the publisher's node has the option, and is in its cluster.
  *
  * A subscription that begins in a calm time misses no message to a subject after its first one, if the publisher's
@@ -26,7 +27,8 @@ struct sim_node;
 #define VALUE_OWN_SUBJECTS 4 /* of each publisher */
 #define VALUE_SHARED_SUBJECTS 3
 
-void value_oracle_init(struct sim *sim);
+/* <has_histories>: the rule of its subjects has a history. */
+void value_oracle_init(struct sim *sim, bool has_histories);
 void value_oracle_fini(void);
 
 /* Returns the node's publisher in the account, and connects it if needed. NULL: it cannot publish now. */
@@ -59,7 +61,8 @@ void value_oracle_begin_calm(void);
 void value_oracle_end_calm(void);
 
 /* The nodes of a cluster that have the option have the same values. If the last publisher is in that cluster, and its
- * node has stored its message, that is the value. Each subscriber has received its node's values last.
+ * node has stored its message, that is the value. Without histories, each subscriber has received its node's
+ * values last.
  *
  * A message without a stamp drops the value only at the nodes that it reaches, so its subject is left out. */
 const char *value_oracle_flaw(struct sim *sim);

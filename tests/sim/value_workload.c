@@ -791,7 +791,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                       .report = report};
 
     *report = (struct workload_report){.nodes = sim->node_count};
-    value_oracle_init(sim);
+    value_oracle_init(sim, keeps_values(sim));
     history_oracle_init(sim);
     if (is_tree(sim))
         plan_tree(sim);

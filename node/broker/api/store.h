@@ -83,7 +83,8 @@ struct arrival {
 /* How a batch from another shard relates to the stored value of its subject. */
 enum freshness {
     FRESHNESS_CURRENT,
-    FRESHNESS_OLD,  /* a later change is on its way to this shard */
+    FRESHNESS_OLD,        /* a later change is on its way to this shard */
+    FRESHNESS_SUPERSEDED, /* this shard may have delivered a higher version, and must drop the batch */
     FRESHNESS_LOST, /* the batch is outdated and nothing follows, so subscribers need repeat() */
     FRESHNESS_ENDED /* the same: the value has ended, and its notice may have come first */
 };
@@ -302,6 +303,7 @@ void revocation_apply(struct shard *shard);
 struct store_link_view {
     const char *name;
     size_t chunk_bytes; /* to send at LINK_HAS_ROOM */
+    uint64_t opened_ns; /* on the monotonic clock */
     bool has_headers;
     bool is_restricted; /* one of the two nodes has cluster.permissions */
 };

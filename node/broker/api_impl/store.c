@@ -26,6 +26,7 @@ struct store_link_view store_link_view(struct link *link)
 
     return (struct store_link_view){.name = p->kind->name_of(p),
                                     .chunk_bytes = link_chunk_bytes(link),
+                                    .opened_ns = p->started_ns,
                                     .has_headers = p->headers,
                                     .is_restricted = route != NULL &&
                                                      route_permissions_concern(p->shard, route)};

@@ -496,6 +496,10 @@ static void send_to_routes(struct shard *shard, const struct route_targets *targ
     batch.next = chain->next;
     batch.at = chain->at;
     batch.count = chain->count;
+    if (d->source.stamp.version_ns != 0 && targets->queues.len == 0 && d->current.rule.is_stored &&
+        store_callbacks->has_versions(d->source.account) &&
+        bytes_equal(targets->subject, plan_subject(d->current.plan)))
+        batch.number = d->current.number; /* for forward_to_named() */
     d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
     shard_messages_send(shard, &batch);
 }
@@ -757,6 +761,9 @@ uint32_t forward_to_named(struct shard *shard)
     uint32_t count = (uint32_t)(d->current.links.len / sizeof *d->scratch.targets);
     struct route_targets targets = {
         .count = count, .subject = plan_subject(d->current.plan), .queues = d->source.queues};
+    bool is_superseded =
+        d->current.number != 0 && store_callbacks->check(shard, d->source.account, targets.subject,
+                                                         d->current.number) == FRESHNESS_SUPERSEDED;
 
     if (!reserve_scratch(d, count)) {
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, (uint64_t)all.count * count, NULL);
@@ -779,6 +786,9 @@ uint32_t forward_to_named(struct shard *shard)
                 lost_reason_of_closed_link(shard, d->scratch.targets[i], targets.subject);
 
             delivery_lose(shard, reason, all.count, to);
+        } else if (is_superseded && !link_of(to)->store.is_known) {
+            /* A node needs each stamp, and leaves out older versions itself. Other servers would deliver them. */
+            d->scratch.targets[i] = 0;
         }
     }
     targets.cids = d->scratch.targets;

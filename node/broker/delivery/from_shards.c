@@ -110,11 +110,21 @@ static inline struct block *take_message(struct shard *shard, struct shard_messa
     return block;
 }
 
+static void drop_messages(struct shard *shard, struct shard_messages_record *record, uint32_t count)
+{
+    for (struct message m; count > 0; count--) {
+        struct block *block = take_message(shard, record, &m);
+
+        if (block != nullptr)
+            block_unref(block);
+    }
+}
+
 /* Delivers the messages of a record. If they have changed a last value, record->number identifies that change.
  * Another shard may have changed the value again while the record was in the ring, so the store is asked whether the
  * change is still current. An outdated stored value or notice, which has a record to itself, is dropped. Live
- * messages are always delivered, and the store then repeats the current value if subscribers would otherwise end up
- * with an old one.
+ * messages are delivered unless a higher version has overtaken them, and the store then repeats the current value if
+ * subscribers would otherwise end up with an old one. For messages to links, forward_to_named() asks the store.
  *
  * Returns false if the step has ended before the record: its receivers may need thousands of copies of each message,
  * and the runtime must be able to free memory in between. The next call continues with the same record. */
@@ -123,24 +133,22 @@ static bool receive_messages(struct shard *shard, struct shard_messages_record *
     struct delivery *d = shard->delivery;
     struct account *account = record->source.account;
     uint16_t *received = &d->received[d->current.from_shard];
+    bool is_checked = record->number != 0 && record->source.kind != SOURCE_SHARD_LINKS;
     enum freshness freshness =
-        record->number == 0
-            ? FRESHNESS_CURRENT
-            : store_callbacks->check(shard, account, record->subject, record->number);
+        is_checked ? store_callbacks->check(shard, account, record->subject, record->number)
+                   : FRESHNESS_CURRENT;
 
     if (freshness == FRESHNESS_ENDED && (record->source.flags & MESSAGE_NOTICE) != 0)
         freshness = FRESHNESS_CURRENT;
-    if (freshness != FRESHNESS_CURRENT &&
-        (record->source.flags & (MESSAGE_STORED | MESSAGE_NOTICE)) != 0) {
-        struct message only;
-        struct block *block = take_message(shard, record, &only);
-
-        if (block != NULL)
-            block_unref(block);
+    shard_messages_skip(record, *received);
+    if (freshness == FRESHNESS_SUPERSEDED ||
+        (freshness != FRESHNESS_CURRENT &&
+         (record->source.flags & (MESSAGE_STORED | MESSAGE_NOTICE)) != 0)) {
+        drop_messages(shard, record, record->count - *received);
+        *received = 0;
         return true;
     }
     shard->delivery->current.number = record->number;
-    shard_messages_skip(record, *received);
     for (uint32_t i = *received; i < record->count; i++) {
         struct message m;
         struct block *block;
@@ -166,7 +174,7 @@ static bool receive_messages(struct shard *shard, struct shard_messages_record *
     }
     delivery_flush(shard);
     *received = 0;
-    if (record->number == 0)
+    if (!is_checked)
         return true;
     d->store_work =
         (freshness >= FRESHNESS_LOST ? STORE_REPEAT : 0) |

@@ -5,7 +5,7 @@
  *
  * Subscribers get each live message, even one that *loses* against the stored value because its version is lower.
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
- * broker sends the value after the message. Only duplicates and the losers under a versioned rule are left out. */
+ * broker sends the value after the message. dispatch.h has the exceptions for histories and versions. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/store_client.h"
 
@@ -297,9 +297,7 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         arrival->is_history =
             rule->history_max > 0 && sequence_is_history(arrival->stamp.sequence_id);
         if (add_messages(store, shard, rule, arrival) && s != NULL) {
-            s->number = arrival->number;
-            atomic_store_explicit(&s->seen_shards, UINT64_C(1) << store->writer,
-                                  memory_order_relaxed);
+            dispatch_note_update(store, s, store->writer, arrival->number);
         } else {
             /* If a refusal has dropped the value, a notice says so. */
             arrival->has_lost = s != NULL && s->value != NULL &&
@@ -392,8 +390,11 @@ enum freshness arrivals_check(struct shard *shard, struct account *account, stru
 
     account_lock_read(&store->lock);
     s = subject_find(store, subject);
-    if (s != NULL && s->value != NULL && !subject_has_value(s) && number > s->number) {
-        freshness = FRESHNESS_ENDED; /* an expired value can leave a deletion */
+    if (!dispatch_admit_update(store, s, index, number)) {
+        freshness = FRESHNESS_SUPERSEDED;
+    } else if (s != NULL && s->value != NULL && !subject_has_value(s) && number > s->number) {
+        /* An expired or dropped value has left this deletion. Devices get no notice of that. */
+        freshness = s->rule->is_retained ? FRESHNESS_CURRENT : FRESHNESS_ENDED;
     } else if (s != NULL && s->value != NULL && number != s->number) {
         freshness =
             number > s->number || (s->seen_shards & bit) != 0 ? FRESHNESS_LOST : FRESHNESS_OLD;

@@ -1,6 +1,7 @@
 #include "node/features/values/dispatch.h"
 
 #include "node/features/values/event_id.h"
+#include "node/features/values/exchange.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
@@ -104,7 +105,70 @@ static uint32_t publish_one(struct store *store, struct shard *shard,
     return delivery_publish_stored(shard, store->account, flags, n->number, &message, 1);
 }
 
+/* --- the order of versions -------------------------------------------------------------------- */
+
+/* Returns where a shard remembers the highest update that it has delivered for <s>; NULL if <s> is not versioned. */
+static uint64_t *find_slot(struct store *store, const struct subject *s, unsigned index)
+{
+    if (s == nullptr || s->rule == nullptr || !s->rule->is_versioned)
+        return nullptr;
+    return &store->node->delivered[index][bytes_hash(subject_name(s)) % VERSION_SLOTS];
+}
+
+void dispatch_note_update(struct store *store, struct subject *s, unsigned index, uint64_t number)
+{
+    uint64_t *slot = find_slot(store, s, index);
+
+    if (slot != nullptr) {
+        *slot = max_of(*slot, number);
+        if (s->writer != index && s->number != 0)
+            s->writer_since = number;
+    }
+    s->writer = (uint8_t)index;
+    s->number = number;
+    atomic_store_explicit(&s->seen_shards, UINT64_C(1) << index, memory_order_relaxed);
+}
+
+/* A number for each subject and shard would take too much memory, so subjects share slots. A higher number in the slot
+ * may therefore be that of another subject, and counts only against an update that another shard has since replaced.
+ * The updates of the last writer come through one ring, in order, and so all of them are delivered. */
+bool dispatch_admit_update(struct store *store, const struct subject *s, unsigned index,
+                           uint64_t number)
+{
+    uint64_t *slot = find_slot(store, s, index);
+
+    if (slot == nullptr)
+        return true;
+    if (number < s->writer_since && number < *slot)
+        return false;
+    *slot = max_of(*slot, number);
+    return true;
+}
+
 /* --- values and notices ----------------------------------------------------------------------- */
+
+/* Whether the publishing node may still send a fetched message live. It does so only on a route that was open when the
+ * message was published. The home shard. */
+static bool may_arrive_live(const struct store *store, const struct entry *e)
+{
+    for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
+        if (x->node_id == (e->sequence_id & SEQUENCE_NODE_MASK) && x->partner->link != nullptr &&
+            (int64_t)(e->created_ns - store_link_view(x->partner->link).opened_ns) >= 0)
+            return true;
+    }
+    return false;
+}
+
+/* Whether subscribers must not get the value of <s>, which was just fetched, or would follow a loser. */
+static bool would_repeat(const struct store *store, const struct subject *s, bool is_fetched)
+{
+    if (!is_fetched)
+        return s->value->is_history || (s->rule->is_versioned && subject_has_value(s));
+    if (s->seen_shards != 0) /* a live message has already replaced the fetched one */
+        return true;
+    /* After a change of rules, the node fetches messages that it has delivered before. */
+    return s->value->is_history && (store->is_refetching || may_arrive_live(store, s->value));
+}
 
 void dispatch_publish_value(struct store *store, struct shard *shard, struct bytes subject,
                             unsigned flags)
@@ -116,9 +180,9 @@ void dispatch_publish_value(struct store *store, struct shard *shard, struct byt
 
     if (!view.has_clients) /* a node that joins needs no plan for each value */
         return;
-    account_lock_read(&store->lock);
+    account_lock_write(&store->lock);
     s = subject_find(store, subject);
-    if (s != NULL && s->value != NULL) {
+    if (s != NULL && s->value != NULL && !would_repeat(store, s, flags == 0)) {
         const struct entry *e = s->value;
 
         n = copy_as_stored(&(struct event){.subject = subject,
@@ -126,17 +190,20 @@ void dispatch_publish_value(struct store *store, struct shard *shard, struct byt
                                            .header_len = e->header_len},
                            entry_age_ns(e, view.now_ns),
                            subject_has_value(s) ? NULL : LAST_VALUE_DELETED);
-        if (n != NULL && flags == 0)
+        if (n != NULL && flags == 0) {
             n->number = s->number;
+            dispatch_note_update(store, s, view.index, s->number);
+        }
         flags |=
             (e->is_history ? STORED_HISTORY : 0) | (s->rule->is_retained ? STORED_RETAINED : 0);
         s->seen_shards |= UINT64_C(1) << view.index;
-    } else if (flags != 0 && (rule = rules_find(store, subject)) != NULL && !rule->is_retained) {
+    } else if (flags != 0 && (s == NULL || s->value == NULL) &&
+               (rule = rules_find(store, subject)) != NULL && !rule->is_retained) {
         n = copy_as_stored(&(struct event){.subject = subject, .payload = bytes_of("", 0)}, 0,
                            value_end_names[VALUE_EVICTED]);
         flags |= STORED_NOTICE;
     }
-    account_lock_read_end(&store->lock);
+    account_lock_write_end(&store->lock);
     if (n != NULL)
         publish_one(store, shard, n, flags);
     free(n);

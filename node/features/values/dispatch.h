@@ -11,7 +11,11 @@
  * empty message without an id, to each affected subject. Only the readers that a probe reaches rewind.
  *
  * Values. Subscribers get the stored value if it was fetched, or if they have just received a live message that lost
- * against it. So the last message that they see is the value.
+ * against it. So the last message that they see is the value. Two kinds of rule repeat nothing:
+ * - Each message of a history counts, so the value does not follow a loser. A fetched value is published only if the
+ *   message has not arrived live, and no longer can.
+ * - Under a versioned rule, a loser is not delivered. Neither is an update that a later one has overtaken on its way
+ *   between shards.
  *
  * Notices. Here a notice is an empty message whose header says why a value has ended. Values end under the store's
  * lock, where nothing may be published, so notices wait in a list.
@@ -20,7 +24,7 @@
  * goes to all subscribers. Beyond a small burst, that user's notices therefore wait in a second list. It is published
  * in rounds with a limited number of deliveries, which share their writes.
  *
- * Threads    The first four functions need the store's lock. The next three take it themselves.
+ * Threads    The first six functions need the store's lock. The next three take it themselves.
  * Limits     DISPATCH_BYTES_MAX for each account. Beyond half of that, readers rewind. Beyond all of it, notices are
  *            logged and dropped. Bulk notices may use a further quarter, and then count as ordinary ones. */
 #ifndef NATTER_NODE_FEATURES_VALUES_DISPATCH_H
@@ -47,6 +51,14 @@ enum rewind_scope { REWIND_ALL, REWIND_PROBED };
 /* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];
 
+/* The update <number> has become the value of <s>, and the shard with this index delivers it before anything else. */
+void dispatch_note_update(struct store *store, struct subject *s, unsigned index, uint64_t number);
+
+/* Whether the shard with this index may deliver the update <number> of <s>, which may be NULL. False if the rule is
+ * versioned, and the shard may have delivered a later update. A read lock is enough. */
+bool dispatch_admit_update(struct store *store, const struct subject *s, unsigned index,
+                           uint64_t number);
+
 /* Queues the notice that the value of <subject> has ended. <share> is that of its end user, or NULL. */
 void dispatch_queue_notice(struct store *store, struct bytes subject, enum value_end why,
                            struct share *share);
@@ -70,8 +82,9 @@ void dispatch_publish(struct store *store, struct shard *home, bool with_notices
  * old, and would cause a needless gap once the store forgets the tombstones of busy rooms. The home shard. */
 void dispatch_refresh_ids(struct store *store, struct shard *home);
 
-/* Publishes the value of a subject, marked as stored. With <flags> 0, it goes to the subscribers on all shards. With
- * STORED_ON_THIS_SHARD, it goes only to those on <shard>, which get a notice if the subject has no value. */
+/* Publishes the value of a subject, marked as stored, unless its rule forbids that. With <flags> 0, the home shard has
+ * just fetched it, and it goes to the subscribers on all shards. With STORED_ON_THIS_SHARD, it goes only to those on
+ * <shard>, which get a notice if the subject has no value. */
 void dispatch_publish_value(struct store *store, struct shard *shard, struct bytes subject,
                             unsigned flags);
 

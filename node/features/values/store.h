@@ -109,9 +109,12 @@ struct subject {
     struct held *held;            /* see presence.h */
     uint64_t number;              /* the update number of <value> */
     _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
+    /* Under a versioned rule: all updates from this number on have entered at the shard <writer>. */
+    uint64_t writer_since;
     uint32_t history_count;
     uint32_t publisher_cid; /* the low half of the cid of <value>'s publisher at this node, or 0 */
     uint16_t len;
+    uint8_t writer;
     char name[];
 };
 
@@ -284,7 +287,10 @@ struct store {
     _Atomic uint64_t problem_ns;
 };
 
-/* The state of the module. All but the atomics and <waiters> belongs to the home shard. */
+#define VERSION_SLOTS                                                                              \
+    64 /* a shard's slots for the subjects of versioned rules: see dispatch_admit_update() */
+
+/* The state of the module. All but the atomics, <waiters> and <delivered> belongs to the home shard. */
 struct values {
     struct store_settings *settings;
     struct store *stores;
@@ -304,6 +310,8 @@ struct values {
     _Atomic uint64_t gaps[GAP_CAUSES];
     struct store_client *waiters[SHARDS_MAX]; /* see confirm.h; each list belongs to its shard */
     _Atomic uint64_t number;                  /* the last update number, of all stores */
+    /* For each shard, the highest update number that it has delivered for the subjects of each slot. */
+    uint64_t delivered[SHARDS_MAX][VERSION_SLOTS];
 };
 
 /* The shards send this to each other in a struct note (api/intake.h).

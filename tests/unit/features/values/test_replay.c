@@ -422,23 +422,18 @@ Test(replay, subscribers_on_all_shards_end_with_the_stored_value)
     struct client *clients[3];
     struct random random;
 
-    configure("last_value: [ p, { subject: k, history: 3 } ]");
+    configure("last_value: p");
     random_init(&random, 55);
     for (unsigned i = 0; i < 3; i++)
         say(clients[i] = join(i), "SUB * 1\r\n");
     fixture.is_still = true;
     for (int round = 0; round < 100; round++) {
-        const char *subject = round % 2 == 0 ? "p" : "k";
-
         for (int i = 1; i <= 5; i++)
-            sayf(clients[random_below(&random, 3)], "PUB %s 1\r\n%d\r\n", subject, i);
+            sayf(clients[random_below(&random, 3)], "PUB p 1\r\n%d\r\n", i);
         fixture_carry();
-        cr_assert_str_eq(probe_value(&fixture.broker.global, subject), "5");
+        cr_assert_str_eq(probe_value(&fixture.broker.global, "p"), "5");
         for (unsigned i = 0; i < 3; i++)
             cr_assert_eq(last_heard(clients[i]), '5', "round %d, shard %u", round, i);
-        for (unsigned i = 0; i < 3; i++) /* so that none has to wait when the subject changes */
-            say(clients[i], "PING\r\n");
-        fixture_carry();
     }
 }
 

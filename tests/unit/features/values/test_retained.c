@@ -79,6 +79,56 @@ Test(retained, node_fetches_values_that_have_grown_beyond_the_limit)
     cr_expect_eq(probe_figures(&fixture.broker.global).values, 2);
 }
 
+/* Returns the LVAL lines with their payloads in a transfer of all that this node has. */
+static char *all_entries(void)
+{
+    const char *text = fetch(b, " retained");
+    const char *first = strstr(text, "LVAL ");
+
+    return first == nullptr ? strdup("")
+                            : strndup(first, (size_t)(strstr(first, "LVSYNC") - first));
+}
+
+/* A node that starts later also fetches from nodes that have missed the message that could not be stored. */
+Test(retained, dropped_message_returns_neither_here_nor_at_a_node_that_starts_later)
+{
+    for (int is_stamped = 0; is_stamped < 2; is_stamped++) {
+        char old[100];
+        char *entries;
+
+        snprintf(old, sizeof old, "LVAL $G s retained %llu 0 %u %llu 0 0 3\r\nold\r\n", in(-SECOND),
+                 sequence_of("b", SEQUENCE_RETAINED), in(-SECOND));
+        fake_route_say(b, old);
+        cr_assert_str_eq(value_of("s"), "old");
+        fake_route_sayf(b, "%sRMSG $G s | _sys_.* 900\r\n%0900d\r\n",
+                        is_stamped ? lver(in(0), 1) : "", 0);
+        entries = all_entries();
+        fake_route_say(b, old);
+        cr_expect_str_eq(value_of("s"), "", "%d", is_stamped);
+
+        fixture_close();
+        open_node();
+        fake_route_sayf(b, "%s%s", old, entries);
+        free(entries);
+        cr_expect_str_eq(value_of("s"), "", "%d", is_stamped);
+        fixture_close();
+        open_node();
+    }
+}
+
+Test(retained, device_gets_no_deletion_after_a_message_that_could_not_be_stored)
+{
+    struct peer *p = open_device((struct device){0});
+
+    device_sends(p, 0x82, B("\0\1\0\1s\0"));
+    device_sends(p, 0x31, B("\0\1sold"));
+    settle();
+    device_hears(p);
+    fake_route_sayf(b, "%sRMSG $G s | _sys_.* 900\r\n%0900d\r\n", lver(in(SECOND), 1), 0);
+    settle();
+    cr_expect_eq(count_of(device_hears(p), "\r\n"), 2, "one message has two lines");
+}
+
 /* --- wills ------------------------------------------------------------------------------------ */
 
 #define WITH_WILL(...)                                                                             \
@@ -138,6 +188,33 @@ Test(retained, device_that_never_returns_ends_offline_whoever_has_written_its_st
     fixture.broker.is_lame_duck = true;
     cut(p, STATUS_SHUTDOWN);
     cr_expect_str_eq(final_status(), "gone");
+}
+
+Test(retained, will_becomes_the_value_of_a_history_whose_value_was_dropped)
+{
+    struct peer *p;
+
+    configure("last_value: { subject: s, history: 3 }");
+    p = WITH_WILL(.id = "a");
+    pass(1);
+    say_online(p);
+    fake_route_say(b, "RMSG $G s 9\r\nunstamped\r\n");
+    cr_assert_str_eq(value_of("s"), "");
+    cut(p, STATUS_READ_ERROR);
+    cr_expect_str_eq(final_status(), "gone");
+}
+
+Test(retained, will_becomes_the_value_after_a_message_that_was_too_large)
+{
+    struct peer *p = say_online(WITH_WILL(.id = "a"));
+    unsigned long long time_ns = in(SECOND);
+
+    pass(1);
+    fake_route_sayf(b, "%sRMSG $G s | _sys_.* 900\r\n%0900d\r\n", lver(time_ns, 1), 0);
+    cr_assert_str_eq(value_of("s"), "");
+    cut(p, STATUS_READ_ERROR);
+    cr_expect_str_eq(final_status(), "gone");
+    cr_expect_gt(version_of("s"), time_ns, "it must also win at a node that had room");
 }
 
 Test(retained, delayed_will_loses_against_a_new_status)
