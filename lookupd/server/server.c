@@ -97,6 +97,7 @@ static void apply_port_options(struct server *server)
     size_t bytes = memory_third_bytes(server->options) / 4;
 
     server->routes.channels.limits.unfinished_max = bytes > 0 ? bytes : UNFINISHED_BYTES;
+    dns_port_limit_memory(server->dns, server->routes.channels.limits.unfinished_max);
     http_server_limit_output(server->web.http, memory_third_bytes(server->options));
     http_server_trust_proxies(server->web.http, server->options->http_trusted_proxies);
 }

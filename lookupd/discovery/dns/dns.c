@@ -360,8 +360,9 @@ static int resolve(struct lookup *lookup, const struct dns_query *query)
     return code;
 }
 
-/* CoreDNS passes SERVFAIL on, but asks again after a timeout. It then avoids the daemon while its health check,
- * a query for the root, gets no answer either. A daemon in doubt answers that check, since it may be the last one. */
+/* HAProxy takes the last error of all daemons, so SERVFAIL would hide another daemon's NXDOMAIN. CoreDNS passes
+ * SERVFAIL on, but asks again after a timeout. It then avoids the daemon while its health check, a query for the root,
+ * gets no answer either. A daemon in doubt answers that check, since it may be the last one. */
 static bool leaves_to_others(const struct dns *dns, const struct dns_query *query, int code)
 {
     const struct directory *directory = directory_of(dns->registry);
@@ -403,7 +404,7 @@ size_t dns_answer(struct dns *dns, struct bytes in, const char *ip, enum dns_tra
     lookup.is_remote = !server_info_is_loopback(ip);
     code = query.error != 0 ? query.error : resolve(&lookup, &query);
     counts->dns_failed += code == ns_r_servfail;
-    if (transport == DNS_UDP && leaves_to_others(dns, &query, code))
+    if (leaves_to_others(dns, &query, code))
         return 0;
     if (is_capped && lookup.reply.is_truncated) {
         log_ratelimited(LOG_WARN, "dns.truncated",

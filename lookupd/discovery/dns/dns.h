@@ -3,7 +3,7 @@
  * A query comes in as bytes, and its answer goes out as bytes. names.h lists the names, and
  * docs/guides/service-discovery.md describes the answers. The daemon answers only for its own domain, and never asks
  * another server. While it misses some nodes, has none, or distrusts silence (directory.h), it is silent in place of
- * SERVFAIL over UDP, so that resolvers ask the next daemon.
+ * SERVFAIL, so that resolvers ask the next daemon.
  *
  * Ownership  Borrows the registry and the texts of the options.
  * Threads    The registry's thread.

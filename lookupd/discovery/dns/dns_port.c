@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "lib/net/acceptor.h"
 #include "lib/net/channel/channel.h"
 #include "lookupd/discovery/dns/message.h"
@@ -30,12 +31,14 @@ struct dns_client {
     struct dns_port *port;
     struct channel *channel;
     struct client_list *list;
+    bool has_unanswered; /* a message has got no answer */
 };
 
 struct client_list {
     struct dns_client *oldest;
     struct dns_client *newest;
-    uint32_t count;
+    size_t count;
+    size_t max;
 };
 
 struct dns_port {
@@ -43,6 +46,7 @@ struct dns_port {
     struct acceptor acceptor;
     struct channels channels;
     struct client_list active;
+    struct client_list stalled; /* their last answer did not fit into the socket */
     struct client_list dropped; /* to make room; they close at the end of the turn */
     unsigned tcp_turn;          /* of the loop, in which TCP queries have taken <tcp_ns> */
     uint64_t tcp_ns;
@@ -175,6 +179,16 @@ static void move_to_list(struct dns_client *client, struct client_list *list)
     client->list = list;
 }
 
+/* Adds <client> as the newest, and closes the oldest if the list is full. */
+static void keep_in_list(struct dns_client *client, struct client_list *list)
+{
+    move_to_list(client, list);
+    if (list->count > list->max) {
+        channel_abort(list->oldest->channel);
+        move_to_list(list->oldest, &client->port->dropped);
+    }
+}
+
 /* Answers one query. Each message has its length before it (RFC 7766). */
 static size_t on_input(void *arg, struct channel *channel, struct bytes in)
 {
@@ -200,15 +214,20 @@ static size_t on_input(void *arg, struct channel *channel, struct bytes in)
     len = dns_answer(&port->dns, bytes_of(in.data + NS_INT16SZ, query_len),
                      channel_peer(channel)->ip, DNS_TCP, port->tcp_answer + NS_INT16SZ);
     port->tcp_ns += clock_now_ns() - begin_ns;
-    if (len == 0) {
-        channel_close(channel);
-        return 0;
+    client->has_unanswered |= len == 0;
+    if (len > 0) {
+        channel_set_deadline(channel, DNS_PORT_IDLE_SECONDS);
+        prefix = buffer_over(port->tcp_answer, NS_INT16SZ);
+        dns_put_16(&prefix, len);
+        channel_write(channel, bytes_of(port->tcp_answer, NS_INT16SZ + len));
+        channel_flush(channel);
+        keep_in_list(client, channel_pending(channel) > 0 ? &port->stalled : &port->active);
     }
-    channel_set_deadline(channel, DNS_PORT_IDLE_SECONDS);
-    prefix = buffer_over(port->tcp_answer, NS_INT16SZ);
-    dns_put_16(&prefix, len);
-    channel_write(channel, bytes_of(port->tcp_answer, NS_INT16SZ + len));
-    move_to_list(client, &port->active);
+    /* A resolver asks the next daemon as soon as the connection ends. If it stayed open instead, HAProxy 2.6 would
+     * count the query as pending for good, and leak a connection for every four. The queries that have arrived with
+     * this one get their answers first, because they would follow it in each retry, too. */
+    if (client->has_unanswered && in.len == NS_INT16SZ + query_len)
+        channel_close(channel);
     return NS_INT16SZ + query_len;
 }
 
@@ -240,11 +259,7 @@ static void accept_client(void *arg, const struct listener_accepted *accepted)
     }
     client->port = port;
     channel_set_deadline(client->channel, DNS_PORT_IDLE_SECONDS);
-    move_to_list(client, &port->active);
-    if (port->active.count > DNS_PORT_CONNECTIONS_MAX) {
-        channel_abort(port->active.oldest->channel);
-        move_to_list(port->active.oldest, &port->dropped);
-    }
+    keep_in_list(client, &port->active);
 }
 
 /* --- opening and closing ---------------------------------------------------------------------- */
@@ -307,6 +322,7 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
         return NULL;
     }
     dns_init(&port->dns, registry, options);
+    port->stalled.max = DNS_PORT_STALLED_MAX;
     acceptor_serve(&port->acceptor, accept_client, port);
     acceptor_reserve_files(&port->acceptor);
     log_event(LOG_INFO, "dns.open", "host=%s port=%u", host, dns_port_number(port));
@@ -325,6 +341,13 @@ void dns_port_set_options(struct dns_port *port, const struct dns_options *optio
 {
     if (port != NULL)
         dns_set_options(&port->dns, options);
+}
+
+void dns_port_limit_memory(struct dns_port *port, size_t bytes)
+{
+    if (port != nullptr)
+        port->active.max =
+            min_of(bytes / DNS_PORT_CONNECTION_BYTES, (size_t)sysconf(_SC_OPEN_MAX) / 2);
 }
 
 unsigned dns_port_number(const struct dns_port *port)
@@ -348,6 +371,7 @@ void dns_port_close(struct dns_port *port)
     acceptor_close(&port->acceptor);
     channels_fini(&port->channels);
     free_clients(&port->active);
+    free_clients(&port->stalled);
     free_clients(&port->dropped);
     free(port);
 }

@@ -8,9 +8,9 @@
  * Threads    The loop's thread, which is also the registry's.
  * Limits     Each UDP socket, and all TCP connections together, get about DNS_PORT_NS_PER_TURN of each turn of the
  *            loop.
- *            The kernel drops UDP queries that find no room meanwhile. Beyond DNS_PORT_CONNECTIONS_MAX, the connection
- *            that has been idle for longest is closed. A connection ends after DNS_PORT_IDLE_SECONDS without a whole
- *            query, and after anything that is no query of at most DNS_QUERY_MAX bytes. */
+ *            The kernel drops UDP queries that find no room meanwhile. Beyond the limit of dns_port_limit_memory(), the
+ *            connection that has been idle for longest is closed. A connection ends after DNS_PORT_IDLE_SECONDS without
+ *            an answered query, and after a message that gets no answer or has more than DNS_QUERY_MAX bytes. */
 #ifndef NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
 #define NATTER_LOOKUPD_DISCOVERY_DNS_DNS_PORT_H
 
@@ -19,7 +19,10 @@
 #include <ev.h>
 
 #define DNS_PORT_NS_PER_TURN (UINT64_C(500) * 1000)
-#define DNS_PORT_CONNECTIONS_MAX 256
+/* The memory of an idle connection, with the kernel's part. */
+#define DNS_PORT_CONNECTION_BYTES 4096
+/* Connections with a part of an answer that their socket has not accepted. Beyond that, the oldest is closed. */
+#define DNS_PORT_STALLED_MAX 256
 #define DNS_PORT_IDLE_SECONDS 10.0
 
 struct dns_port;
@@ -33,6 +36,9 @@ struct dns_port *dns_port_open(struct ev_loop *loop, struct registry *registry,
 /* Logs a failure; further calls try again, or do nothing. */
 void dns_port_serve(struct dns_port *port);
 void dns_port_set_options(struct dns_port *port, const struct dns_options *options);
+/* Limits the TCP connections to those that fit into <bytes>, and to half of the limit of open files, which leaves the
+ * other half to nodes and HTTP clients. Call it before dns_port_serve(). */
+void dns_port_limit_memory(struct dns_port *port, size_t bytes);
 unsigned dns_port_number(const struct dns_port *port);
 void dns_port_close(struct dns_port *port);
 

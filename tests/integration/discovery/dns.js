@@ -4,11 +4,12 @@
 const { connect } = require("nats");
 const { freePort, onFreePorts, run, until } = require("../../support/harness");
 
-// Starts a daemon with these options of its block `dns`, and sets its dnsPort. The daemon binds its UDP port only when
-// it can answer. Until then the kernel could give a port of its own choice to another socket, so the test chooses one.
-async function dnsDaemon(cluster, options = 'host: 127.0.0.1, accounts: ["$G"]') {
+// Starts a daemon with these options of its block `dns` and further <lines>, and sets its dnsPort. The daemon binds its
+// UDP port only when it can answer. Until then the kernel could give a port of its own choice to another socket, so the
+// test chooses one.
+async function dnsDaemon(cluster, options = 'host: 127.0.0.1, accounts: ["$G"]', lines = "") {
     const daemon = await onFreePorts(async () =>
-        cluster.daemon({ lines: `dns { port: ${await freePort()}, ${options} }` }),
+        cluster.daemon({ lines: `dns { port: ${await freePort()}, ${options} }\n${lines}` }),
     );
     daemon.dnsPort = Number((await until(() => daemon.log.match(/dns\.open.* port=(\d+)/)))[1]);
     return daemon;

@@ -10,11 +10,19 @@ const { describe, test } = require("node:test");
 const { programs, run, pause, until, withCluster } = require("../../support/harness");
 const { dig, digAt, dnsDaemon, records, register } = require("./dns.js");
 
+// A twelfth of max_memory is for connections, at 4 KiB each.
 const CONNECTIONS_MAX = 256;
+const LITTLE_MEMORY = "max_memory: 12mb";
 
 // A query for the SOA record, with the length that TCP needs.
 const query = (id) =>
     Buffer.from([0, 24, 0, id, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 6, ...Buffer.from("natter"), 0, 0, 6, 0, 1]);
+
+// A query for an A record.
+function queryFor(id, name) {
+    const labels = name.split(".").flatMap((label) => [label.length, ...Buffer.from(label)]);
+    return Buffer.from([0, 17 + labels.length, 0, id, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, 1, 0, 1]);
+}
 
 // Returns a connection, whose <ids> are those of the answers so far.
 async function connection(t, port) {
@@ -43,8 +51,8 @@ async function isAnswered(socket, id) {
 }
 
 // A daemon opens its port soon after a node has registered.
-async function servingDaemon(cluster, options) {
-    const daemon = await dnsDaemon(cluster, options);
+async function servingDaemon(cluster, options, lines) {
+    const daemon = await dnsDaemon(cluster, options, lines);
     await cluster.node();
     await until(async () => /status: NOERROR/.test(await dig(daemon.dnsPort, "natter", "SOA")) || pause(100));
     return daemon;
@@ -53,7 +61,7 @@ async function servingDaemon(cluster, options) {
 describe("DNS", { concurrency: true }, () => {
     test(
         "a daemon that knows nothing refuses queries for its first 12 seconds",
-        withCluster(async (cluster) => {
+        withCluster(async (cluster, t) => {
             const begin = Date.now();
             const { dnsPort } = await dnsDaemon(cluster);
             await Promise.all(
@@ -65,7 +73,12 @@ describe("DNS", { concurrency: true }, () => {
                     assert.ok(Date.now() - begin >= 12_000, transport);
                 }),
             );
-            assert.match(await dig(dnsPort, "+tcp", "billing.service.natter"), /status: SERVFAIL/);
+
+            // It still cannot answer for services, but for the queries that arrive with such a one.
+            const socket = await connection(t, dnsPort);
+            socket.write(Buffer.concat([query(1), queryFor(2, "billing.service.natter"), query(3)]));
+            await until(() => socket.destroyed);
+            assert.deepEqual(socket.ids, [1, 3]);
         }),
     );
 
@@ -132,7 +145,7 @@ describe("DNS", { concurrency: true }, () => {
             const ids = Array.from({ length: 200 }, (_, i) => i);
             socket.write(Buffer.concat([...ids.map(query), query(200).subarray(0, 1)]));
             await until(() => socket.ids.length === 200);
-            socket.write(Buffer.concat([query(200).subarray(1), Buffer.from([0, 1, 0]), query(201)]));
+            socket.write(Buffer.concat([query(200).subarray(1), Buffer.from([0, 1, 0])]));
             await until(() => socket.destroyed);
             assert.deepEqual(socket.ids, [...ids, 200]);
         }),
@@ -141,7 +154,7 @@ describe("DNS", { concurrency: true }, () => {
     test(
         "idle connections and garbage do not keep others from asking",
         withCluster(async (cluster, t) => {
-            const daemon = await servingDaemon(cluster);
+            const daemon = await servingDaemon(cluster, undefined, LITTLE_MEMORY);
             const sockets = [];
             for (let i = 0; i <= CONNECTIONS_MAX; i++) {
                 sockets.push(await connection(t, daemon.dnsPort));
@@ -169,9 +182,21 @@ describe("DNS", { concurrency: true }, () => {
     );
 
     test(
+        "500 proxies keep a connection each, and all get their answers",
+        withCluster(async (cluster, t) => {
+            const daemon = await servingDaemon(cluster, undefined, "max_memory: 192mb"); // as in the Helm chart
+            const sockets = await connections(t, daemon.dnsPort, 500);
+            for (const id of [1, 2]) {
+                const answered = await Promise.all(sockets.map((socket) => isAnswered(socket, id)));
+                assert.equal(answered.filter(Boolean).length, sockets.length);
+            }
+        }),
+    );
+
+    test(
         "beyond the limit of connections, the oldest is closed",
         withCluster(async (cluster, t) => {
-            const daemon = await servingDaemon(cluster);
+            const daemon = await servingDaemon(cluster, undefined, LITTLE_MEMORY);
             const oldest = await connection(t, daemon.dnsPort);
             assert.ok(await isAnswered(oldest, 1));
             const others = await connections(t, daemon.dnsPort, CONNECTIONS_MAX);

@@ -12,6 +12,7 @@ const {
     TIMEOUT_MS,
     freePort,
     newFolder,
+    pause,
     startProcess,
     until,
     withCluster,
@@ -47,6 +48,21 @@ function portOfHaproxy(t, lines) {
         frontend web\n bind 127.0.0.1:${port}\n default_backend billing
         ${lines}`,
     );
+}
+
+// Returns a port that passes TCP connections on to <port>, with a latency of 0.2 s for queries.
+async function portOfSlowPath(t, port) {
+    const server = net.createServer((client) => {
+        const daemon = net.connect(port, "127.0.0.1").on("error", () => client.destroy());
+        client
+            .on("data", (data) => setTimeout(() => daemon.write(data), 200))
+            .on("error", () => {})
+            .on("close", () => daemon.destroy());
+        daemon.pipe(client);
+    });
+    t.after(() => server.close());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    return server.address().port;
 }
 
 // Waits until consecutive requests reach exactly the web servers at <hosts>.
@@ -148,6 +164,36 @@ test(
         const lines = linesOfGuide("haproxy", [daemon, daemon]);
         await reaches(await portOfHaproxy(t, lines), names);
         await reaches(await portOfHaproxy(t, lines.replace(/nameserver \w+ /g, "$&tcp@")), names);
+    }),
+);
+
+test(
+    "HAProxy drops a failed instance over TCP, while the other daemon has no nodes",
+    withCluster(async (cluster, t) => {
+        const [informed, alone] = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
+        const node = await cluster.node({ daemons: [informed] });
+        const server = http.createServer((request, response) => response.end("a")).listen(0, "127.0.0.2");
+        t.after(() => {
+            server.close();
+            server.closeAllConnections();
+        });
+        await once(server, "listening");
+        const instance = await register(t, node, "billing", {
+            address: "127.0.0.2",
+            port: String(server.address().port),
+        });
+        await until(async () => /status: NOERROR/.test(await dig(alone.dnsPort, "natter", "SOA")) || pause(500));
+
+        // HAProxy takes the error that arrives last, so the daemon without nodes is the more distant one.
+        const distant = { dnsPort: await portOfSlowPath(t, alone.dnsPort) };
+        const lines = linesOfGuide("haproxy", [informed, distant]).replace(/nameserver \w+ /g, "$&tcp@");
+        const haproxy = await portOfHaproxy(t, lines);
+        await reaches(haproxy, ["a"]);
+        await instance.close();
+        await until(
+            async () => (await fetch(`http://127.0.0.1:${haproxy}/`, { method: "HEAD" })).status === 503 || pause(100),
+            "HAProxy drops its last server",
+        );
     }),
 );
 

@@ -276,8 +276,8 @@ Test(dns, daemon_in_doubt_denies_no_service_and_stays_healthy_for_coredns)
     cr_expect_eq(code_of("new.service.natter", ns_t_a), -1);
     cr_expect_eq(code_of("", ns_t_ns), ns_r_refused);
     last.transport = DNS_TCP;
-    expect("web.service.natter", ns_t_a, "SERVFAIL");
-    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1);
 }
 
 Test(dns, daemon_denies_no_unknown_name_for_four_seconds_after_a_stall)
@@ -302,8 +302,8 @@ Test(dns, daemon_without_nodes_does_not_know)
     cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
     cr_expect_eq(code_of("", ns_t_ns), -1, "the health check of CoreDNS");
     last.transport = DNS_TCP;
-    expect("web.service.natter", ns_t_a, "SERVFAIL");
-    expect("nodes.natter", ns_t_a, "SERVFAIL");
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("nodes.natter", ns_t_a), -1);
     cr_expect_eq(fixture.registry.counts.dns_failed, 3);
 }
 
@@ -324,12 +324,12 @@ Test(dns, daemon_that_misses_a_node_leaves_the_answer_to_another_daemon)
     cr_expect_eq(code_of("web.service.natter", ns_t_a), ns_r_noerror);
     cr_expect_eq(code_of("primary.web.service.natter", ns_t_a), -1);
     last.transport = DNS_TCP;
-    expect("db.service.natter", ns_t_a, "SERVFAIL");
+    cr_expect_eq(code_of("db.service.natter", ns_t_a), -1);
     says(east, "RS- $G $SRV.PING.web.0\r\n"); /* load balancers must learn that */
     expect("_web._tcp.service.natter", ns_t_srv, "NXDOMAIN");
     pass(10);
-    expect("web.service.natter", ns_t_a, "SERVFAIL");
-    expect("_web._tcp.service.natter", ns_t_srv, "SERVFAIL");
+    cr_expect_eq(code_of("web.service.natter", ns_t_a), -1);
+    cr_expect_eq(code_of("_web._tcp.service.natter", ns_t_srv), -1);
 }
 
 Test(dns, order_is_random_with_near_instances_first)
