@@ -352,9 +352,15 @@ bool web_open(struct web *web, const struct web_setup *setup)
     return true;
 }
 
+static const void *renew_user(const void *users, const void *former)
+{
+    return users_find_unchanged(users, former);
+}
+
 void web_set_users(struct web *web, const struct users *users, enum api_role public_role,
                    const char *allowed_hosts)
 {
+    http_server_renew_owners(web->http, renew_user, users);
     blocked_answer_all(&web->blocked);
     event_streams_end_all(&web->events);
     web->allowed_hosts = allowed_hosts;

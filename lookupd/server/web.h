@@ -59,7 +59,8 @@ struct web_setup {
 bool web_open(struct web *web, const struct web_setup *setup);
 
 /* Sets the users for new requests, and the host names for those without a login (see origin_host_is_known()). Both
- * must live until the next call, or web_close(). Blocked requests are answered first. */
+ * must live until the next call, or web_close(). Aborts the open responses of users who are removed or changed. Then
+ * answers the other blocked requests, and ends the event streams. */
 void web_set_users(struct web *web, const struct users *users, enum api_role public_role,
                    const char *allowed_hosts);
 

@@ -47,6 +47,7 @@ struct http_connection {
     bool is_waiting; /* in the queue for the next turn */
     struct channel *channel;
     struct address_ip client; /* of its last request */
+    const void *owner;        /* see http_exchange_set_owner() */
     struct http_parse *parse;
     struct http_stream stream;
     struct http_wait *wait; /* NULL: no answer is postponed */
@@ -188,6 +189,11 @@ void http_server_trust_proxies(struct http_server *server, const char *networks)
 const char *http_exchange_ip(const struct http_exchange *exchange)
 {
     return exchange->connection->client.ip;
+}
+
+void http_exchange_set_owner(struct http_exchange *exchange, const void *owner)
+{
+    exchange->connection->owner = owner;
 }
 
 static struct http_stream *begin_stream(struct http_exchange *exchange, const char *content_type,
@@ -650,6 +656,23 @@ struct http_server *http_server_open(struct ev_loop *loop, const char *host, int
     channels_init(&server->channels, loop, &limits);
     acceptor_serve(&server->acceptor, on_accepted, server);
     return server;
+}
+
+void http_server_renew_owners(struct http_server *server,
+                              const void *(*renew)(const void *arg, const void *owner),
+                              const void *arg)
+{
+    if (server == nullptr)
+        return;
+    for (struct http_connection *at = server->connections; at != nullptr; at = at->next) {
+        bool is_busy = at->is_streaming || at->wait != nullptr || channel_pending(at->channel) > 0;
+
+        if (at->owner == nullptr)
+            continue;
+        at->owner = renew(arg, at->owner);
+        if (at->owner == nullptr && is_busy)
+            channel_abort(at->channel);
+    }
 }
 
 void http_server_close(struct http_server *server)

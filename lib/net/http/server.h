@@ -94,6 +94,12 @@ void http_server_trust_proxies(struct http_server *server, const char *networks)
 /* Lowers HTTP_PENDING_BYTES_MAX to <bytes>; 0 restores it. One response may cross the limit. Ignores a NULL server. */
 void http_server_limit_output(struct http_server *server, uint64_t bytes);
 
+/* Replaces the owner of each connection that has one (http_exchange_set_owner()) by what <renew> returns for it. If
+ * that is NULL, a stream, a postponed answer or unsent output of the connection is aborted. Ignores a NULL server. */
+void http_server_renew_owners(struct http_server *server,
+                              const void *(*renew)(const void *arg, const void *owner),
+                              const void *arg);
+
 /* The port that the server listens on, also if the system chose it. */
 unsigned http_server_port(const struct http_server *server);
 
@@ -113,6 +119,9 @@ void http_exchange_answer(struct http_exchange *exchange, const struct http_answ
 
 /* The address of the client, valid until serve() returns. */
 const char *http_exchange_ip(const struct http_exchange *exchange);
+
+/* Notes whom the connection serves from now on, for http_server_renew_owners(). NULL: nobody in particular. */
+void http_exchange_set_owner(struct http_exchange *exchange, const void *owner);
 
 /* Starts a stream: a 200 whose body continues until the connection closes. Returns NULL if there are too many
  * streams; then send another response.

@@ -70,9 +70,13 @@ static void refuse(struct access *access, enum api_login login, const struct use
     access->callbacks.serve(access->callbacks.arg, &caller, request, exchange);
 }
 
-static void admit(struct access *access, struct api_caller caller,
+/* <user> is NULL for a request without credentials. */
+static void admit(struct access *access, const struct user *user,
                   const struct http_request *request, struct http_exchange *exchange)
 {
+    struct api_caller caller = user != nullptr ? caller_of(user) : anonymous_caller(access);
+
+    http_exchange_set_owner(exchange, user);
     access->callbacks.serve(access->callbacks.arg, &caller, request, exchange);
 }
 
@@ -98,7 +102,7 @@ static void finish_login(struct access *access, const struct user *user, bool is
     if (!may_log_in(access, user, exchange)) {
         refuse(access, LOGIN_LIMITED, user, request, exchange);
     } else if (is_right) {
-        admit(access, caller_of(user), request, exchange);
+        admit(access, user, request, exchange);
     } else {
         login_limits_note_failure(&access->limits, address_network(http_exchange_ip(exchange)),
                                   limited_name(user), clock_now_ns());
@@ -287,16 +291,18 @@ void access_serve(void *arg, const struct http_request *request, struct http_exc
     struct http_credentials credentials = {.kind = HTTP_CREDENTIALS_NONE};
     const struct user *user;
 
+    /* A proxy sends the requests of several users over one connection. */
+    http_exchange_set_owner(exchange, nullptr);
     if (users_are_required(access->users) && api_needed_role(console, request) > ROLE_NONE &&
         !api_is_logged_out(request))
         read_credentials(request, &credentials);
     if (credentials.kind == HTTP_CREDENTIALS_NONE)
-        admit(access, anonymous_caller(access), request, exchange);
+        admit(access, nullptr, request, exchange);
     else if (credentials.kind == HTTP_CREDENTIALS_PASSWORD)
         check_password(access, &credentials, request, exchange);
     else if (credentials.kind == HTTP_CREDENTIALS_TOKEN &&
              (user = users_find_token(access->users, credentials.secret)) != NULL)
-        admit(access, caller_of(user), request, exchange);
+        admit(access, user, request, exchange);
     else
         refuse(access, LOGIN_WRONG, NULL, request, exchange);
     explicit_bzero(&credentials, sizeof credentials);

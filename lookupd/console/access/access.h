@@ -56,7 +56,8 @@ void access_close(struct access *access);
  * <public_role>. */
 void access_set_users(struct access *access, const struct users *users, enum api_role public_role);
 
-/* The serve() of the HTTP server. <arg> is the struct access. */
+/* The serve() of the HTTP server. <arg> is the struct access. The struct user of a login becomes the owner of its
+ * connection (http_exchange_set_owner()). */
 void access_serve(void *arg, const struct http_request *request, struct http_exchange *exchange);
 
 #endif

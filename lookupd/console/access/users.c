@@ -230,3 +230,23 @@ const struct user *users_find_token(const struct users *users, const char *token
     }
     return found;
 }
+
+static bool is_same_user(const struct user *a, const struct user *b)
+{
+    bool is_same = strcmp(a->name, b->name) == 0 && strcmp(a->password, b->password) == 0 &&
+                   strcmp(a->token, b->token) == 0 && a->role == b->role &&
+                   a->account_count == b->account_count;
+
+    for (uint32_t i = 0; is_same && i < a->account_count; i++)
+        is_same = strcmp(a->accounts[i], b->accounts[i]) == 0;
+    return is_same;
+}
+
+const struct user *users_find_unchanged(const struct users *users, const struct user *former)
+{
+    for (uint32_t i = 0; i < users->count; i++) {
+        if (is_same_user(&users->items[i], former))
+            return &users->items[i];
+    }
+    return nullptr;
+}

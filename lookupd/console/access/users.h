@@ -59,4 +59,7 @@ const struct user *users_find_name(const struct users *users, const char *name);
 /* Returns the user with this token, or NULL. The time does not depend on how much of a token is right. */
 const struct user *users_find_token(const struct users *users, const char *token);
 
+/* Returns the user with the same name, credentials, role and accounts as <former>, or NULL. */
+const struct user *users_find_unchanged(const struct users *users, const struct user *former);
+
 #endif

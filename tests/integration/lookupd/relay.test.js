@@ -4,6 +4,7 @@
 
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const nats = require("nats");
 const { OPERATOR, TIMEOUT_MS, connectLine, until, withCluster } = require("../../support/harness");
 
@@ -180,6 +181,40 @@ describe("listening", () => {
             await node.kill();
             assert.match((await listener.next("closed")).closed, /closed/);
             await listener.reading; // the daemon closes the stream
+        }),
+    );
+
+    it(
+        "ends when a reload removes or changes the daemon's user, and continues for the others",
+        withCluster(async (cluster) => {
+            const entry = (name, password = "x", role = "operator") =>
+                `{ user: ${name}, password: ${password}, role: ${role} }`;
+            const names = ["removed", "rotated", "demoted", "kept"];
+            const before = names.map((name) => entry(name)).join();
+            const after = [entry("kept"), entry("rotated", "y"), entry("demoted", "x", "viewer")].join();
+            const daemon = await cluster.daemon({ http: `public_reads: true, users: [ ${before} ]` });
+            const node = await cluster.node();
+            await until(async () => (await daemon.get("/connect")).status === 200);
+            const listeners = await Promise.all(
+                names.map((name) => relay(daemon, { listen: "a", login: `${name}:x` })),
+            );
+            const kept = listeners.pop();
+            const reload = (from, to) => {
+                fs.writeFileSync(daemon.config, fs.readFileSync(daemon.config, "utf8").replace(from, to));
+                daemon.signal("SIGHUP");
+            };
+            const hasListeners = async (count) => (await daemon.json("/clients?search=natter-lookupd")).total === count;
+
+            reload(before, after);
+            await until(() => hasListeners(1), "the daemon closes their connections to the node");
+            await Promise.all(listeners.map(({ reading }) => reading));
+            const connection = await nats.connect({ servers: node.url });
+            connection.publish("a", "tea");
+            await connection.drain();
+            assert.equal(atob((await kept.next("base64")).base64), "tea");
+
+            reload(after, entry("other"));
+            await until(() => hasListeners(0), "a later reload ends the last listener");
         }),
     );
 
