@@ -103,6 +103,7 @@
     X(X509_free)                                                                                   \
     X(X509_get0_notAfter)                                                                          \
     X(X509_get_extended_key_usage)                                                                 \
+    X(X509_get_pubkey)                                                                             \
     X(X509_verify_cert)                                                                            \
     X(X509_verify_cert_error_string)                                                               \
     X(d2i_X509)

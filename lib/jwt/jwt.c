@@ -18,7 +18,7 @@ const char *jwt_result_text(enum jwt_result result)
         [JWT_CRITICAL_HEADER] = "unsupported crit header",
         [JWT_UNKNOWN_KEY] = "unknown key id",
         [JWT_WRONG_ALGORITHM] = "wrong algorithm for the key",
-        [JWT_WEAK_KEY] = "weak key",
+        [JWT_UNUSABLE_KEY] = "unusable key; the node logs why as token_keys.skipped",
         [JWT_BAD_SIGNATURE] = "wrong signature",
         [JWT_NO_EXPIRY] = "missing exp",
         [JWT_EXPIRED] = "token expired",

@@ -29,7 +29,7 @@ enum jwt_result {
     JWT_CRITICAL_HEADER,
     JWT_UNKNOWN_KEY,
     JWT_WRONG_ALGORITHM, /* for the key */
-    JWT_WEAK_KEY,
+    JWT_UNUSABLE_KEY,    /* see jwt_keys_next_skipped() */
     JWT_BAD_SIGNATURE,
     JWT_NO_EXPIRY,
     JWT_EXPIRED,

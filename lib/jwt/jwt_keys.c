@@ -8,12 +8,16 @@
 #include <mbedtls/md.h>
 #include <pthread.h>
 #include <sodium.h>
+#include <stdarg.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define NUMBER_BYTES_MAX 1024   /* RSA with 8192 bits */
 #define COORDINATE_BYTES_MAX 66 /* P-521 */
 #define SECRET_BYTES_MIN 32
+#define CERTIFICATE_BYTES_MAX 8192
+#define CERTIFICATE_BEGIN "-----BEGIN CERTIFICATE-----"
 
 enum key_type { UNSUPPORTED, KEY_SECRET, KEY_RSA, KEY_P256, KEY_P384, KEY_P521, KEY_ED25519 };
 
@@ -48,7 +52,7 @@ static const struct algorithm {
 
 struct key {
     enum key_type type;
-    bool is_weak;
+    const char *flaw;                  /* why it is skipped, a constant text; NULL: it is usable */
     const struct algorithm *algorithm; /* "alg" of its JWK; NULL: any for its type */
     char *id;                          /* NULL: none */
     EVP_PKEY *public;                  /* NULL for a secret */
@@ -88,7 +92,7 @@ static enum key_type type_of_curve(const char *name)
 
 static bool is_usable(const struct key *key)
 {
-    return key->type != UNSUPPORTED && !key->is_weak;
+    return key->flaw == nullptr;
 }
 
 static uint64_t fingerprint_of(const uint8_t *data, size_t len)
@@ -100,6 +104,18 @@ static uint64_t fingerprint_of(const uint8_t *data, size_t len)
 }
 
 /* --- reading. The functions return NULL, or the reason why the text cannot be used. ------------ */
+
+/* Returns a text that is valid until the thread's next call. */
+[[gnu::format(printf, 1, 2)]] static const char *format_reason(const char *format, ...)
+{
+    static thread_local char reason[192];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(reason, sizeof reason, format, args);
+    va_end(args);
+    return reason;
+}
 
 static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
 {
@@ -134,25 +150,26 @@ static const char *read_secrets(struct jwt_keys *keys, struct bytes text)
     return NULL;
 }
 
-/* Takes <public>, which may be NULL, and finds its type and fingerprint. */
-static void set_public(struct key *key, EVP_PKEY *public)
+/* Takes <public>, and finds its type and fingerprint. */
+static const char *set_public(struct key *key, EVP_PKEY *public)
 {
     uint8_t der[2 * NUMBER_BYTES_MAX];
-    int der_len = public == nullptr ? 0 : libcrypto.i2d_PUBKEY(public, nullptr);
-    int type = public == NULL ? EVP_PKEY_NONE : libcrypto.EVP_PKEY_get_base_id(public);
+    int der_len = libcrypto.i2d_PUBKEY(public, nullptr);
+    int type = libcrypto.EVP_PKEY_get_base_id(public);
     size_t len = sizeof key->ed25519;
     size_t exponent = 0;
     char curve[32];
 
     key->public = public;
-    if (der_len <= 0 || (size_t)der_len > sizeof der ||
-        libcrypto.i2d_PUBKEY(public, &(uint8_t *){der}) != der_len)
-        return;
-    key->fingerprint = fingerprint_of(der, (size_t)der_len);
-    if (type == EVP_PKEY_RSA && libcrypto.EVP_PKEY_get_bits(public) <= NUMBER_BYTES_MAX * 8 &&
-        libcrypto.EVP_PKEY_get_size_t_param(public, "e", &exponent) == 1) {
+    if (type == EVP_PKEY_RSA) {
         key->type = KEY_RSA;
-        key->is_weak = libcrypto.EVP_PKEY_get_bits(public) < 2048 || exponent < 3;
+        if (libcrypto.EVP_PKEY_get_bits(public) > NUMBER_BYTES_MAX * 8 ||
+            libcrypto.EVP_PKEY_get_size_t_param(public, "e", &exponent) != 1)
+            return "RSA may have at most 8192 bits, and an exponent of 64 bits";
+        if (libcrypto.EVP_PKEY_get_bits(public) < 2048)
+            return "weak key: RSA needs at least 2048 bits";
+        if (exponent < 3)
+            return "weak key: RSA needs an exponent of at least 3";
     } else if (type == EVP_PKEY_EC &&
                libcrypto.EVP_PKEY_get_group_name(public, curve, sizeof curve, NULL) == 1) {
         key->type = type_of_curve(curve);
@@ -160,6 +177,29 @@ static void set_public(struct key *key, EVP_PKEY *public)
                libcrypto.EVP_PKEY_get_raw_public_key(public, key->ed25519, &len) == 1) {
         key->type = KEY_ED25519;
     }
+    if (key->type == UNSUPPORTED || der_len <= 0 || (size_t)der_len > sizeof der ||
+        libcrypto.i2d_PUBKEY(public, &(uint8_t *){der}) != der_len)
+        return "expected a key of the type RSA, P-256, P-384, P-521 or Ed25519";
+    key->fingerprint = fingerprint_of(der, (size_t)der_len);
+    return nullptr;
+}
+
+/* Decodes base64 in either alphabet, with or without padding and line breaks, because providers write keys in all these
+ * ways. A token has only one valid form (jwt_decode()). Returns the length, or 0 if <text> is invalid or too long. */
+static size_t decode_base64(struct bytes text, uint8_t *out, size_t size)
+{
+    static const int alphabets[] = {sodium_base64_VARIANT_URLSAFE_NO_PADDING,
+                                    sodium_base64_VARIANT_ORIGINAL_NO_PADDING};
+    size_t len;
+
+    while (text.len > 0 && strchr("= \t\r\n", text.data[text.len - 1]) != nullptr)
+        text.len--;
+    for (size_t i = 0; i < 2 && bytes_are_ascii(text); i++) {
+        if (sodium_base642bin(out, size, text.data, text.len, " \t\r\n", &len, nullptr,
+                              alphabets[i]) == 0)
+            return len;
+    }
+    return 0;
 }
 
 static const char *read_pem(struct jwt_keys *keys, struct bytes text)
@@ -170,7 +210,8 @@ static const char *read_pem(struct jwt_keys *keys, struct bytes text)
         struct key *key = &keys->keys[keys->count];
         uint8_t der[2 * NUMBER_BYTES_MAX];
         const uint8_t *at = der;
-        struct bytes encoded;
+        const char *flaw;
+        EVP_PKEY *public;
         size_t len;
 
         text = bytes_after(text, (size_t)(begin - text.data));
@@ -178,114 +219,216 @@ static const char *read_pem(struct jwt_keys *keys, struct bytes text)
             return "expected BEGIN PUBLIC KEY, not a private key or a certificate";
         if (keys->count++ == JWT_KEYS_TRIED_MAX)
             return "more than 8 keys";
-        encoded = bytes_take_until(&text, '-');
-        if (bytes_are_ascii(encoded) &&
-            sodium_base642bin(der, sizeof der, encoded.data, encoded.len, " \t\r\n", &len, NULL,
-                              sodium_base64_VARIANT_ORIGINAL) == 0)
-            set_public(key, libcrypto.d2i_PUBKEY(NULL, &at, (long)len));
-        if (key->public == NULL)
+        len = decode_base64(bytes_take_until(&text, '-'), der, sizeof der);
+        public = libcrypto.d2i_PUBKEY(NULL, &at, (long)len);
+        if (public == nullptr)
             return "a key is damaged; copy it again, from its BEGIN line to its END line";
-        if (key->type == UNSUPPORTED)
-            return "expected a key of the type RSA, P-256, P-384, P-521 or Ed25519";
-        if (key->is_weak)
-            return "weak key: RSA needs at least 2048 bits";
+        if ((flaw = set_public(key, public)) != nullptr)
+            return flaw;
     }
     return NULL;
 }
 
-/* Returns the length, or 0 if the member is missing or invalid. */
-static size_t decode_member(const json_t *jwk, const char *name, uint8_t *out, size_t size)
+/* Takes the key of a certificate in base64 or PEM. The set's source vouches for it, so its dates and signature do not
+ * count. */
+static const char *read_certificate(struct key *key, struct bytes text)
 {
+    uint8_t der[CERTIFICATE_BYTES_MAX];
+    const uint8_t *at = der;
+    X509 *certificate;
+    EVP_PKEY *public;
     size_t len;
 
-    return jwt_decode(bytes_of_str(json_read_text(jwk, name)), out, size, &len) ? len : 0;
+    if (bytes_skip(&text, CERTIFICATE_BEGIN))
+        text = bytes_take_until(&text, '-');
+    len = decode_base64(text, der, sizeof der);
+    certificate = libcrypto.d2i_X509(nullptr, &at, (long)len);
+    public = certificate == nullptr ? nullptr : libcrypto.X509_get_pubkey(certificate);
+    libcrypto.X509_free(certificate);
+    return public == nullptr ? "its certificate is damaged, or larger than 8 KiB"
+                             : set_public(key, public);
 }
 
-/* libcrypto wants these numbers in the byte order of the machine. */
-static OSSL_PARAM decode_number(const json_t *jwk, const char *name, uint8_t *out, size_t size)
+/* Writes a member as a number of <size> bytes, the highest first. Encoders add and drop leading zeros, so these do not
+ * count. False if the member is missing, invalid or too large. */
+static bool decode_number(const json_t *jwk, const char *name, uint8_t *out, size_t size)
 {
-    size_t len = decode_member(jwk, name, out, size);
+    uint8_t decoded[NUMBER_BYTES_MAX + 1];
+    const uint8_t *begin = decoded;
+    size_t len = decode_base64(bytes_of_str(json_read_text(jwk, name)), decoded, sizeof decoded);
 
-    for (size_t i = 0; __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ && i < len / 2; i++) {
-        uint8_t first = out[i];
-
-        out[i] = out[len - 1 - i];
-        out[len - 1 - i] = first;
-    }
-    return (OSSL_PARAM)OSSL_PARAM_BN(name, out, len);
+    for (; len > size && *begin == 0; len--)
+        begin++;
+    if (len == 0 || len > size)
+        return false;
+    memset(out, 0, size - len);
+    memcpy(out + size - len, begin, len);
+    return true;
 }
 
-/* NULL if it is invalid or of another type. */
-static EVP_PKEY *public_of_jwk(const json_t *jwk)
+/* libcrypto wants the numbers of RSA in the byte order of the machine. */
+static OSSL_PARAM native_number(const char *name, uint8_t *number, size_t len)
+{
+    for (size_t i = 0; __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__ && i < len / 2; i++) {
+        uint8_t first = number[i];
+
+        number[i] = number[len - 1 - i];
+        number[len - 1 - i] = first;
+    }
+    return (OSSL_PARAM)OSSL_PARAM_BN(name, number, len);
+}
+
+static const char *read_numbers(struct key *key, const json_t *jwk)
 {
     const char *type = json_read_text(jwk, "kty");
     const char *curve = json_read_text(jwk, "crv");
-    uint8_t number[NUMBER_BYTES_MAX + 1] = {POINT_CONVERSION_UNCOMPRESSED};
+    size_t half = curves[type_of_curve(curve)].bytes;
+    uint8_t number[NUMBER_BYTES_MAX] = {POINT_CONVERSION_UNCOMPRESSED};
     uint8_t exponent[8];
     OSSL_PARAM parts[3] = {0};
     EVP_PKEY *public = NULL;
     EVP_PKEY_CTX *operation;
-    size_t x_len = decode_member(jwk, "x", number + 1, COORDINATE_BYTES_MAX);
 
     if (strcmp(type, "RSA") == 0) {
-        parts[0] = decode_number(jwk, "n", number, sizeof number);
-        parts[1] = decode_number(jwk, "e", exponent, sizeof exponent);
-    } else if (strcmp(type, "EC") == 0 && x_len > 0 &&
-               x_len == curves[type_of_curve(curve)].bytes &&
-               decode_member(jwk, "y", number + 1 + x_len, x_len) == x_len) {
+        if (!decode_number(jwk, "n", number, sizeof number))
+            return "expected \"n\" in base64url, with at most 8192 bits";
+        if (!decode_number(jwk, "e", exponent, sizeof exponent))
+            return "expected \"e\" in base64url, with at most 64 bits";
+        parts[0] = native_number("n", number, sizeof number);
+        parts[1] = native_number("e", exponent, sizeof exponent);
+    } else if (strcmp(type, "EC") == 0) {
+        if (half == 0)
+            return "expected \"crv\" to be P-256, P-384 or P-521";
+        if (!decode_number(jwk, "x", number + 1, half) ||
+            !decode_number(jwk, "y", number + 1 + half, half))
+            return "expected \"x\" and \"y\" in base64url, with the size of the curve";
         parts[0] =
             (OSSL_PARAM)OSSL_PARAM_utf8_string("group", (char *)(uintptr_t)curve, strlen(curve));
-        parts[1] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number, 1 + 2 * x_len);
-    } else if (strcmp(type, "OKP") == 0 && strcmp(curve, "Ed25519") == 0) {
+        parts[1] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number, 1 + 2 * half);
+    } else if (strcmp(type, "OKP") == 0) {
+        size_t len = decode_base64(bytes_of_str(json_read_text(jwk, "x")), number, sizeof number);
+
+        if (strcmp(curve, "Ed25519") != 0 || len != sizeof key->ed25519)
+            return "expected \"crv\" to be Ed25519, and \"x\" in base64url, with 32 bytes";
         type = "ED25519";
-        parts[0] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number + 1, x_len);
+        parts[0] = (OSSL_PARAM)OSSL_PARAM_octet_string("pub", number, len);
     } else {
-        return NULL;
+        return "expected \"kty\" to be RSA, EC or OKP";
     }
     operation = libcrypto.EVP_PKEY_CTX_new_from_name(NULL, type, NULL);
     if (operation != NULL && libcrypto.EVP_PKEY_fromdata_init(operation) == 1)
         (void)libcrypto.EVP_PKEY_fromdata(operation, &public, EVP_PKEY_PUBLIC_KEY, parts);
     libcrypto.EVP_PKEY_CTX_free(operation);
-    return public;
+    return public == nullptr ? "its numbers are not those of a key" : set_public(key, public);
 }
 
-/* Keeps unusable keys, too, so that their ids are known. */
-static const char *read_jwk(struct jwt_keys *keys, const json_t *jwk)
+/* Serializers write null or "" for members that a key does not have. */
+static bool has_member(const json_t *jwk, const char *name)
 {
-    const char *id = json_read_text_or_null(jwk, "kid");
-    const char *use = json_read_text_or_null(jwk, "use");
-    const char *algorithm = json_read_text_or_null(jwk, "alg");
+    return json_read_text(jwk, name)[0] != '\0';
+}
+
+static const char *read_jwk(struct key *key, const json_t *jwk)
+{
+    const char *certificate = json_string_value(json_array_get(json_object_get(jwk, "x5c"), 0));
+    const char *flaw;
+
+    if (has_member(jwk, "use") && strcmp(json_read_text(jwk, "use"), "sig") != 0)
+        return "its \"use\" is not \"sig\"";
+    if (certificate != nullptr && !has_member(jwk, "n") && !has_member(jwk, "x"))
+        flaw = read_certificate(key, bytes_of_str(certificate));
+    else
+        flaw = read_numbers(key, jwk);
+    if (flaw != nullptr || !has_member(jwk, "alg"))
+        return flaw;
+    key->algorithm = algorithm_of(json_read_text(jwk, "alg"));
+    return key->algorithm == nullptr || key->algorithm->key_type != key->type
+               ? "its \"alg\" is not a supported signature algorithm for its type"
+               : nullptr;
+}
+
+/* <entry> is a JWK, or a certificate as a string. Keeps unusable keys, too, so that their ids are known. */
+static const char *add_key(struct jwt_keys *keys, const char *id, const json_t *entry)
+{
     struct key *key;
 
     if (keys->count == JWT_KEYS_MAX)
         return "more than 100 keys";
-    if (json_object_get(jwk, "d") != NULL)
+    if (has_member(entry, "d"))
         return "expected public keys, but got a private key";
     key = &keys->keys[keys->count++];
-    set_public(key, public_of_jwk(jwk));
-    key->algorithm = algorithm == NULL ? NULL : algorithm_of(algorithm);
-    if ((use != NULL && strcmp(use, "sig") != 0) ||
-        (algorithm != NULL && (key->algorithm == NULL || key->algorithm->key_type != key->type)))
-        key->type = UNSUPPORTED;
+    key->flaw = json_is_string(entry)
+                    ? read_certificate(key, bytes_of_str(json_string_value(entry)))
+                    : read_jwk(key, entry);
     key->id = id == NULL ? NULL : bytes_dup(bytes_of_str(id));
     return id != NULL && key->id == NULL ? "out of memory" : NULL;
 }
 
+/* Google and Firebase publish an object that maps the id of each key to a certificate. */
+static bool is_certificate_map(json_t *root)
+{
+    const char *first = json_string_value(json_object_iter_value(json_object_iter(root)));
+
+    return first != nullptr &&
+           bytes_start_with(bytes_of_str(first), bytes_of_str(CERTIFICATE_BEGIN));
+}
+
+static const char *explain_syntax_error(const json_error_t *error)
+{
+    /* Leave out the quotation, since the file may be a secret in the wrong place. */
+    const char *quotation = strstr(error->text, " near '");
+    int len = quotation != nullptr ? (int)(quotation - error->text) : (int)sizeof error->text;
+
+    return format_reason("invalid JSON in line %d, column %d: %.*s", error->line, error->column,
+                         len, error->text);
+}
+
 static const char *read_jwks(struct jwt_keys *keys, struct bytes text)
 {
-    json_t *root = json_loadb(text.data, text.len, JSON_REJECT_DUPLICATES, NULL);
-    const json_t *list = json_object_get(root, "keys");
-    const char *reason = NULL;
+    const char *reason = nullptr;
+    json_error_t error;
+    const json_t *list;
+    json_t *root;
 
-    if (json_object_get(root, "kty") != NULL)
-        reason = read_jwk(keys, root);
-    else if (!json_is_array(list))
-        reason = "expected JSON with a list \"keys\"";
-    for (size_t i = 0; reason == NULL && i < json_array_size(list); i++)
-        reason = read_jwk(keys, json_array_get(list, i));
+    bytes_skip(&text, TEXT_FILE_BOM);
+    root = json_loadb(text.len > 0 ? text.data : "", text.len, JSON_REJECT_DUPLICATES, &error);
+    if (root == nullptr)
+        return explain_syntax_error(&error);
+    list = json_is_array(root) ? root : json_object_get(root, "keys");
+    if (json_object_get(root, "kty") != nullptr) {
+        reason = add_key(keys, json_read_text_or_null(root, "kid"), root);
+    } else if (json_is_array(list)) {
+        for (size_t i = 0; reason == nullptr && i < json_array_size(list); i++) {
+            const json_t *jwk = json_array_get(list, i);
+
+            reason = add_key(keys, json_read_text_or_null(jwk, "kid"), jwk);
+        }
+    } else if (is_certificate_map(root)) {
+        for (void *at = json_object_iter(root); reason == nullptr && at != nullptr;
+             at = json_object_iter_next(root, at))
+            reason = add_key(keys, json_object_iter_key(at), json_object_iter_value(at));
+    } else if (has_member(root, "jwks_uri")) {
+        reason = "this is the provider's OpenID configuration; use the URL in its \"jwks_uri\"";
+    } else {
+        reason = "expected a JSON object with a list \"keys\"";
+    }
     keys->json = json_dumps(root, JSON_COMPACT);
     json_decref(root);
     return reason;
+}
+
+const char *jwt_keys_next_skipped(const struct jwt_keys *keys, size_t *position)
+{
+    while (keys != nullptr && *position < keys->count) {
+        const struct key *key = &keys->keys[(*position)++];
+
+        if (is_usable(key))
+            continue;
+        if (key->id != nullptr && bytes_is_word(bytes_of_str(key->id)))
+            return format_reason("the key \"%.64s\" is unusable: %s", key->id, key->flaw);
+        return format_reason("key number %zu is unusable: %s", *position, key->flaw);
+    }
+    return nullptr;
 }
 
 struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text, const char **reason)
@@ -309,7 +452,7 @@ struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text, 
     if (*reason == NULL && jwt_keys_count(keys) > 0)
         return keys;
     if (*reason == NULL)
-        *reason = "contains no usable key";
+        *reason = keys->count > 0 ? jwt_keys_next_skipped(keys, &(size_t){}) : "contains no key";
     jwt_keys_unref(keys);
     return NULL;
 }
@@ -365,7 +508,7 @@ void jwt_keys_unref(struct jwt_keys *keys)
 
 const char *jwt_keys_json(const struct jwt_keys *keys)
 {
-    return keys->json == NULL ? "" : keys->json;
+    return keys == nullptr || keys->json == NULL ? "" : keys->json;
 }
 
 size_t jwt_keys_count(const struct jwt_keys *keys)
@@ -489,14 +632,15 @@ enum jwt_result jwt_keys_find_signer(const struct jwt_keys *keys, const struct j
         return JWT_MALFORMED;
     for (size_t i = 0; keys != NULL && i < keys->count && tries < JWT_KEYS_TRIED_MAX; i++) {
         const struct key *key = &keys->keys[i];
+        bool is_named = id != NULL && key->id != NULL;
         bool is_allowed = key->type == algorithm->key_type &&
                           (key->algorithm == NULL || key->algorithm == algorithm);
-        enum jwt_result reason = !is_allowed    ? JWT_WRONG_ALGORITHM
-                                 : key->is_weak ? JWT_WEAK_KEY
-                                                : JWT_BAD_SIGNATURE;
+        enum jwt_result reason = is_allowed ? JWT_BAD_SIGNATURE : JWT_WRONG_ALGORITHM;
 
-        if (id != NULL && key->id != NULL && strcmp(id, key->id) != 0)
+        if (is_named && strcmp(id, key->id) != 0)
             continue;
+        if (!is_usable(key) && (is_named || is_allowed))
+            reason = JWT_UNUSABLE_KEY;
         if (reason == JWT_BAD_SIGNATURE &&
             fits_key(key, algorithm, jwt->signed_part, signature, len)) {
             *signer = key->fingerprint;

@@ -21,13 +21,15 @@
 enum jwt_keys_format {
     JWT_KEYS_SECRETS, /* one on each line, of at least 32 bytes. Lines end with LF or CR LF */
     JWT_KEYS_PEM,     /* "PUBLIC KEY" blocks: RSA (2048 to 8192 bits), P-256/384/521, Ed25519 */
-    JWT_KEYS_JWKS /* a set of such keys, or a single one (RFC 7517). It may contain others, too */
+    /* A set of such keys, or a single one (RFC 7517), or an object that maps their ids to certificates in PEM. Keys of
+     * other kinds, and invalid ones, are skipped. */
+    JWT_KEYS_JWKS
 };
 
 struct jwt_keys;
 
-/* Returns a set with one reference and at least one usable key. Otherwise returns NULL, and sets *reason to a constant
- * text. */
+/* Returns a set with one reference and at least one usable key. Otherwise returns NULL, and sets *reason to a text
+ * that is valid until the thread's next call of a function here. */
 struct jwt_keys *jwt_keys_parse(enum jwt_keys_format format, struct bytes text,
                                 const char **reason);
 
@@ -42,8 +44,12 @@ void jwt_keys_unref(struct jwt_keys *keys); /* accepts NULL */
 struct jwt_keys *jwt_keys_take(struct jwt_keys *const *slot);
 void jwt_keys_replace(struct jwt_keys **slot, struct jwt_keys *fresh);
 
-/* Returns a set of JWT_KEYS_JWKS as one line, which lives as long as the keys. "" for other formats. */
+/* Returns a set of JWT_KEYS_JWKS as one line, which lives as long as the keys. "" for other formats and NULL. */
 const char *jwt_keys_json(const struct jwt_keys *keys);
+
+/* Names the next key that is skipped, and the reason, in a text like that of jwt_keys_parse(). Begin with a *position
+ * of 0. Returns NULL after the last one, and for NULL. */
+const char *jwt_keys_next_skipped(const struct jwt_keys *keys, size_t *position);
 
 /* The number of usable keys; 0 for NULL. */
 size_t jwt_keys_count(const struct jwt_keys *keys);

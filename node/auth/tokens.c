@@ -643,7 +643,7 @@ static enum refusal_kind refusal_kind_of(enum jwt_result result)
     /* A new key may have no id, or the id of the key that it replaces, and it may be of another type. */
     case JWT_UNKNOWN_KEY:
     case JWT_WRONG_ALGORITHM:
-    case JWT_WEAK_KEY:
+    case JWT_UNUSABLE_KEY:
     case JWT_BAD_SIGNATURE:
         return REFUSAL_NO_KEY;
     default:

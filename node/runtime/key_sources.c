@@ -26,7 +26,7 @@ struct key_source {
     struct key_sources *sources;
     struct token_keys *keys;
     bool is_failing;
-    char error[128]; /* of the last failure */
+    char error[192]; /* of the last failure */
     /* for a URL */
     struct tls_context *tls;
     struct net_error tls_error; /* why an https URL has no <tls>; or empty */
@@ -58,7 +58,8 @@ static void apply_lost_keys(const struct key_source *source)
     source->keys->may_have_lost_keys = false;
 }
 
-static void note_result(struct key_source *source, const char *error)
+/* <has_changed>: the source has other keys than before. */
+static void note_result(struct key_source *source, const char *error, bool has_changed)
 {
     const struct token_keys *keys = source->keys;
     const char *name = keys->url != NULL ? keys->url : keys->file;
@@ -74,6 +75,13 @@ static void note_result(struct key_source *source, const char *error)
         log_event(is_first_success ? LOG_INFO : LOG_DEBUG, "token_keys.loaded",
                   "from=\"%.*s\" keys=%zu", len, name, jwt_keys_count(keys->current));
     }
+    for (size_t at = 0; error == nullptr && (is_first_success || has_changed);) {
+        const char *reason = jwt_keys_next_skipped(keys->current, &at);
+
+        if (reason == nullptr)
+            break;
+        log_event(LOG_INFO, "token_keys.skipped", "from=\"%.*s\" reason=\"%s\"", len, name, reason);
+    }
     source->is_failing = error != NULL;
     source->sources->failures += error != NULL;
 }
@@ -81,12 +89,13 @@ static void note_result(struct key_source *source, const char *error)
 static void on_fetched(void *arg, unsigned, struct bytes body, const char *error)
 {
     struct key_source *source = arg;
+    struct jwt_keys *fresh =
+        error == nullptr ? jwt_keys_parse(JWT_KEYS_JWKS, body, &error) : nullptr;
+    bool has_changed = strcmp(jwt_keys_json(fresh), jwt_keys_json(source->keys->current)) != 0;
 
-    if (error == nullptr)
-        token_keys_replace(source->keys, jwt_keys_parse(JWT_KEYS_JWKS, body, &error),
-                           clock_wall_ns());
+    token_keys_replace(source->keys, fresh, clock_wall_ns());
     apply_lost_keys(source);
-    note_result(source, error);
+    note_result(source, error, has_changed);
     source->get = NULL;
     source->keys->has_fetch_failed = error != NULL;
     source->keys->fetched_ns = source->begun_ns;
@@ -207,7 +216,7 @@ void key_sources_load(struct key_sources *sources, struct worker *home, const st
         struct key_source failed = {.sources = sources, .keys = keys};
 
         if (source == NULL) {
-            note_result(&failed, "out of memory: reload the node");
+            note_result(&failed, "out of memory: reload the node", false);
             end_waiting(keys);
             continue;
         }
@@ -216,7 +225,7 @@ void key_sources_load(struct key_sources *sources, struct worker *home, const st
         if (keys->url != NULL)
             start_fetching(source);
         else
-            note_result(source, token_keys_load(keys, clock_wall_ns()));
+            note_result(source, token_keys_load(keys, clock_wall_ns()), true);
         if (before != nullptr) /* at the start, the workers do not run yet */
             apply_lost_keys(source);
     }

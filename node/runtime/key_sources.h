@@ -26,7 +26,7 @@ struct key_sources {
     struct resolver *resolver; /* NULL until there is a URL */
     struct file_watch watch;
     uint64_t failures;     /* of reading or fetching, since the start */
-    char problems[2][384]; /* texts of key_sources_find_problem(), indexed by <has_keys> */
+    char problems[2][448]; /* texts of key_sources_find_problem(), indexed by <has_keys> */
 };
 
 /* Call it at the start, and at a reload before the shards use <auth>. The previous configuration must still exist: its

@@ -238,6 +238,8 @@ static enum command_status run_show(const void *options)
     }
     if (o->operand == NULL && !ask_read_line(line, sizeof line))
         return COMMAND_FAILED;
+    for (size_t at = 0; (reason = jwt_keys_next_skipped(keys, &at)) != nullptr;)
+        printf("skipped  %s\n", reason);
     result = jwt_parse(&jwt, bytes_trim(bytes_of_str(o->operand != NULL ? o->operand : line)));
     if (result == JWT_OK) {
         print_token(&jwt);

@@ -115,6 +115,8 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
         reason = keys->url != NULL ? check_url(keys, allows_http) : token_keys_load(keys, 0);
     if (reason != NULL)
         auth_report(r, source->place, "%s: %s", source->key, reason);
+    for (size_t at = 0; (reason = jwt_keys_next_skipped(keys->current, &at)) != nullptr;)
+        auth_warn(r, source->place, "%s: %s", source->key, reason);
     /* If the previous entry has the same ServiceAccount and CA, use its keys, so that the node fetches them only
      * once. The new struct leaves the list, and is freed with the configuration. */
     if (keys->token_file != NULL && keys->next != NULL &&

@@ -6,6 +6,7 @@ const { describe, it, before, after } = require("node:test");
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");
 const crypto = require("node:crypto");
+const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
@@ -261,6 +262,66 @@ describe("sources of keys", { concurrency: true }, () => {
         }
     });
 
+    it("may be written in the ways that providers write them", async () => {
+        const [rsa, ec, ed] = ["RS256", "ES512", "EdDSA"].map((alg) => makeKey(alg));
+        let short = ec; // half of the coordinates of P-521 begin with a zero
+        while (Buffer.from(short.jwk.x, "base64url")[0] !== 0) short = makeKey("ES512");
+        const recoded = (key, encode) => {
+            const members = ["n", "e", "x", "y"].filter((name) => name in key.jwk);
+            const texts = members.map((name) => [name, encode(Buffer.from(key.jwk[name], "base64url"))]);
+            return jwksOf({ jwk: { ...key.jwk, ...Object.fromEntries(texts) } });
+        };
+        const padded = (bytes) => bytes.toString("base64").replaceAll("+", "-").replaceAll("/", "_");
+        const signed = (bytes) => Buffer.concat([Buffer.of(0), bytes]).toString("base64url");
+        const minimal = (bytes) => bytes.subarray(bytes.findIndex(Boolean)).toString("base64url");
+        const request = ["req", "-x509", "-subj", "/CN=id", "-key", write("rsa.key", rsa.secret)];
+        const certificate = execFileSync("openssl", request, { encoding: "utf8" });
+        const x5c = [new crypto.X509Certificate(certificate).raw.toString("base64")];
+        const forms = [
+            ...[rsa, ec, ed].map((key) => [key, recoded(key, padded)]),
+            [rsa, recoded(rsa, (bytes) => bytes.toString("base64").replace(/.{64}/g, "$&\r\n"))],
+            [rsa, recoded(rsa, signed)],
+            [ec, recoded(ec, signed)],
+            [short, recoded(short, minimal)],
+            [rsa, jwksOf({ jwk: { ...rsa.jwk, d: null, alg: "", use: "" } })],
+            [rsa, jwksOf({ jwk: { kty: "RSA", kid: rsa.kid, x5c } })],
+            [rsa, JSON.stringify({ [rsa.kid]: certificate })],
+            [rsa, JSON.stringify([rsa.jwk])],
+            [rsa, `\ufeff${jwksOf(rsa)}`],
+        ];
+        const server = http.createServer(({ url }, response) => response.end(forms[url.slice(1)][1]));
+        cleanups.push(() => server.close());
+        await once(server.listen(0, "127.0.0.1"), "listening");
+        const node = await nodeWithKeys(
+            "forms",
+            ...forms.map((_, i) => ({ issuer: `${i}`, jwks_url: `http://localhost:${server.address().port}/${i}` })),
+        );
+        for (const [i, [key, text]] of forms.entries())
+            assert.equal(await firstAnswer(node, await sign(key, `${i}`)), ACCEPTED, text);
+        assert.equal(await firstAnswer(node, `${await sign(rsa, "0")}==`), REFUSED, "padding in a token");
+    });
+
+    it("name the cause of an error, and each key that is skipped", async () => {
+        const [good, damaged] = [makeKey("ES256"), makeKey("RS256", "old")];
+        damaged.jwk.n += "!";
+        const check = (text) => {
+            const config = configure("causes", { jwks_file: write("causes.json", text) });
+            const { stdout, stderr } = spawnSync(programs.node, ["-t", "-c", config], { encoding: "utf8" });
+            return stdout + stderr;
+        };
+        assert.match(check(`{ "keys": [\n${JSON.stringify(good.jwk)},\n] }`), /invalid JSON in line 3, column 1/);
+        assert.doesNotMatch(check("hunter"), /hunter/);
+        assert.match(check('{ "jwks_uri": "https://id.example.com/keys" }'), /use the URL in its "jwks_uri"/);
+        assert.match(check(jwksOf(damaged)), /\d: jwks_file: the key "old" is unusable: expected "n" in base64url/);
+        assert.match(check(jwksOf(good, damaged)), /warning.*the key "old" is unusable: expected "n"/);
+
+        const node = await nodeWithKeys("skipped", { jwks_file: write("skipped.json", jwksOf(good, damaged)) });
+        await node.logs(/token_keys\.skipped.*old.*base64url/);
+        assert.equal(await firstAnswer(node, await sign(good)), ACCEPTED);
+        assert.equal(await firstAnswer(node, await sign(damaged)), REFUSED);
+        await node.logs(/client\.unauthorized.*unusable key/);
+    });
+
     it("a changed file applies without a reload, and a damaged one does not", async () => {
         const [old, fresh] = [makeKey("HS256"), makeKey("HS256")];
         const node = await nodeWithKeys("rotation", { secret_file: write("secrets", old.shared) });
@@ -321,7 +382,7 @@ describe("sources of keys", { concurrency: true }, () => {
                     request.socket.end(`HTTP/1.1 200 OK\r\nContent-Length: 9999\r\n\r\n${jwksOf(key)}`),
                 ),
             ],
-            ["expected JSON", await serve((request) => request.socket.end("HTTP/1.0 200 OK\r\n\r\n<html>"))],
+            ["invalid JSON", await serve((request) => request.socket.end("HTTP/1.0 200 OK\r\n\r\n<html>"))],
             ["TLS failed", await serve(good, "elsewhere.pem"), "ca.pem"],
             ["TLS failed", await serve(good, "server.pem"), "others/ca.pem"],
             ["missing", await serve(good, "server.pem"), "missing.pem"],

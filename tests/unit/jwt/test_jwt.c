@@ -68,7 +68,7 @@ Test(jwt, public_keys_verify_as_pem_and_as_jwks)
         cr_expect_eq(verify(JWT_KEYS_JWKS, jwks, tokens[i]), JWT_OK, "%zu", i);
         cr_expect_eq(verify(JWT_KEYS_SECRETS, SECRET, tokens[i]), JWT_WRONG_ALGORITHM);
     }
-    cr_expect_eq(verify(JWT_KEYS_JWKS, jwks, weak_token), JWT_WEAK_KEY);
+    cr_expect_eq(verify(JWT_KEYS_JWKS, jwks, weak_token), JWT_UNUSABLE_KEY);
 }
 
 Test(jwt, other_algorithms_verify_only_their_own_text_and_signature)
@@ -227,19 +227,19 @@ Test(jwt, unsafe_and_unusable_keys_are_refused)
 {
 #define LINE SECRET "\n"
     expect_refused(JWT_KEYS_SECRETS, LINE "short", "weak key");
-    expect_refused(JWT_KEYS_SECRETS, "\n", "no usable key");
+    expect_refused(JWT_KEYS_SECRETS, "\n", "no key");
     expect_refused(JWT_KEYS_SECRETS, pem, "expected a secret");
     expect_refused(JWT_KEYS_SECRETS, jwks, "expected a secret");
     expect_refused(JWT_KEYS_SECRETS, LINE LINE LINE LINE LINE LINE LINE LINE LINE, "more than 8");
     expect_refused(JWT_KEYS_PEM, weak_pem, "weak key");
     expect_refused(JWT_KEYS_PEM, secp256k1_pem, "P-521 or Ed25519");
     expect_refused(JWT_KEYS_PEM, "-----BEGIN CERTIFICATE-----\n", "PUBLIC KEY");
-    expect_refused(JWT_KEYS_PEM, SECRET, "no usable key");
-    expect_refused(JWT_KEYS_JWKS, "<html>", "expected JSON");
-    expect_refused(JWT_KEYS_JWKS, "{\"keys\":[]}", "no usable key");
+    expect_refused(JWT_KEYS_PEM, SECRET, "no key");
+    expect_refused(JWT_KEYS_JWKS, "<html>", "invalid JSON in line 1");
+    expect_refused(JWT_KEYS_JWKS, "{\"keys\":[]}", "no key");
     expect_refused(JWT_KEYS_JWKS,
                    "{\"keys\":[7,{\"kty\":\"RSA\"},{\"kty\":\"oct\",\"k\":\"AAAA\"}]}",
-                   "no usable key");
+                   "key number 1 is unusable: expected \"kty\"");
     expect_refused(JWT_KEYS_JWKS, "{\"kty\":\"OKP\",\"d\":\"AAAA\"}", "private key");
 }
 
@@ -251,11 +251,11 @@ Test(jwt, members_of_a_key_can_rule_it_out)
         enum jwt_result result;
     } cases[] = {{"use", "sig", JWT_OK},
                  {"alg", "RS256", JWT_OK},
-                 {"use", "enc", JWT_WRONG_ALGORITHM},
+                 {"use", "enc", JWT_UNUSABLE_KEY},
                  {"alg", "PS256", JWT_WRONG_ALGORITHM},
                  {"alg", "RS512", JWT_WRONG_ALGORITHM},
-                 {"alg", "RSA-OAEP", JWT_WRONG_ALGORITHM},
-                 {"e", "AQ", JWT_WEAK_KEY}};
+                 {"alg", "RSA-OAEP", JWT_UNUSABLE_KEY},
+                 {"e", "AQ", JWT_UNUSABLE_KEY}};
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         json_t *set = json_loads(jwks, 0, NULL);
