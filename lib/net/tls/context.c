@@ -19,6 +19,7 @@
 #include <limits.h>
 #include <mbedtls/error.h>
 #include <mbedtls/oid.h>
+#include <mbedtls/pem.h>
 #include <mbedtls/ssl_ticket.h>
 #include <sodium.h>
 #include <stdatomic.h>
@@ -66,12 +67,27 @@ static char *read_pem_file(const char *what, const char *file, struct net_error 
 }
 
 /* An error code of mbedTLS is the sum of a high-level and a low-level code. */
+static int high_level_code(int failure)
+{
+    return -(-failure & 0xff80);
+}
+
 static bool is_unsupported_algorithm(int failure)
 {
-    int above = -(-failure & 0xff80);
+    int above = high_level_code(failure);
 
     return above == MBEDTLS_ERR_PK_UNKNOWN_PK_ALG || above == MBEDTLS_ERR_PK_UNKNOWN_NAMED_CURVE ||
            above == MBEDTLS_ERR_PK_FEATURE_UNAVAILABLE || above == MBEDTLS_ERR_X509_UNKNOWN_SIG_ALG;
+}
+
+/* Whether the encoding is broken, as by a missing line. Other errors concern what it says. */
+static bool is_damage(int failure)
+{
+    int above = high_level_code(failure);
+
+    return above == MBEDTLS_ERR_PEM_NO_HEADER_FOOTER_PRESENT ||
+           above == MBEDTLS_ERR_PEM_INVALID_DATA || above == MBEDTLS_ERR_X509_INVALID_FORMAT ||
+           above == MBEDTLS_ERR_PK_KEY_INVALID_FORMAT;
 }
 
 /* <has_block>: the file has a PEM block of the expected kind. */
@@ -80,7 +96,10 @@ static void explain_file_error(const char *what, const char *file, bool has_bloc
 {
     char reason[128];
 
-    if (failure == MBEDTLS_ERR_PK_PASSWORD_REQUIRED) {
+    mbedtls_strerror(failure, reason, sizeof reason);
+    if (failure == TLS_EMPTY_ISSUER) {
+        net_error_set(error, "the %s %s " TLS_EMPTY_ISSUER_TEXT, what, file);
+    } else if (failure == MBEDTLS_ERR_PK_PASSWORD_REQUIRED) {
         net_error_set(error, "the %s %s is encrypted: remove its password", what, file);
     } else if (is_unsupported_algorithm(failure)) {
         net_error_set(
@@ -91,34 +110,33 @@ static void explain_file_error(const char *what, const char *file, bool has_bloc
     } else if (!has_block) {
         net_error_set(error, "the %s %s cannot be used: the file contains something else", what,
                       file);
-    } else {
-        mbedtls_strerror(failure, reason, sizeof reason);
+    } else if (is_damage(failure)) {
         net_error_set(
             error, "the %s %s is damaged: copy it again, from its BEGIN line to its END line (%s)",
             what, file, reason);
+    } else {
+        net_error_set(error, "the %s %s cannot be used: %s", what, file, reason);
     }
 }
 
-/* Up to <skipped_max> certificates can be of kinds that the library does not support. */
+/* With <may_skip>, it is enough that the library supports one of the certificates. */
 static bool read_certificates(mbedtls_x509_crt *out, const char *what, const char *file,
-                              int skipped_max, struct net_error *error)
+                              bool may_skip, struct net_error *error)
 {
     TEXT_FILE_AUTO char *text = read_pem_file(what, file, error);
+    char numbered[64];
     int failure;
+    int number;
 
     if (text == NULL)
         return false;
-    failure = tls_trust_read(out, text);
-    if (failure > skipped_max) {
-        net_error_set(error,
-                      "%d of the certificates in the %s %s cannot be read: they are damaged, or "
-                      "use an unsupported algorithm such as Ed25519",
-                      failure, what, file);
-        return false;
-    }
-    if (failure < 0)
-        explain_file_error(what, file, strstr(text, " CERTIFICATE-") != NULL, failure, error);
-    return failure >= 0;
+    failure = tls_trust_read(out, text, &number);
+    if (failure == 0 || (may_skip && out->raw.len > 0))
+        return true;
+    snprintf(numbered, sizeof numbered, "certificate number %d in the file", number);
+    explain_file_error(out->raw.len > 0 || number > 1 ? numbered : what, file,
+                       strstr(text, " CERTIFICATE-") != NULL, failure, error);
+    return false;
 }
 
 static bool read_key(struct identity *identity, struct tls_files files, struct net_error *error)
@@ -176,7 +194,7 @@ static bool read_identity(struct tls_context *context, struct identity *identity
 {
     const unsigned char *der;
 
-    if (!read_certificates(&identity->chain, "certificate", files.cert_file, 0, error) ||
+    if (!read_certificates(&identity->chain, "certificate", files.cert_file, false, error) ||
         !read_key(identity, files, error))
         return false;
     if (context->side == TLS_SERVER && !check_usable(context, identity, files.cert_file, error))
@@ -270,7 +288,7 @@ static bool read_root_dirs(mbedtls_x509_crt *roots, const char *bundle_file)
             TEXT_FILE_AUTO char *text = read_pem_file("CA file", files.gl_pathv[i], &ignored);
 
             if (text != NULL && (bundle == NULL || strstr(bundle, text) == NULL))
-                (void)tls_trust_read(roots, text);
+                (void)tls_trust_read(roots, text, &(int){});
         }
         globfree(&files);
     }
@@ -289,8 +307,7 @@ static bool read_roots(struct tls_context *context, const struct tls_settings *s
         return true;
     has_dirs =
         is_system && read_root_dirs(&context->roots, file); /* then it need not have a file */
-    if (!read_certificates(&context->roots, "CA file", file, is_system ? INT32_MAX : 0, error) &&
-        !has_dirs)
+    if (!read_certificates(&context->roots, "CA file", file, is_system, error) && !has_dirs)
         return false;
     if (verifies_peer(context, settings) &&
         tls_trust_set_roots(&context->trust, &context->roots) > 0 && !is_system) {
@@ -328,10 +345,7 @@ static bool set_versions(struct tls_context *context, struct tls_versions versio
                          struct net_error *error)
 {
     if (!versions.has_1_2 && !versions.has_1_3) {
-        net_error_set(
-            error,
-            "min_version 1.3 is not available: natter is built with " MBEDTLS_VERSION_STRING_FULL
-            ", which supports TLS 1.2 at most");
+        net_error_set(error, "min_version 1.3 is not available: " LIBRARY_WITHOUT_TLS_1_3);
         return false;
     }
     library_set_versions(&context->config, versions.has_1_2, versions.has_1_3);

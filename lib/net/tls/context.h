@@ -63,6 +63,12 @@ bool tls_context_admit(struct tls_context *context);
 #define TLS_NOT_PINNED (-0x7fff)
 #define TLS_TOO_MANY (-0x7ffe)
 
+/* An error in reading a certificate, from a file or a peer. mbedTLS would report only an invalid name. */
+#define TLS_EMPTY_ISSUER (-0x7ffd)
+#define TLS_EMPTY_ISSUER_TEXT                                                                      \
+    "has an empty issuer, which RFC 5280 forbids: give the self-signed certificate or the CA a "   \
+    "subject (in cert-manager: commonName)"
+
 /* For tls_stream: the configuration for mbedTLS, and the rules for tls_check_init(). */
 struct mbedtls_ssl_config;
 const struct mbedtls_ssl_config *tls_context_config(const struct tls_context *context);

@@ -360,7 +360,9 @@ void tls_alert_explain(unsigned char alert, char *out, size_t size)
         [CERTIFICATE_REQUIRED] = "it requires a certificate, and we have none",
     };
 
-    if (meanings[alert] != NULL)
+    if (alert == MBEDTLS_SSL_ALERT_MSG_PROTOCOL_VERSION && !LIBRARY_HAS_TLS_1_3)
+        snprintf(out, size, "the peer rejected the version of TLS: " LIBRARY_WITHOUT_TLS_1_3);
+    else if (meanings[alert] != NULL)
         snprintf(out, size, "the peer rejected the handshake: %s", meanings[alert]);
     else
         snprintf(out, size, "the peer rejected the handshake: TLS alert %d", alert);
@@ -373,6 +375,42 @@ static bool explain_certificate(const struct tls_handshake *tls, char *out, size
             tls->failure == LIBRARY_BAD_CERTIFICATE) &&
            tls_check_explain(&tls->check, out, size);
 }
+
+#if MBEDTLS_VERSION_MAJOR >= 3
+
+static bool needs_tls_1_3(const struct tls_handshake *)
+{
+    return false;
+}
+
+#else
+
+/* Whether a client has offered only the cipher suites of TLS 1.3, which begin with 0x13 (RFC 8446, B.4). mbedTLS 2.28
+ * takes such a ClientHello for one of TLS 1.2, checks its lengths, and finds no suite. */
+static bool needs_tls_1_3(const struct tls_handshake *tls)
+{
+    constexpr size_t session_id_at = 38; /* after the type, length, version and random bytes */
+    const unsigned char *at;
+    bool has_1_3 = false;
+
+    if (tls->failure != MBEDTLS_ERR_SSL_NO_CIPHER_CHOSEN ||
+        tls->ssl.state != MBEDTLS_SSL_CLIENT_HELLO)
+        return false;
+    at = tls->ssl.in_msg + session_id_at;
+    at += 1 + at[0];
+    for (int count = (at[0] << 8 | at[1]) / 2; count > 0; count--) {
+        bool is_signal; /* no suite, but a value of RFC 5746 or 8701 */
+
+        at += 2;
+        is_signal = (at[0] == 0 && at[1] == 0xff) || (at[0] == at[1] && (at[0] & 0xf) == 0xa);
+        if (at[0] != 0x13 && !is_signal)
+            return false;
+        has_1_3 |= at[0] == 0x13;
+    }
+    return has_1_3;
+}
+
+#endif
 
 bool tls_handshake_met_plaintext(const struct tls_handshake *tls)
 {
@@ -398,6 +436,10 @@ void tls_handshake_explain(const struct tls_handshake *tls, char *out, size_t si
         snprintf(out, size, "too many handshakes in this second: see connection_rate_limit");
     else if (tls->failure == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE)
         snprintf(out, size, "the peer sent no certificate, and verify requires one");
+    else if (tls->failure == TLS_EMPTY_ISSUER)
+        snprintf(out, size, "the peer's certificate " TLS_EMPTY_ISSUER_TEXT);
+    else if (needs_tls_1_3(tls))
+        snprintf(out, size, "the peer offers only TLS 1.3, but " LIBRARY_WITHOUT_TLS_1_3);
     else if (tls_handshake_met_plaintext(tls))
         snprintf(out, size, "the peer does not speak TLS");
     else if (!explain_certificate(tls, out, size))

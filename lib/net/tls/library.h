@@ -21,6 +21,11 @@
 #error "natter needs an mbedTLS that is built with MBEDTLS_THREADING_C"
 #endif
 
+/* For messages, unless LIBRARY_HAS_TLS_1_3. */
+#define LIBRARY_WITHOUT_TLS_1_3                                                                    \
+    "natter is built with " MBEDTLS_VERSION_STRING_FULL ", which supports TLS 1.2 at most; for "   \
+    "TLS 1.3, use natter's release archive or container image, or build it on Debian 13"
+
 /* Secure random bytes, as mbedTLS asks for them. */
 static inline int library_random(void *arg, unsigned char *out, size_t len)
 {

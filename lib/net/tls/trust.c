@@ -6,6 +6,7 @@
 #include "lib/net/tls/library.h"
 
 #include <arpa/inet.h>
+#include <mbedtls/asn1.h>
 #include <mbedtls/oid.h>
 #include <mbedtls/pem.h>
 #include <mbedtls/platform.h>
@@ -36,9 +37,32 @@ static int pass_extension(void *arg, const mbedtls_x509_crt *certificate,
     return 0;
 }
 
+/* The issuer follows the optional version, the serial number and the algorithm (RFC 5280, 4.1). */
+static bool has_empty_issuer(const unsigned char *der, size_t len)
+{
+    constexpr int sequence = MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE;
+    static const int skipped[] = {MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_CONTEXT_SPECIFIC,
+                                  MBEDTLS_ASN1_INTEGER, sequence};
+    unsigned char *at = (unsigned char *)(uintptr_t)der;
+    const unsigned char *end = der + len;
+
+    /* Enter the certificate, and its signed part. */
+    for (int depth = 0; depth < 2; depth++) {
+        if (mbedtls_asn1_get_tag(&at, end, &len, sequence) != 0)
+            return false;
+    }
+    for (size_t i = 0; i < sizeof skipped / sizeof skipped[0]; i++) {
+        if (mbedtls_asn1_get_tag(&at, end, &len, skipped[i]) == 0)
+            at += len;
+    }
+    return mbedtls_asn1_get_tag(&at, end, &len, sequence) == 0 && len == 0;
+}
+
 static int parse_der(mbedtls_x509_crt *chain, const unsigned char *der, size_t len)
 {
-    return mbedtls_x509_crt_parse_der_with_ext_cb(chain, der, len, 1, pass_extension, NULL);
+    int failure = mbedtls_x509_crt_parse_der_with_ext_cb(chain, der, len, 1, pass_extension, NULL);
+
+    return failure != 0 && has_empty_issuer(der, len) ? TLS_EMPTY_ISSUER : failure;
 }
 
 /* mbedTLS calls this for each certificate of a peer, and for the one in a session ticket. */
@@ -47,11 +71,11 @@ int __wrap_mbedtls_x509_crt_parse_der(mbedtls_x509_crt *chain, const unsigned ch
     return parse_der(chain, der, len);
 }
 
-int tls_trust_read(mbedtls_x509_crt *out, const char *text)
+int tls_trust_read(mbedtls_x509_crt *out, const char *text, int *number)
 {
-    int failure = 0, skipped = 0;
-    bool has_any = false;
+    int failure = 0;
 
+    *number = 0;
     for (const char *at = strstr(text, PEM_BEGIN), *next; at != NULL; at = next) {
         mbedtls_pem_context pem;
         size_t used;
@@ -65,11 +89,10 @@ int tls_trust_read(mbedtls_x509_crt *out, const char *text)
         if (result == 0)
             result = parse_der(out, pem.buf, pem.buflen);
         mbedtls_pem_free(&pem);
-        has_any = has_any || result == 0;
-        skipped += result != 0;
+        *number += failure == 0;
         failure = failure != 0 ? failure : result;
     }
-    return has_any ? skipped : failure != 0 ? failure : MBEDTLS_ERR_X509_INVALID_FORMAT;
+    return *number > 0 ? failure : MBEDTLS_ERR_X509_INVALID_FORMAT;
 }
 
 void tls_trust_ignore_key_usage(mbedtls_x509_crt *certificate)

@@ -39,8 +39,9 @@ struct tls_trust {
 };
 
 /* Reads certificates in PEM like mbedtls_x509_crt_parse(), but also those with critical extensions that mbedTLS does
- * not know. Returns an error of mbedTLS, or the number of certificates that it has skipped. */
-int tls_trust_read(struct mbedtls_x509_crt *out, const char *text);
+ * not know. Skips those that it cannot read. Returns 0, or the error of the first of these, which is one of mbedTLS or
+ * TLS_EMPTY_ISSUER. *number is then its position, beginning with 1. A text without certificates is an error at 0. */
+int tls_trust_read(struct mbedtls_x509_crt *out, const char *text, int *number);
 
 /* Hides the keyUsage of a certificate from mbedTLS. nats-server ignores it, and many for RSA have only
  * keyEncipherment. */

@@ -176,7 +176,7 @@ Test(tls_trust, only_the_own_certificate_of_a_peer_stays_in_memory)
     struct tls_check check;
     uint32_t flags;
 
-    cr_assert_eq(tls_trust_read(&chain, pem_of(chain_file("good-sub-ca"))), 0);
+    cr_assert_eq(tls_trust_read(&chain, pem_of(chain_file("good-sub-ca")), &(int){}), 0);
     cr_assert_not_null(chain.next);
     tls_check_init(&check, &trust, &ssl);
     cr_expect_eq(mbedtls_x509_crt_verify_restartable(&chain, NULL, NULL, NULL, NULL, &flags,
@@ -239,7 +239,7 @@ static void get_ticket(struct tls_context *context, const char *name)
     library_set_versions(&returning.config, true, false);
     mbedtls_ssl_conf_rng(&returning.config, library_random, NULL);
     mbedtls_ssl_conf_authmode(&returning.config, MBEDTLS_SSL_VERIFY_NONE);
-    cr_assert_eq(tls_trust_read(&returning.chain, pem_of(chain_file(name))), 0);
+    cr_assert_eq(tls_trust_read(&returning.chain, pem_of(chain_file(name)), &(int){}), 0);
     cr_assert_eq(library_read_key(&returning.key, pem_of(key_file("chains/leaf.key"))), 0);
     cr_assert_eq(mbedtls_ssl_conf_own_cert(&returning.config, &returning.chain, &returning.key), 0);
     cr_assert_not(is_resumed(context, false));
