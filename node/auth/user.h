@@ -54,7 +54,7 @@ enum auth_kind {
     AUTH_EXTERNAL /* all users come from a module (authority.h) */
 };
 
-/* The option confirm_subscriptions. A user without its own gets that of its account. */
+/* The option confirm_subscriptions. A user without its own gets that of its account. If neither has one, it is on. */
 enum confirms { CONFIRMS_UNSET, CONFIRMS_OFF, CONFIRMS_ON };
 
 /* The memory of one or more users, with everything that they point to. */

@@ -88,7 +88,6 @@ struct protocol {
     bool logs_in_first;
     bool has_interactive_login;  /* users may type their login, so they get more time for it */
     bool name_is_id;             /* monitoring also shows a client's name as its client id */
-    bool confirms_subscriptions; /* whatever the option of that name says: see client_subscribe() */
     bool has_subscription_flags; /* see struct subscribing */
     /* Its clients send a message again after a reconnect. So the broker does not close one for a message that is too
      * large, and leaves the answer to the module. */
@@ -281,13 +280,14 @@ struct subscribing {
     bool may_skip_echo;
     bool is_optional;  /* a denial is not logged */
     bool is_own_inbox; /* the node has chosen the pattern: see permissions_reserve_inbox() */
+    bool is_brief;     /* it ends with the answer to a request, so it needs no confirmation */
     /* If this is not 0, nothing is added. The call only checks the subscription, and that the client has room for this
      * many new ones. A protocol can so refuse a command with several patterns as a whole. */
     uint32_t check_count;
 };
 
-/* Adds a subscription. If the sid is in use, it only sets the flags, and sends stored messages again. If subscriptions
- * are confirmed, all later output waits until the other nodes know of it. Errors are logged:
+/* Adds a subscription. If the sid is in use, it only sets the flags, and sends stored messages again. Unless it
+ * <is_brief>, all later output waits until the other nodes know of it. Errors are logged:
  *   STATUS_DENIED, STATUS_BAD_SUBJECT, STATUS_LINE_TOO_LONG, STATUS_TOO_MANY_SUBSCRIPTIONS
  *   STATUS_OUT_OF_MEMORY  the client is closed */
 enum status client_subscribe(struct client *client, const struct subscribing *request);

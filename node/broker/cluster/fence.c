@@ -31,19 +31,23 @@ static bool is_sending_all_interest(const struct cluster *cluster)
     return false;
 }
 
-/* Sends the PING of a fence, unless the route is late: it has not answered the PING of an earlier one. */
+/* Sends the PING of a fence, unless the route is late: it has not answered the PING of an earlier one. A node that
+ * has confirmed all our interest is not asked again, so a subscription to a subject that it knows costs it nothing. */
 static void ask_route(struct route *route, enum fence_scope scope)
 {
     struct link *link = &route->link;
     struct link_fence *fence = &link->fences[scope];
 
-    fence->is_awaited = link_has_answered(link, fence->ping);
+    fence->is_awaited = link_has_answered(link, fence->ping) &&
+                        (scope != FENCE_INTEREST || route->has_unconfirmed_interest);
     if (!fence->is_awaited)
         return;
     if (scope == FENCE_INTEREST) {
-        series_of(link->peer.shard, scope)->missing |=
-            route_queue_hurry_interest(&route->queue, &route->peer);
-    } else {
+        uint64_t missing = route_queue_hurry_interest(&route->queue, &route->peer);
+
+        series_of(link->peer.shard, scope)->missing |= missing;
+        route->has_unconfirmed_interest = missing != 0;
+    } else if (scope == FENCE_NODES) {
         lanes_ask_for_barrier(route);
     }
     fence->ping = link_ping(link);
@@ -104,12 +108,12 @@ static uint64_t request_next_fence(struct shard *shard, enum fence_scope scope)
 
 uint64_t fence_request(struct shard *home)
 {
-    return request_next_fence(home, FENCE_INTEREST);
+    return request_next_fence(home, FENCE_ROUTES);
 }
 
 bool fence_has_ended(const struct shard *home, uint64_t number)
 {
-    return number <= atomic_load(&series_of(home, FENCE_INTEREST)->ended);
+    return number <= atomic_load(&series_of(home, FENCE_ROUTES)->ended);
 }
 
 void fence_wait(struct shard *shard, struct fence_waiter *waiter)

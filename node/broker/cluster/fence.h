@@ -14,6 +14,7 @@
  * FENCE_NODES prevents duplicates, so it has no timeout. It waits until each route has answered or closed.
  *
  * For example, session/delayed_pongs.h waits with FENCE_INTEREST, after which all nodes know a new subscription.
+ * That scope asks only the nodes that have been sent interest since their last PING.
  *
  * The fences of a scope are numbered. A waiter notes the number of the next fence, and its shard sets a bit in
  * <asking_shards>. The home shard increments <begun>, and sends the PINGs. After the last PONG it sets <ended>, and

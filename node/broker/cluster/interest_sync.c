@@ -159,6 +159,7 @@ static void append_to_routes(struct cluster *cluster, struct route *only,
             continue;
         if (!route_queue_add_interest(&r->queue, &r->peer, account, lines))
             r->interest_form = INTEREST_LOST;
+        r->has_unconfirmed_interest = true;
         peer_mark_dirty(&r->peer);
     }
 }
@@ -258,6 +259,7 @@ static void note_change(struct cluster *cluster, const struct account *account,
         known = route_is_natter(r) ? for_natter_nodes(&known) : for_nats_servers(&known);
         if (!route_queue_note_interest(&r->queue, account, &known))
             r->interest_form = INTEREST_LOST;
+        r->has_unconfirmed_interest = true;
     }
 }
 

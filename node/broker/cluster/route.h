@@ -93,6 +93,7 @@ struct route {
     /* The names that its certificate was checked against, for dialling lanes; or NULL. */
     char *tls_names[3];
     enum interest_form interest_form; /* while interest_sync.c sends something */
+    bool has_unconfirmed_interest;    /* some of ours is newer than the PING of the last fence */
     /* The account whose initial interest is being sent (interest_sync_all()); NULL: all is sent. */
     struct account *synced_account;
     struct local_interest_walk synced; /* in that account */

@@ -508,6 +508,7 @@ const struct peer_kind client_kind = {
     .options_changed = client_session_options_changed,
     .info_changed = client_update_info,
     .ping_rules = client_session_ping_rules,
+    .writable = delayed_pongs_writable,
     .moved = delayed_pongs_moved,
     .resumed = publish_acks_resumed,
     .free = client_session_free,

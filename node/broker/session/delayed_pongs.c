@@ -33,13 +33,18 @@ struct delayed_pongs {
     struct pongs slots[2];
 };
 
-/* Ends a wait. A client of another protocol gets no PONG: its paused output is written instead. */
+static bool speaks_nats(const struct client *c)
+{
+    return c->peer.kind->format == nullptr;
+}
+
+/* Ends a wait. Without PONGs to send, it only lets the paused output be written. */
 static void send_pongs(struct client *c, uint32_t count, bool starts_reader)
 {
     if (starts_reader)
         stored_start_reader(c);
     client_refill(&c->peer, REFILL_SOME); /* a few stored messages arrive before the PONG */
-    if (c->peer.kind->format != NULL) {
+    if (count == 0) {
         peer_mark_dirty(&c->peer);
         return;
     }
@@ -74,16 +79,17 @@ static void free_state(struct shard *shard, struct delayed_pongs *state)
 static void release_first(struct shard *shard, struct delayed_pongs *state)
 {
     struct pongs *first = state->first;
+    struct client *c = state->client;
 
-    if (!state->client->peer.is_closing)
-        send_pongs(state->client, first->count, first->starts_reader);
+    if (!c->peer.is_closing)
+        send_pongs(c, c->peer.is_output_paused ? 0 : first->count, first->starts_reader);
     first->count = 0;
     first->starts_reader = false;
     state->first = state->later;
     state->later = first;
     if (state->first->count > 0)
         return;
-    state->client->peer.is_output_paused = false;
+    c->peer.is_output_paused = false;
     free_state(shard, state);
 }
 
@@ -144,35 +150,46 @@ static void add_pong(struct delayed_pongs *state, bool needs_fence, bool starts_
         peer_wait_until(p, WAIT_TURN, p->shard->now_ns + EXCESS_PAUSE_NS);
 }
 
-bool delayed_pongs_confirms(const struct client *c)
+static bool confirms_subscriptions(const struct client *c)
 {
-    return c->login.user != NULL && c->login.user->confirms == CONFIRMS_ON;
+    return (c->login.user == nullptr || c->login.user->confirms != CONFIRMS_OFF) &&
+           atomic_load(&c->peer.shard->broker->has_routes) && !c->peer.is_closing;
+}
+
+/* Lets the client's output from here on wait for a fence. PONGs wait already only if a second CONNECT has just made the
+ * client verbose. The two kinds of waiting cannot be mixed, so its next PONG is the confirmation then. */
+static void pause_output(struct client *c)
+{
+    struct delayed_pongs *state = ensure_state(c);
+
+    if (state == nullptr || (state->first->count > 0 && !c->peer.is_output_paused))
+        return;
+    c->peer.is_output_paused = true;
+    add_pong(state, true, false);
+}
+
+void delayed_pongs_note_subscription(struct client *c)
+{
+    if (speaks_nats(c))
+        c->has_subscribed = true;
+    if ((!speaks_nats(c) || c->verbose) && confirms_subscriptions(c))
+        pause_output(c);
 }
 
 void delayed_pongs_answer(struct client *c)
 {
-    struct shard *shard = c->peer.shard;
-    bool needs_fence =
-        c->has_subscribed && delayed_pongs_confirms(c) && atomic_load(&shard->broker->has_routes);
-    struct delayed_pongs *state = needs_fence ? ensure_state(c) : find_state(shard, c);
-    bool starts_reader = c->is_new_reader;
-
-    c->has_subscribed = false;
-    if (state != NULL)
-        add_pong(state, needs_fence, starts_reader);
-    else
-        send_pongs(c, 1, starts_reader);
-}
-
-void delayed_pongs_pause_output(struct client *c)
-{
+    bool needs_fence = c->has_subscribed && confirms_subscriptions(c);
     struct delayed_pongs *state;
 
-    if (!atomic_load(&c->peer.shard->broker->has_routes) || c->peer.is_closing ||
-        (state = ensure_state(c)) == NULL)
-        return;
-    c->peer.is_output_paused = true;
-    add_pong(state, true, false);
+    c->has_subscribed = false;
+    if (needs_fence && (c->verbose || c->peer.is_output_paused))
+        pause_output(c);
+    state = needs_fence ? ensure_state(c) : find_state(c->peer.shard, c);
+    /* In paused output, a PONG is already behind the confirmations that wait. */
+    if (state == nullptr || (speaks_nats(c) && c->peer.is_output_paused))
+        send_pongs(c, speaks_nats(c) ? 1 : 0, c->is_new_reader);
+    else
+        add_pong(state, needs_fence, c->is_new_reader);
 }
 
 size_t delayed_pongs_writable(struct peer *p, size_t written)

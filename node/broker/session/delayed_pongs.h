@@ -1,4 +1,4 @@
-/* delayed_pongs: answers the PING of a client. With confirm_subscriptions, the PONG behind a SUB waits for other nodes.
+/* delayed_pongs: answers the PING of a client, and delays what confirms a subscription until it is in force everywhere.
  *
  * Applications call flush() after subscribe(), and then expect to get every message. In a cluster, that is only true
  * once the other nodes know of the subscription. So the PONG waits for a fence (cluster/fence.h):
@@ -10,8 +10,10 @@
  * The client is read and gets its messages meanwhile. Its later PONGs wait behind the delayed one. If much interest of
  * an account is still queued for a slow route, only the clients that need this account wait for further fences.
  *
- * Other protocols confirm each subscription themselves, as MQTT does with SUBACK. For their clients, the outbox is
- * written only up to that confirmation until the fence has ended: see delayed_pongs_pause_output().
+ * Other clients get a confirmation for each subscription: +OK, SUBACK, Redis's reply, or the start of an event stream.
+ * Their outbox is written only up to that confirmation until the fence has ended.
+ *
+ * Nothing waits on a node without routes, or for a user with "confirm_subscriptions: false".
  *
  * Ownership  The client's shard keeps the state in a table, and only while something waits.
  * Threads    The client's shard.
@@ -24,17 +26,11 @@
 
 #define DELAYED_PONGS_MAX 4096
 
-/* Whether confirm_subscriptions applies to the client. */
-bool delayed_pongs_confirms(const struct client *c);
+/* Call it after a subscription was added, and before its confirmation is sent. */
+void delayed_pongs_note_subscription(struct client *c);
 
-/* Sends the PONG for a PING, now or later. */
+/* Sends the PONG for a PING, now or later. A client of another protocol gets none, and only its reader starts. */
 void delayed_pongs_answer(struct client *c);
-
-/* Call it after a subscription was added, and before its confirmation is sent. The client's output from here on waits
- * for a fence, whatever confirm_subscriptions says. Earlier output is written meanwhile. Does nothing on a node without
- * routes. 
- * For such a client, delayed_pongs_answer() sends no PONG, and only starts its reader. */
-void delayed_pongs_pause_output(struct client *c);
 
 /* peer_kind.writable() for a client with paused output. Notes that <written> bytes have left the outbox, and returns
  * how many bytes still precede the first confirmation that waits. */

@@ -260,8 +260,8 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
     protocol_warn_of_all_subjects(c, request->pattern);
     if (request->may_skip_echo)
         c->peer.echo = false;
-    if (protocol_of(c)->confirms_subscriptions || delayed_pongs_confirms(c))
-        delayed_pongs_pause_output(c);
+    if (!request->is_brief)
+        delayed_pongs_note_subscription(c);
     return STATUS_OK;
 }
 

@@ -4,7 +4,6 @@
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/client_session.h"
-#include "node/broker/session/delayed_pongs.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/config/permissions.h"
@@ -228,7 +227,6 @@ __attribute__((constructor)) static void make_kinds(void)
         own->ping_rules = protocol_ping_rules;
         own->resumed = protocol_resumed;
         own->free = protocol_free;
-        own->writable = delayed_pongs_writable;
         own->expired = protocol->outlives_token == NULL ? client_expired : protocol_expired;
         own->explain = protocol->explain == NULL ? NULL : protocol_explain;
         own->regroup = protocol->moved == NULL ? client_regroup : protocol_regroup;

@@ -13,6 +13,7 @@
 #include "node/broker/client/waiting.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/client_session.h"
+#include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/end_user.h"
 #include "node/broker/session/subscribe.h"
 #include "node/broker/shard/shard.h"
@@ -36,23 +37,27 @@ static enum status on_read(struct client *c, const struct event *e, struct bytes
     uint64_t last = UINT64_MAX;
     enum status st = STATUS_BAD_SUBJECT;
 
-    client_send_ok(c);
     /* A SUB with a sid that is in use is ignored. */
-    if (client_find_subscription(c, e->sid) != NULL)
+    if (client_find_subscription(c, e->sid) != NULL) {
+        client_send_ok(c);
         return STATUS_OK;
+    }
     if ((is_last ? bytes_to_u64(start, INT64_MAX, &last) : is_all || is_after) &&
         e->queue.len == 0 && subject_check_subscription(rest) == STATUS_OK &&
         end_user_check_sid(c->login.user, e->sid) == NULL)
         st = subscribe_check(c, rest, e->queue, client_subscription_count(c), false);
     /* A count needs no messages, and so is no subscription. */
     if (st == STATUS_OK && is_count) {
+        client_send_ok(c);
         stored_count(
             c, &(struct count_request){.pattern = rest, .address = e->sid, .is_watched = true});
         return STATUS_OK;
     }
     if (st == STATUS_OK)
         st = client_add_subscription(c, &request);
-    c->has_subscribed = true;
+    if (st == STATUS_OK)
+        delayed_pongs_note_subscription(c);
+    client_send_ok(c);
     if (st == STATUS_OUT_OF_MEMORY)
         return st;
     /* The reader waits for an answer. Without a store there is nothing to read, so it is live at once. */

@@ -5,6 +5,7 @@
 #include "node/broker/account/subscription.h"
 #include "node/broker/client/stored.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/end_user.h"
 #include "node/broker/session/service_checks.h"
 #include "node/broker/session/store_requests.h"
@@ -87,12 +88,13 @@ enum status subscribe_on_sub(struct client *c, const struct event *e)
     if (st != STATUS_OK)
         return st;
     st = client_add_subscription(c, &request);
-    c->has_subscribed = true;
+    if (st != STATUS_OK)
+        return st;
     if (bytes_start_with(e->subject, bytes_of_str(MICRO_PING_PREFIX)))
         c->has_service = true;
-    if (st == STATUS_OK)
-        client_send_ok(c);
-    return st;
+    delayed_pongs_note_subscription(c);
+    client_send_ok(c);
+    return STATUS_OK;
 }
 
 enum status subscribe_on_unsub(struct client *c, const struct event *e)

@@ -11,6 +11,7 @@
 /* The promise of a fence. Each scope has its own fences, so a cheap one never waits for an expensive one. */
 enum fence_scope {
     FENCE_INTEREST, /* the other nodes know the interest that this node had before */
+    FENCE_ROUTES,   /* what the other nodes had sent over their routes has arrived */
     FENCE_NODES,    /* the earlier messages of the other nodes have arrived, also those on lanes */
     FENCE_SCOPES
 };

@@ -104,8 +104,10 @@ static bool open_inbox(struct http_client *h)
     if (reply->has_failed)
         return http_refuse(h, 503, "out of memory");
     http_subscribe(h, 1,
-                   (struct subscribing){
-                       .pattern = buffer_bytes(reply), .skips_stored = true, .is_own_inbox = true});
+                   (struct subscribing){.pattern = buffer_bytes(reply),
+                                        .skips_stored = true,
+                                        .is_own_inbox = true,
+                                        .is_brief = true});
     return true;
 }
 

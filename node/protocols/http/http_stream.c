@@ -344,6 +344,7 @@ static bool subscribe_all(struct http_client *h, const struct http_request *requ
                        (struct subscribing){.pattern = bytes_of_str(text),
                                             .queue = bytes_of_str(queue),
                                             .skips_stored = h->exchange->stream.skips_values,
+                                            .is_brief = h->ends_when_live,
                                             .check_count = only_checks ? sid : 0});
         if (h->exchange->status != 0)
             return http_refuse(h, h->exchange->status, NULL);

@@ -206,11 +206,11 @@ static bool takes_over_id(struct client *c, const struct user *user)
 
 #define ON_BOTH_PORTS                                                                              \
     .name = "mqtt", .logs_in_first = true, .name_is_id = true, .has_subscription_flags = true,     \
-    .has_will = true, .repeats_messages = true, .confirms_subscriptions = true,                    \
-    .format = &mqtt_message_format, .state_bytes = sizeof(struct mqtt_client),                     \
-    .input = mqtt_input, .need = mqtt_need, .may_have_message = mqtt_may_have_message,             \
-    .send_error = mqtt_send_error, .silence_ns = mqtt_silence_ns, .end = mqtt_end,                 \
-    .resumed = mqtt_resumed, .takes_over = takes_over_id
+    .has_will = true, .repeats_messages = true, .format = &mqtt_message_format,                    \
+    .state_bytes = sizeof(struct mqtt_client), .input = mqtt_input, .need = mqtt_need,             \
+    .may_have_message = mqtt_may_have_message, .send_error = mqtt_send_error,                      \
+    .silence_ns = mqtt_silence_ns, .end = mqtt_end, .resumed = mqtt_resumed,                       \
+    .takes_over = takes_over_id
 
 static const struct protocol protocols[] = {
     {ON_BOTH_PORTS, .label = "mqtt", .scheme = "mqtt", .tls_scheme = "mqtts",

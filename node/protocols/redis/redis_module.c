@@ -111,7 +111,6 @@ static const struct protocol protocols[] = {
      .urls_offset = offsetof(struct server_info, redis.urls),
      .has_interactive_login = true,
      .follows_verify_and_map = true,
-     .confirms_subscriptions = true,
      .is_single_threaded = true,
      .format = &redis_message_format,
      .state_bytes = sizeof(struct redis_client),

@@ -23,7 +23,7 @@ const CONFIG = `
                             { subject: "online.*", presence: true, grace: "30s" }
                             { subject: "brief.*", presence: true, grace: "100ms" } ] }
     }
-    authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, confirm_subscriptions: true, permissions {
+    authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, permissions {
         subscribe: [ "room.{{rooms}}", "orders.*", "price.*", "online.*", "brief.*", "burst", "plain.>" ]
         publish: [ "online.{{sub}}", "brief.{{sub}}", "plain.>", "price.{{rooms}}" ] }`)} ] }`;
 

@@ -1,5 +1,5 @@
 "use strict";
-// confirm_subscriptions with a real client library: subscribe, flush, then publish at another server.
+// Confirmed subscriptions with a real client library: subscribe, flush, then publish at another server.
 //
 //     subscribers --> natter-node <--1 ms each way--> other server <-- publisher
 //
@@ -18,7 +18,7 @@ const member = (name, program, option, routes) =>
         program,
         config: ({ routePort }) => `server_name: ${name}
     authorization { timeout: 45 }
-    accounts { A { users: [ { user: sure, password: x ${option} }, { user: plain, password: x } ] } }
+    accounts { A { users: [ { user: sure, password: x }, { user: plain, password: x ${option} } ] } }
     cluster { name: east, listen: "127.0.0.1:${routePort}", routes: [ ${routes} ] }`,
     });
 
@@ -63,12 +63,12 @@ for (const [other, program] of [
     ["a nats-server", process.env.NATTER_NATS_SERVER],
 ]) {
     it(`a flushed subscription receives all messages that are then published at ${other}`, async (t) => {
-        const here = await member("here", undefined, ", confirm_subscriptions: true", "");
+        const here = await member("here", undefined, ", confirm_subscriptions: false", "");
         const proxy = await delayingProxy(here.routePort);
         const there = await member("there", program, "", `"nats://127.0.0.1:${proxy.address().port}"`);
         t.after(() => Promise.all([here.kill(), there.kill()]));
 
-        t.diagnostic(`without the option, ${(await trial(here, there, "plain")).arrived} of ${MESSAGES} arrive`);
+        t.diagnostic(`with the option off, ${(await trial(here, there, "plain")).arrived} of ${MESSAGES} arrive`);
         let result = await trial(here, there, "sure");
         for (let again = 0; again < 5 && result.wasStalled && result.arrived < MESSAGES; again++)
             result = await trial(here, there, "sure");

@@ -28,7 +28,7 @@ async function mqttCluster(t) {
         options: (node) => `
         mqtt { listen: "127.0.0.1:${node.mqttPort}" }
         max_payload: ${MAX_PAYLOAD}, no_auth_user: anybody
-        authorization { timeout: 45, confirm_subscriptions: true, users: [
+        authorization { timeout: 45, users: [
             { user: anybody, password: x }
             { user: lamp, password: x, permissions { publish: "lamp.>", subscribe: "lamp.>" } }
             { user: service, password: x, allowed_connection_types: [STANDARD] } ] }`,

@@ -1,4 +1,5 @@
 /* Batches must not change what clients receive: see delivery.h. */
+#include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
 
 #include <criterion/criterion.h>
@@ -146,6 +147,8 @@ static char *run_conversation(uint64_t seed, unsigned shards, enum presentation 
         fixture_open(1);
     } else {
         cluster_open(shards);
+        /* A PONG that waits for the other node would be overtaken by the rest of its chunk. */
+        configure("authorization { confirm_subscriptions: false }");
         node = natter_dials_in("b");
         fake_route_say(node, seed % 2 == 0 ? "RS+ $G >\r\n" : "RS+ $G *\r\nRS+ $G a.b\r\n");
     }

@@ -1,4 +1,4 @@
-/* confirm_subscriptions: the PONG behind a SUB waits until the other nodes know the subscription. */
+/* The PONG behind a SUB waits until the other nodes know the subscription. */
 #include "node/broker/session/delayed_pongs.h"
 
 #include "node/broker/session/turn.h"
@@ -43,9 +43,10 @@ static void open_with(const char *config)
 static void beside_b_and_c(void)
 {
     open_with(
-        "accounts { A { confirm_subscriptions: true, exports: [ {stream: news} ], users: ["
+        "accounts { A { exports: [ {stream: news} ], users: ["
         "  {user: ali, password: x}, {user: off, password: x, confirm_subscriptions: false} ] }\n"
-        "B { imports: [ {stream: {account: A, subject: news}} ], users: ["
+        "B { confirm_subscriptions: false, imports: [ {stream: {account: A, subject: news}} ], "
+        "users: ["
         "  {user: bea, password: x, confirm_subscriptions: true}, {user: ben, password: x} ] } }");
     ali = join_and_flush(1, "ali");
 }
@@ -82,7 +83,7 @@ Test(delayed_pongs, pong_waits_for_each_other_node)
     }
 }
 
-Test(delayed_pongs, clients_without_the_option_cause_no_ping)
+Test(delayed_pongs, clients_that_turn_the_option_off_cause_no_ping)
 {
     for (int i = 0; i < 2; i++) {
         struct client *other = join_and_flush(0, i == 0 ? "off" : "ben");
@@ -93,12 +94,74 @@ Test(delayed_pongs, clients_without_the_option_cause_no_ping)
     cr_expect_eq(count_of(fake_route_heard(b), PING), 0);
 }
 
-Test(delayed_pongs_of_all, authorization_sets_the_option_for_the_global_account)
+Test(delayed_pongs_of_all, authorization_turns_the_option_off_for_the_global_account)
 {
-    open_with("authorization { confirm_subscriptions: true }");
+    open_with("authorization { confirm_subscriptions: false }");
+    ali = join(0);
+    say(ali, "SUB foo 1\r\n" PING);
+    cr_expect_eq(count_of(heard(ali), PONG), 1);
+}
+
+Test(delayed_pongs_of_all, pong_waits_by_default)
+{
+    open_with("");
     ali = join(0);
     say(ali, "SUB foo 1\r\n" PING);
     cr_expect_str_eq(heard(ali), "");
+    both_answer();
+    cr_expect_eq(count_of(heard(ali), PONG), 1);
+}
+
+Test(delayed_pongs, interest_that_the_other_nodes_have_confirmed_causes_no_ping)
+{
+    struct client *next = join_and_flush(0, "ali");
+    struct client *last = join_and_flush(1, "ali");
+
+    say(ali, "SUB foo 1\r\n" PING);
+    say(next, "SUB foo 1\r\n" PING);
+    cr_expect_str_eq(heard(next), "");
+    both_answer();
+    cr_expect_str_eq(heard(next), PONG);
+    say(last, "SUB foo 1\r\n" PING);
+    cr_expect_str_eq(heard(last), PONG);
+    cr_expect_str_eq(fake_route_heard(b), "RS+ A foo\r\n" PING);
+}
+
+Test(delayed_pongs, flush_without_a_new_subscription_does_not_wait_for_that_of_another_client)
+{
+    struct client *other = join_and_flush(0, "ali");
+
+    say(ali, "SUB foo 1\r\n" PING);
+    say(other, "PUB bar 0\r\n\r\nSUB $SYS.READ.PROBE 1\r\n" PING);
+    cr_expect_eq(count_of(heard(other), PONG), 1);
+}
+
+static void make_verbose(struct client *client)
+{
+    say(client, "CONNECT {\"verbose\":true,\"user\":\"ali\",\"pass\":\"x\"}\r\n");
+    cr_assert_str_eq(heard(client), "+OK\r\n");
+}
+
+Test(delayed_pongs, ok_for_a_subscription_waits_with_all_that_follows_it)
+{
+    make_verbose(ali);
+    say(ali, "PUB bar 0\r\n\r\nSUB foo 1\r\n" PING "SUB $SYS.READ.ALL.baz 2\r\n");
+    cr_expect_str_eq(heard(ali), "+OK\r\n");
+    both_answer();
+    cr_expect_eq(count_of(heard(ali), "+OK\r\n" PONG), 1);
+    say(ali, "SUB $SYS.READ.ALL.qux 3\r\n");
+    cr_expect_str_eq(heard(ali), "");
+    both_answer();
+    cr_expect_eq(count_of(heard(ali), "+OK"), 1);
+}
+
+Test(delayed_pongs, client_that_becomes_verbose_while_a_pong_waits_gets_each_pong)
+{
+    say(ali, "SUB foo 1\r\n" PING);
+    make_verbose(ali);
+    say(ali, "SUB bar 2\r\n" PING);
+    both_answer();
+    cr_expect_eq(count_of(heard(ali), PONG), 1);
     both_answer();
     cr_expect_eq(count_of(heard(ali), PONG), 1);
 }

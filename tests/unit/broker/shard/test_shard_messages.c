@@ -476,7 +476,7 @@ Test(shard_messages_for_routes, interest_changes_of_a_turn_cause_one_record)
 
     say(a, "SUB foo 1\r\nSUB bar 2\r\nSUB foo q 3\r\nUNSUB 2\r\n");
     cr_expect_eq(fixture.records, 1);
-    say(a, "PING\r\nPUB nobody 0\r\n\r\n");
+    say(a, "PONG\r\nPUB nobody 0\r\n\r\n");
     cr_expect_eq(fixture.records, 1, "no interest has changed");
     leave(a);
     cr_expect_eq(fixture.records, 2);

@@ -11,7 +11,8 @@
 #include <stdio.h>
 
 #define CHAT "last_value: [ { subject: \"c.>\", history: 3, max_age: 1m }, \"p.>\" ]\n"
-#define OF_B (1280u | SEQUENCE_HISTORY) /* a sequence of another node */
+#define AT_ONCE "authorization { confirm_subscriptions: false }" /* fake nodes answer no PING */
+#define OF_B (1280u | SEQUENCE_HISTORY)                          /* a sequence of another node */
 
 static struct client *feed;
 static char id[sizeof CATCH_UP_PREFIX + EVENT_ID_MAX]; /* the last one that events() has seen */
@@ -212,7 +213,7 @@ Test(catch_up, node_that_is_behind_leaves_out_what_the_id_covers)
     struct fake_route *b;
     struct client *c;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     b = keeping_node();
     arrive(b, 1, '1');
     set_id(3);
@@ -228,7 +229,7 @@ Test(catch_up, reader_waits_at_a_hole_until_it_is_filled)
     struct fake_route *b;
     struct client *c;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     b = keeping_node();
     arrive(b, 1, '1');
     c = resume("c.*");
@@ -260,7 +261,7 @@ Test(catch_up, new_reader_gets_a_gap_while_its_node_has_a_hole)
 {
     struct fake_route *b;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     b = keeping_node();
     arrive(b, 1, '1');
     arrive(b, 3, '3');
@@ -273,7 +274,7 @@ Test(catch_up, message_of_a_nats_server_arrives_only_live_and_without_an_id)
     struct fake_route *b;
     struct client *c;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     b = keeping_node();
     arrive(b, 1, '1');
     c = resume("c.*");
@@ -352,7 +353,7 @@ Test(catch_up, fetched_messages_rewind_only_the_readers_of_their_subjects)
     unsigned long long at;
     size_t others_len = 0;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     n = keeping_node();
     for (int i = 0; i < 5; i++)
         readers[i] = resume(text_of("c.%c", 'a' + i));
@@ -441,7 +442,7 @@ Test(catch_up, reader_holds_no_version_vector_while_its_node_is_behind)
 {
     struct client *c;
 
-    begin(CHAT);
+    begin(CHAT AT_ONCE);
     arrive(keeping_node(), 1, 'a');
     set_id(2);
     c = resume("c.*");
