@@ -238,6 +238,8 @@ static void begin_connection(const struct connz_query *query, struct doc *doc,
         doc_str_if(doc, "mqtt_client", &facts->name);
     if (facts->slow_rule[0] != '\0' || facts->waiting > 0)
         doc_fields(doc, waiting_fields, sizeof waiting_fields / sizeof waiting_fields[0], facts);
+    if (facts->refused_subscriptions > 0)
+        doc_number(doc, "refused_subscriptions", facts->refused_subscriptions);
     if (facts->is_silent)
         doc_flag(doc, "silent", true);
     put_times(doc, facts);

@@ -292,6 +292,9 @@ struct subscribing {
  *   STATUS_OUT_OF_MEMORY  the client is closed */
 enum status client_subscribe(struct client *client, const struct subscribing *request);
 
+/* Logs a refused subscription, and counts it for /connz. client_subscribe() does so itself. */
+void client_note_refused_subscription(struct client *client, struct bytes pattern, enum status why);
+
 /* Sends the messages that wait for <sub>, and frees it. False if that takes more turns: the client waits, and the call
  * must be repeated. */
 bool client_unsubscribe(struct client *client, struct subscription *sub);

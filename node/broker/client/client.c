@@ -1,5 +1,6 @@
 #include "node/broker/client/client.h"
 
+#include "lib/base/log.h"
 #include "lib/base/text.h"
 #include "lib/nats/route_url.h"
 #include "node/auth/certificate.h"
@@ -51,6 +52,15 @@ void client_deny(struct client *c, const struct denial *denial)
               bytes_of_str(denial->queue.len > 0 ? "\" using queue \"" : ""), denial->queue,
               bytes_of_str("\""), bytes_of_str(text_or_empty(denial->more)), denial->of,
               bytes_of_str(text_or_empty(denial->end)), bytes_of_str("'\r\n"));
+}
+
+void client_note_refused_subscription(struct client *c, struct bytes pattern, enum status why)
+{
+    c->peer.refused_subscriptions += c->peer.refused_subscriptions < UINT16_MAX;
+    log_ratelimited(LOG_WARN, "client.subscription_refused",
+                    "cid=%llu ip=%s account=\"%s\" user=\"%s\" status=%s subject=\"%.*s\"",
+                    (unsigned long long)c->peer.cid, c->peer.ip, c->account->name,
+                    login_user_name(&c->login), status_name(why), BYTES_ARG(pattern));
 }
 
 void client_answer_publish(struct client *c, struct bytes subject, enum loss loss)

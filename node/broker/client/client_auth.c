@@ -50,6 +50,7 @@ static enum status drop_denied_subscriptions(struct client *c)
             denied[denied_count++] = sub;
     }
     for (uint32_t i = 0; i < denied_count; i++) {
+        client_note_refused_subscription(c, subscription_pattern(denied[i]), STATUS_DENIED);
         client_deny(c, &(struct denial){.what = "Subscription to",
                                         .name = subscription_pattern(denied[i]),
                                         .queue = subscription_queue(denied[i]),

@@ -35,6 +35,7 @@ void client_get_facts(const struct client *client, struct client_facts *out)
         .out_msgs = p->out_msgs,
         .out_bytes = p->out_bytes,
         .subscriptions = client_subscription_count(client),
+        .refused_subscriptions = p->refused_subscriptions,
         .port = p->port,
         .is_silent = client->is_silent,
         .port_kind = client->port_kind,

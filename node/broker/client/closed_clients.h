@@ -42,6 +42,7 @@ struct client_facts {
     uint64_t out_msgs;
     uint64_t out_bytes;
     uint64_t subscriptions;
+    uint16_t refused_subscriptions;
     uint16_t port;
     bool is_silent; /* see silent_member.h */
     enum port_kind port_kind;

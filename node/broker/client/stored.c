@@ -416,6 +416,8 @@ void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes patte
     struct buffer text = {.max = SIZE_MAX / 2};
 
     peer_log_refusal(&c->peer, why);
+    if (pattern.len > 0) /* without one, the client only asks whether the server has readers */
+        client_note_refused_subscription(c, pattern, why);
     if (why == STATUS_DENIED)
         BUFFER_FORMAT(&text, "refused Permissions Violation for Subscription to \"%\"", pattern);
     else

@@ -55,6 +55,7 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     struct interest_change change = {
         .pattern = e->message.subject, .queue = e->message.queue, .weight = weight};
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
+    enum status st;
 
     if (cluster != NULL && interest_is_for_loops(e->message.subject))
         step_count(leaf->peer.shard, cluster->route_count);
@@ -65,7 +66,14 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     /* On links, queue names with this prefix are marks of messages, and not real groups: see service_import.h. */
     if (bytes_start_with(e->message.queue, bytes_of_str(LEFT_ACCOUNT_PREFIX)))
         return STATUS_BAD_SUBJECT;
-    return leaf_set_interest(leaf, &change);
+    st = leaf_set_interest(leaf, &change);
+    if (st == STATUS_TOO_MANY_SUBSCRIPTIONS) {
+        log_ratelimited(LOG_WARN, "leafnode.subscription_refused",
+                        "peer=\"%s\" ip=%s account=\"%s\" status=%s subject=\"%.*s\"", leaf->name,
+                        leaf->peer.ip, leaf->account->name, status_name(st),
+                        BYTES_ARG(change.pattern));
+    }
+    return st;
 }
 
 /* For interest_match(): returns false, which ends the search, at a subscription of <peer>. A pattern of one character,

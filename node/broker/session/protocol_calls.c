@@ -242,10 +242,12 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
         st = add_subscription(c, request);
     else if (!request->skips_stored && request->check_count == 0)
         st = stored_subscribe(old, true) ? STATUS_OK : STATUS_OUT_OF_MEMORY;
-    if (st == STATUS_OUT_OF_MEMORY)
+    if (st == STATUS_OUT_OF_MEMORY) {
         peer_close(&c->peer, st);
-    else if (st != STATUS_OK && !(st == STATUS_DENIED && request->is_optional))
+    } else if (st != STATUS_OK && !(st == STATUS_DENIED && request->is_optional)) {
         peer_log_refusal(&c->peer, st);
+        client_note_refused_subscription(c, request->pattern, st);
+    }
     if (st != STATUS_OK && c->peer.kind->explain != NULL)
         peer_explain(&c->peer, st);
     if (st != STATUS_OK || request->check_count > 0)

@@ -17,6 +17,7 @@ static void deny_subscription(struct client *c, const struct event *e, const cha
     struct denial denial = {
         .what = "Subscription to", .name = e->subject, .queue = e->queue, .more = more};
 
+    client_note_refused_subscription(c, e->subject, STATUS_DENIED);
     end_user_advise_prefix(c, e->subject, &denial);
     client_deny(c, &denial);
 }
@@ -79,15 +80,16 @@ enum status subscribe_on_sub(struct client *c, const struct event *e)
         client_send_ok(c); /* the existing subscription is kept */
         return STATUS_OK;
     }
+    if (st == STATUS_OK)
+        st = client_add_subscription(c, &request);
+    if (st != STATUS_OK)
+        client_note_refused_subscription(c, e->subject, st);
     if (st == STATUS_LINE_TOO_LONG) {
         client_deny(c, &(struct denial){.what = "Subscription to",
                                         .name = e->subject,
                                         .more = ", too many tokens"});
         return STATUS_OK;
     }
-    if (st != STATUS_OK)
-        return st;
-    st = client_add_subscription(c, &request);
     if (st != STATUS_OK)
         return st;
     if (bytes_start_with(e->subject, bytes_of_str(MICRO_PING_PREFIX)))

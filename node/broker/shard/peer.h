@@ -192,7 +192,8 @@ struct peer {
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
     /* How often its closing was put off after a missed deadline, to read its socket again. */
     uint8_t final_reads;
-    uint32_t last_plan_serial; /* of the last plan that includes it */
+    uint16_t refused_subscriptions; /* of a client; it stops at its maximum */
+    uint32_t last_plan_serial;      /* of the last plan that includes it */
     uint64_t out_msgs;
     uint64_t out_bytes;
     uint64_t active_ns; /* last message in either direction, or change of its subscriptions */

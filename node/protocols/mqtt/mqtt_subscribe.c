@@ -8,7 +8,6 @@
  * Limits     A packet with many filters takes several steps (shard/step.h). It stays in the input meanwhile. */
 #include "node/protocols/mqtt/mqtt_client.h"
 
-#include "lib/base/log.h"
 #include "node/protocols/mqtt/mqtt_properties.h"
 #include "node/protocols/mqtt/mqtt_topics.h"
 
@@ -190,10 +189,8 @@ static enum mqtt_code add_filter(struct mqtt_client *m, const struct mqtt_filter
                      (filter->keeps_retain_flag ? KEEPS_RETAIN_FLAG : 0);
     enum status st = count == 0 ? STATUS_BAD_SUBJECT : set_subscription(c, requests, filter, flags);
 
-    if (count == 0) {
-        log_ratelimited(LOG_INFO, "mqtt.bad_filter", "cid=%llu name=\"%.100s\"",
-                        (unsigned long long)client_view(c).cid, session_view(c).name);
-    }
+    if (count == 0)
+        client_note_refused_subscription(c, filter->text, st);
     if (st == STATUS_OK && count == 2) {
         st = set_subscription(c, &requests[1], filter, flags);
         st = st == STATUS_DENIED ? STATUS_OK : st;
