@@ -314,11 +314,33 @@ static void close_clients(struct node *node, void *arg)
     }
 }
 
+/* Call it once, as late as possible while the routes are open. */
+static void log_lost_on_stop(struct node *node)
+{
+    MODULES_WITH (entry, count_lost_on_stop) {
+        uint64_t count = entry->module->count_lost_on_stop(&node->workers[SHARD_HOME].shard);
+
+        if (count > 0) {
+            log_event(LOG_WARN, "node.messages_discarded", "module=%s count=%llu reason=\"%s\"",
+                      entry->name, (unsigned long long)count,
+                      "no other running node has them, and natter writes no message to disk");
+        }
+    }
+}
+
+static void stop_now(struct node *node)
+{
+    if (!node->has_left_cluster)
+        log_lost_on_stop(node);
+    worker_stop(&node->workers[SHARD_HOME]);
+}
+
 static void close_routes(struct node *node)
 {
     struct worker *home = &node->workers[0];
 
     stop_the_world(node, nullptr, nullptr); /* wills may still be on their way from other shards */
+    log_lost_on_stop(node);
     node->has_left_cluster = true;
     /* Stop accepting first: otherwise other nodes reconnect instead of reading the rest. */
     cluster_io_stop(&node->cluster_io);
@@ -390,7 +412,7 @@ static void continue_leaving(struct ev_loop *loop, ev_timer *timer, int events)
     if (now_ns >= node->leaves_by_ns) {
         log_event(LOG_WARN, "node.stop_timeout",
                   "reason=\"some clients or nodes are not reading\"");
-        worker_stop(&node->workers[0]);
+        stop_now(node);
         return;
     }
     if (!is_all_written(node))
@@ -427,7 +449,7 @@ void node_leave_at_once(struct node *node)
 {
     broker_drain_modules(&node->workers[SHARD_HOME].shard, DRAIN_NODE);
     leaf_io_give_notice(&node->leaf_io);
-    worker_stop(&node->workers[0]);
+    stop_now(node);
 }
 
 /* --- running ----------------------------------------------------------------------------------- */

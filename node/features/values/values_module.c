@@ -281,11 +281,13 @@ static const char *find_problem(const struct shard *home)
     return NULL;
 }
 
-/* Whether another node stores the same subjects, and is not still fetching them from this one. */
+/* Whether another node stores the same subjects, is not still fetching them from this one, and does not stop. */
 static bool has_replica(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
-        if (exchange_is_equal(x) && !link_view(x->partner->link).info->unready)
+        const struct server_info *info = link_view(x->partner->link).info;
+
+        if (exchange_is_equal(x) && !info->unready && !info->stopping)
             return true;
     }
     return false;
