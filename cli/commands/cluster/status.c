@@ -10,13 +10,20 @@
 #define PROBLEMS_MAX 6
 #define INDENT 10
 
-/* Counts the problems before <end> that have this text. */
+/* Counts the nodes that have a problem with this text before <end>. A node can have it several times. */
 static size_t count_alike(const json_t *problems, size_t end, const char *text)
 {
-    size_t count = 0;
+    json_t *nodes = json_object();
+    size_t count;
 
-    for (size_t i = 0; i < end; i++)
-        count += strcmp(json_read_text(json_array_get(problems, i), "text"), text) == 0;
+    for (size_t i = 0; i < end; i++) {
+        const json_t *problem = json_array_get(problems, i);
+
+        if (strcmp(json_read_text(problem, "text"), text) == 0)
+            json_object_set_new(nodes, json_read_text(problem, "node"), json_null());
+    }
+    count = json_object_size(nodes);
+    json_decref(nodes);
     return count;
 }
 

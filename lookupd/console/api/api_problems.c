@@ -83,12 +83,43 @@ static void report_lost_jobs(struct problems *problems, struct problem problem, 
     }
 }
 
+/* Returns the number of recent crashes for each name of a node, or NULL. <first> is the first recent incident. */
+static json_t *count_crashes(const struct registry *registry, size_t first)
+{
+    json_t *counts = json_object();
+
+    for (size_t i = first; i < registry->incidents.count; i++) {
+        const char *node = registry->incidents.entries[i].incident->texts[INCIDENT_NODE];
+
+        if (lost_nodes_is_crash(registry, i))
+            json_object_set_new(counts, node,
+                                json_integer((json_int_t)json_read_number(counts, node) + 1));
+    }
+    return counts;
+}
+
+/* A node that keeps crashing is one problem, which must not crowd out the others. */
+static void report_crashes(struct problems *problems, struct problem problem, uint64_t count)
+{
+    char times[64] = "";
+
+    if (count > 1)
+        snprintf(times, sizeof times, " %llu times in ten minutes", (unsigned long long)count);
+    if (count > 0) {
+        problems_add(problems, problem,
+                     "The node stopped unexpectedly%s, and was restarted or replaced. Messages "
+                     "that only this node held are lost. Check its previous log.",
+                     times);
+    }
+}
+
 /* A crash and its lost jobs stay problems after the node has been replaced, which takes Kubernetes only seconds. */
 static void find_recent_losses(struct problems *problems)
 {
     const struct incidents *incidents = &problems->registry->incidents;
     size_t first = incidents_find_time(incidents, problems->registry->wall_ns - RECENT_NS);
     json_t *left = json_copy(problems->registry->lost_depths); /* a node can be lost twice */
+    json_t *crashes = count_crashes(problems->registry, first);
 
     for (size_t i = incidents->count; i-- > first;) {
         const struct incident *incident = incidents->entries[i].incident;
@@ -101,13 +132,13 @@ static void find_recent_losses(struct problems *problems)
         if (incident->kind != INCIDENT_LOST)
             continue;
         if (lost_nodes_is_crash(problems->registry, i)) {
-            problems_add(problems, problem,
-                         "The node stopped unexpectedly, and was restarted or replaced. Messages "
-                         "that only this node held are lost. Check its previous log.");
+            report_crashes(problems, problem, json_read_number(crashes, problem.node));
+            json_object_del(crashes, problem.node);
         }
         report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
         json_object_del(left, problem.node_id);
     }
+    json_decref(crashes);
     json_decref(left);
 }
 

@@ -42,3 +42,15 @@ test("nodes without keys share a line that names the issuer", async (t) => {
     );
     assert.doesNotMatch(stdout, /secret/);
 });
+
+test("a node that keeps crashing is named once, with the number of its crashes", async (t) => {
+    const { cluster, daemon, shows } = await begin(t);
+    for (let crashes = 0; crashes <= 3; crashes++) {
+        const node = await cluster.node({ name: "a" });
+        await until(async () => (await daemon.readyNodes()).length === 1);
+        if (crashes === 3) break;
+        await node.kill();
+        await until(async () => (await daemon.nodes()).length === 0);
+    }
+    await shows(1, /^warning +a: The node stopped unexpectedly 3 times in ten minutes/m);
+});

@@ -222,10 +222,22 @@ Test(lost_nodes, from_before_the_start_are_replaced_by_a_younger_node)
 
 static size_t count_crashes(void)
 {
-    size_t count = count_of(ask_text("/problems"), "node_crashed");
+    size_t count = count_of(ask_text("/metrics"), "crashed_node{");
 
-    cr_expect_eq(count_of(ask_text("/metrics"), "crashed_node{"), count);
+    cr_expect_eq(count_of(ask_text("/problems"), "node_crashed") > 0, count > 0);
     return count;
+}
+
+Test(lost_nodes, that_keep_crashing_are_one_problem_each)
+{
+    server_leaves(server_registers("b"));
+    server_registers_with("b2", "shop", ",\"server_name\":\"name-b\"");
+    for (int i = 0; i < 13; i++)
+        server_leaves(server_registers_with(text_of("a%d", i), "shop", ",\"server_name\":\"a\""));
+    server_registers_with("last", "shop", ",\"server_name\":\"a\"");
+    cr_expect_eq(count_of(ask_text("/problems"), "node_crashed"), 2);
+    cr_expect_eq(count_of(ask_text("/problems"), "unexpectedly 13 times in ten minutes, and"), 1);
+    cr_expect_eq(count_of(ask_text("/problems"), "unexpectedly, and"), 1);
 }
 
 Test(lost_nodes, that_were_restarted_or_replaced_are_a_warning_for_ten_minutes)
