@@ -8,9 +8,9 @@
 
 #include <stdlib.h>
 
-static const char *const sums[] = {"depth",    "bytes",       "in_flight", "workers",
-                                   "received", "handed_over", "finished",  "timed_out",
-                                   "lost",     "perhaps_lost"};
+static const char *const sums[] = {"depth",     "bytes",    "in_flight",   "abandoned",
+                                   "workers",   "received", "handed_over", "finished",
+                                   "timed_out", "lost",     "perhaps_lost"};
 
 struct queues {
     char subject[CALL_NAME_SIZE]; /* these two are filters */
@@ -67,6 +67,7 @@ static void add_part(struct queues *queues, json_t *row, const json_t *part, con
         json_object_del(row, "unfinished");
         add_number(queues, row, "unfinished", json_read_number(row, "depth"));
         add_number(queues, row, "unfinished", json_read_number(row, "in_flight"));
+        add_number(queues, row, "unfinished", json_read_number(row, "abandoned"));
     }
 }
 

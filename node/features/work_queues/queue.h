@@ -51,6 +51,8 @@ struct job {
     uint32_t header_len;
     uint32_t size;  /* headers and payload; a large job drops them when its flight begins */
     bool is_marked; /* it may be the <cursor> of a worker */
+    /* In flight: its worker has disconnected, but may still run it. It counts as lost already. */
+    bool is_abandoned;
     uint8_t flags;
     uint8_t loss; /* in queue->failed: the reason, an enum loss */
     /* Arriving: the bit to set in <refused> if the chosen worker may not receive the job. */

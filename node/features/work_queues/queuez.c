@@ -21,10 +21,11 @@ static uint64_t count_lost(const struct work_queue_stats *stats)
 #define FIELD(name, put) {#name, put, offsetof(struct work_queue_stats, name)}
 
 static const struct doc_field fields[] = {
-    FIELD(subject, doc_str_at),  FIELD(group, doc_str_at),     FIELD(is_owner, doc_flag_at),
-    FIELD(depth, doc_u64_at),    FIELD(bytes, doc_u64_at),     FIELD(in_flight, doc_u64_at),
-    FIELD(workers, doc_u64_at),  FIELD(received, doc_u64_at),  FIELD(handed_over, doc_u64_at),
-    FIELD(finished, doc_u64_at), FIELD(timed_out, doc_u64_at), FIELD(perhaps_lost, doc_u64_at),
+    FIELD(subject, doc_str_at),   FIELD(group, doc_str_at),     FIELD(is_owner, doc_flag_at),
+    FIELD(depth, doc_u64_at),     FIELD(bytes, doc_u64_at),     FIELD(in_flight, doc_u64_at),
+    FIELD(workers, doc_u64_at),   FIELD(received, doc_u64_at),  FIELD(handed_over, doc_u64_at),
+    FIELD(finished, doc_u64_at),  FIELD(timed_out, doc_u64_at), FIELD(perhaps_lost, doc_u64_at),
+    FIELD(abandoned, doc_u64_at),
 };
 
 static void put_queue(const struct work_queue_stats *stats, void *doc)
@@ -83,6 +84,7 @@ static const struct metric metrics[] = {
     METRIC("bytes", "gauge", bytes, "Memory used by waiting jobs."),
     METRIC("oldest_seconds", "gauge", oldest_ns, "Age of the oldest waiting job."),
     METRIC("in_flight", "gauge", in_flight, "Jobs in progress at this node's workers."),
+    METRIC("abandoned", "gauge", abandoned, "Jobs that disconnected workers may still be running."),
     METRIC("workers", "gauge", workers, "Workers that are connected to this node."),
     METRIC("received_total", "counter", received, "Jobs that have entered the queue."),
     METRIC("finished_total", "counter", finished, "Jobs whose worker has responded."),

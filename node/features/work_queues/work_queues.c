@@ -309,8 +309,12 @@ static void end_old_jobs(struct work_queue *q)
         job_lose(q, job, job->loss);
     }
     while ((job = q->flying.oldest) != NULL &&
-           job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && queue_has_time(q))
-        time_out(q, job);
+           job->sent_ns + (uint64_t)q->rule.max_work_ns <= now_ns && queue_has_time(q)) {
+        if (job->is_abandoned)
+            worker_end_flight(job);
+        else
+            time_out(q, job);
+    }
     for (bool is_first = true;
          (job = q->waiting.oldest) != NULL && job_expiry_ns(q, job) <= now_ns && queue_has_time(q);
          is_first = false) {

@@ -26,6 +26,7 @@ struct work_queue_stats {
     uint64_t bytes;     /* the memory of the others, which max_pending limits */
     uint64_t oldest_ns; /* the age of the oldest; 0: there is none */
     uint64_t in_flight; /* at this node's workers */
+    uint64_t abandoned; /* at workers that have disconnected, until a response or max_work */
     uint64_t workers;   /* subscriptions of this node's clients */
     /* Totals since the rule was added. handed_over = in_flight + finished + timed_out + lost[LOSS_WORKER_GONE]. */
     uint64_t received;     /* from publishers, not from other nodes with the rule */

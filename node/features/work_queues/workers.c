@@ -13,6 +13,7 @@
  * To "move" a client means to close it between two jobs, so that it reconnects, for example when the node drains. */
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
+#include "lib/base/log.h"
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "node/broker/api/protocol.h"
@@ -606,7 +607,10 @@ void worker_end_flight(struct job *job)
 
     unwatch_reply(q->owned_by, job);
     QUEUE_REMOVE(&q->flying, job);
-    q->stats.in_flight--;
+    if (job->is_abandoned)
+        q->stats.abandoned--;
+    else
+        q->stats.in_flight--;
     w->in_flight--;
     w->client->in_flight--;
     worker_wake(w);
@@ -642,17 +646,22 @@ static bool is_job_of(const struct job *job, const struct note *note)
                                        : note->detail == job->serial;
 }
 
-/* Returns the oldest job in flight that the note is about, or NULL. */
+/* Returns the oldest job in flight that the note is about, or NULL. A worker that has reconnected responds on a new
+ * connection, so a response that ends no other job ends an abandoned one. */
 static struct job *find_flying(struct shard *home, const struct note *note)
 {
     struct job *oldest = find_oldest_alike(work_account_of(note->account), note->id);
-    struct job *job = oldest;
+    struct job *abandoned = nullptr;
 
-    while (job != NULL && !is_job_of(job, note)) {
+    for (struct job *job = oldest; job != nullptr;
+         job = job->next_alike == oldest ? nullptr : job->next_alike) {
+        if (!job->is_abandoned && is_job_of(job, note))
+            return job;
+        if (job->is_abandoned && abandoned == nullptr)
+            abandoned = job;
         shard_count_work(home, 1);
-        job = job->next_alike == oldest ? NULL : job->next_alike;
     }
-    return job;
+    return note->kind == NOTE_RESPONSE || note->kind == NOTE_OTHER_RESPONSE ? abandoned : nullptr;
 }
 
 static void finish_job(struct job *job)
@@ -661,7 +670,7 @@ static void finish_job(struct job *job)
     uint64_t work_ns = queue_now_ns(q) - job->sent_ns;
 
     q->usual_work_ns = q->usual_work_ns == 0 ? work_ns : (7 * q->usual_work_ns + work_ns) / 8;
-    q->stats.finished++;
+    q->stats.finished += !job->is_abandoned;
     job->worker->is_late = false;
     worker_end_flight(job);
 }
@@ -714,21 +723,37 @@ static void take_back(struct job *job, const struct note *note)
     }
 }
 
-/* Ends the jobs in flight of a client that has disconnected. They count as lost, unless this node is draining: a worker
- * that it had to close can still respond through its next node. */
+/* Gives up the jobs in flight of a client that has disconnected. They count as lost, unless this node is draining: a
+ * worker that it had to close can still respond through its next node.
+ *
+ * Nothing tells a worker that reconnects from one that has restarted, so its new connection has all its room. It may
+ * still be running these jobs, though. So they stay among the flying ones, to show up in the figure <abandoned>. */
 static void abandon_jobs(const struct work_account *all, uint64_t cid)
 {
     for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
-        for (struct job *job = q->flying.oldest, *next; job != NULL; job = next) {
-            next = job->newer;
-            if (job->worker->cid != cid)
+        uint64_t count = 0;
+
+        for (struct job *job = q->flying.oldest; job != NULL; job = job->newer) {
+            if (job->worker->cid != cid || job->is_abandoned)
                 continue;
             if (all->node->moves_workers)
                 q->stats.timed_out++;
             else
                 job_count_loss(q, LOSS_WORKER_GONE, job_event(job).subject);
-            worker_end_flight(job);
+            job->is_abandoned = true;
+            count++;
         }
+        if (count == 0)
+            continue;
+        q->stats.in_flight -= count;
+        q->stats.abandoned += count;
+        queue_mark_dirty(q);
+        log_ratelimited(LOG_WARN, "work_queue.jobs_abandoned",
+                        "account=%s subject=\"%s\" group=\"%s\" cid=%llu jobs=%llu reason=\"%s\"",
+                        q->stats.account, q->rule.subject, q->rule.group, (unsigned long long)cid,
+                        (unsigned long long)count,
+                        "a worker has disconnected during its jobs; if it reconnects, it gets "
+                        "max_in_flight more, so limit its concurrency too");
     }
 }
 

@@ -294,6 +294,30 @@ Test(work_queue, worker_that_leaves_loses_only_the_jobs_that_it_has_got)
     cr_expect_eq(lost(LOSS_WORKER_GONE), 1);
 }
 
+Test(work_queue, jobs_of_a_worker_that_reconnects_are_abandoned_until_a_response_or_max_work)
+{
+    struct client *c = worker_on(1, "jobs.>");
+
+    begin_with(RULE("max_in_flight: 2, max_work: 10s"));
+    say(publisher, "PUB jobs.a r.1 1\r\n1\r\nPUB jobs.a r.2 1\r\n2\r\nPUB jobs.a r.1 1\r\n3\r\n");
+    cr_expect_str_eq(jobs_of(c), "12");
+    leave(c);
+    c = worker_on(1, "jobs.>");
+    cr_expect_str_eq(jobs_of(c), "3");
+    cr_expect_eq(stats().in_flight, 1);
+    cr_expect_eq(stats().abandoned, 2);
+
+    say(c, "PUB r.1 0\r\n\r\n");
+    cr_expect_eq(stats().in_flight, 0, "its own job comes first");
+    say(c, "PUB r.1 0\r\n\r\n");
+    cr_expect_eq(stats().abandoned, 1);
+    pass(10.1);
+    cr_expect_eq(stats().abandoned, 0);
+    cr_expect_eq(stats().finished, 1);
+    cr_expect_eq(stats().timed_out, 0);
+    cr_expect_eq(lost(LOSS_WORKER_GONE), 2);
+}
+
 Test(work_queue, room_returns_after_max_work_only_to_a_worker_that_answers_a_ping)
 {
     struct client *c = worker_on(0, "jobs.>");

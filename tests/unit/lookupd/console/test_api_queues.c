@@ -15,7 +15,8 @@ TestSuite(api_queues, .init = fixture_open, .fini = close_fixture);
 
 #define PART(subject, is_owner, depth, oldest_ms)                                                  \
     "{\"subject\":\"" subject "\",\"group\":\"w\",\"is_owner\":" #is_owner ",\"depth\":" #depth    \
-    ",\"oldest_ms\":" #oldest_ms ",\"in_flight\":2,\"lost\":3,\"lost_by_reason\":{\"full\":3}}"
+    ",\"oldest_ms\":" #oldest_ms ",\"in_flight\":2,\"abandoned\":1,\"lost\":3,"                    \
+    "\"lost_by_reason\":{\"full\":3}}"
 #define PAGE(parts) "{\"data\":{\"queues\":[" parts "]}}"
 
 static struct server *natter_registers(const char *id, const char *cluster)
@@ -40,12 +41,14 @@ Test(api_queues, adds_up_the_parts_of_each_cluster_and_sorts_them)
     text = later_part("/queues", "");
     cr_expect_eq(count_of(text, "\"missing_nodes\":[]"), 1, "%s", text);
     cr_expect_eq(count_of(text,
-                          "[{\"bytes\":0,\"cluster\":\"shop\",\"depth\":6,\"finished\":0,"
+                          "[{\"abandoned\":2,"
+                          "\"bytes\":0,\"cluster\":\"shop\",\"depth\":6,\"finished\":0,"
                           "\"group\":\"w\",\"handed_over\":0,\"in_flight\":4,\"lost\":6,"
                           "\"lost_by_reason\":{\"full\":6},\"oldest_ms\":70,\"owner\":\"name-a\","
                           "\"perhaps_lost\":0,"
-                          "\"received\":0,\"subject\":\"jobs\",\"timed_out\":0,\"unfinished\":10,"
-                          "\"workers\":0},{\"bytes\":0,\"cluster\":\"web\",\"depth\":9,"),
+                          "\"received\":0,\"subject\":\"jobs\",\"timed_out\":0,\"unfinished\":12,"
+                          "\"workers\":0},{\"abandoned\":1,"
+                          "\"bytes\":0,\"cluster\":\"web\",\"depth\":9,"),
                  1, "%s", text);
 }
 
