@@ -23,6 +23,8 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/last-values --count 20000 --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/growth LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/growth --quick --build ${CMAKE_BINARY_DIR})
+    natter_add_test(bench/flush LABELS bench slow
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/flush --quick --build ${CMAKE_BINARY_DIR})
     natter_add_test(bench/configuration LABELS bench slow
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/configuration --quick --bin ${CMAKE_BINARY_DIR}/bin)
     natter_add_test(bench/callout LABELS bench slow
