@@ -102,7 +102,7 @@ export interface RequestOptions {
 
 export interface PublishOptions {
     headers?: Record<string, string>;
-    /** A history ignores the message if it has had this id from the same user in the last two minutes. */
+    /** A stored subject ignores the message if it has had this id from the same user in the last two minutes. */
     id?: string | null;
     /** Required under a versioned rule, which ignores the message unless its version is the highest so far. */
     version?: number | bigint;

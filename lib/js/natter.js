@@ -25,6 +25,7 @@ const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 15_000;
 const QUICK_RETRIES = 4; // a proxy may choose a dead node several times
 const STABLE_MS = 5000; // a connection that fails earlier does not reset the delay
+const CLOCK_NOISE_MS = 500; // browsers round their clocks, by up to 100 ms
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const SUBJECT_BYTES_MAX = 3000; // with an id, it fits into the default max_control_line
 const VALUE_BYTES_MAX = 4095; // a held value is sent before the node names its limit, and must not close the connection
@@ -56,6 +57,19 @@ function call(callback, ...values) {
     } catch (error) {
         console.error(error);
     }
+}
+
+// performance.now() and timers can stand still while a device sleeps. That suits a timeout, but not the age of anything
+// at a node. So this clock adds the time by which the wall clock has jumped ahead, and never goes back.
+const clock = { offsetMs: Date.now() - performance.now(), sleptMs: 0 };
+function now() {
+    const awakeMs = performance.now();
+    const jumpMs = Date.now() - awakeMs - clock.offsetMs;
+    if (Math.abs(jumpMs) > CLOCK_NOISE_MS) {
+        clock.offsetMs += jumpMs;
+        clock.sleptMs += Math.max(jumpMs, 0);
+    }
+    return awakeMs + clock.sleptMs;
 }
 
 // The time starts again at <progressAt>(), on the clock of performance.now().
@@ -222,7 +236,7 @@ function readPage(text) {
 class Connection {
     hasOpened = false;
     error; // why it has ended
-    expiresAt = Infinity; // the end of its login, on the clock of performance.now()
+    expiresAt = Infinity; // the end of its login, on the clock of now()
     payloadMax = Infinity;
     canPublish = false; // the node acknowledges publishes, and the connection is not about to end
     canRetry = false; // the node refuses a retry that it cannot check
@@ -392,7 +406,7 @@ class Connection {
             const info = JSON.parse(text);
             this.payloadMax = info.max_payload;
             this.canRetry = Boolean(info.safe_retries);
-            this.expiresAt = performance.now() + (info.expires_in_ms ?? Infinity);
+            this.expiresAt = now() + (info.expires_in_ms ?? Infinity);
             if (info.ldm) this.leave(plannedEnd("Lame Duck Mode"));
             else this.canPublish = Boolean(info.publish_acks && info.headers && !this.#leaving);
         } else if (operation === "+ACK") {
@@ -437,7 +451,7 @@ class RecentMessages {
         const id = findHeader(headerList, ID_HEADER);
         if (!id) return false;
         const key = [subject, id, headers[SENDER_HEADER], contentOf(message)].join("\n");
-        const [at, before] = [performance.now() - ageMs, this.#publishedAt.get(key)];
+        const [at, before] = [now() - ageMs, this.#publishedAt.get(key)];
         if (Math.abs(at - before) < ID_MS) return true;
         this.#publishedAt.set(key, at);
         if (before === undefined) this.#characters += key.length;
@@ -725,7 +739,7 @@ class Client {
             const prefersSocket = isEncodable && !hold && !wasHeld && this.#subs.size > 0;
             const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
             const followsEarlier = connection === earlier?.connection && login === earlier?.login;
-            const ageMs = unconfirmed && performance.now() - unconfirmed.sentAt;
+            const ageMs = unconfirmed && now() - unconfirmed.sentAt;
             if (prefersSocket && this.#reconnect) {
                 await this.#reconnect;
             } else if (before && (!usesSocket || isRetry || unconfirmed || !followsEarlier)) {
@@ -743,7 +757,7 @@ class Client {
             } else if (connection.isWindowFull) {
                 await connection.unconfirmed.values().next().value.result;
             } else {
-                const [body, sentAt] = [bytesOf(data), performance.now()];
+                const [body, sentAt] = [bytesOf(data), now()];
                 onsent({ connection, login });
                 head ??= writeHeadersWithId(headers, connection.payloadMax - body.length);
                 const error = await connection.publish(subject, body, head, ageMs);
@@ -946,7 +960,7 @@ class Client {
     // All callers share a running call. Without a token, the cookies count.
     #fetchToken() {
         const ask = async (number) => {
-            const [source, waitMs] = [this.#options.token, this.#revoked.until - performance.now()];
+            const [source, waitMs] = [this.#options.token, this.#revoked.until - now()];
             if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs)).then(() => this.#checkUsable());
             const token =
                 typeof source === "function"
@@ -966,7 +980,7 @@ class Client {
     // A node has ended or refused the token <number> before its time. It does not say whether that was a revocation.
     #noteRevocation(number) {
         if (typeof this.#options.token !== "function" || number <= this.#revoked.number) return;
-        this.#revoked = { number: this.#tokenNumber, until: performance.now() + REVOKED_MS };
+        this.#revoked = { number: this.#tokenNumber, until: now() + REVOKED_MS };
     }
 
     get #canRenew() {
@@ -1004,9 +1018,9 @@ class Client {
         const error = await accepted;
         if (error?.message === "User Changed") this.#login = login; // the token is valid, but needs a new connection
         if (error) throw error;
-        const leftMs = connection.expiresAt - performance.now();
+        const leftMs = connection.expiresAt - now();
         login.expiresAt = connection.expiresAt;
-        login.renewAt ??= performance.now() + Math.max(leftMs * (2 / 3 + Math.random() / 6), RENEWAL_MS_MIN);
+        login.renewAt ??= now() + Math.max(leftMs * (2 / 3 + Math.random() / 6), RENEWAL_MS_MIN);
         this.#login = login;
     }
 
@@ -1014,7 +1028,7 @@ class Client {
         clearTimeout(this.#renewalTimer);
         if (!this.#canRenew || this.#renewal) return;
         const isAwaited = [...this.#subs, ...this.#holds.values()].some((item) => item.awaitsLogin);
-        const ms = this.#login.renewAt - performance.now();
+        const ms = this.#login.renewAt - now();
         if (ms <= 0 || (isAwaited && this.#login.failedRenewals === 0)) this.#renewal = this.#renew();
         else this.#renewalTimer = setTimeout(() => this.#wake(), Math.min(ms + 1, TIMER_MS_MAX));
     }
@@ -1035,7 +1049,7 @@ class Client {
                 await connection.leave(plannedEnd("the login needs new cookies"));
             }
         } catch {
-            old.renewAt = performance.now() + retryMs(QUICK_RETRIES + ++old.failedRenewals);
+            old.renewAt = now() + retryMs(QUICK_RETRIES + ++old.failedRenewals);
             for (const sub of this.#subs) if (sub.awaitsLogin) sub.begin();
         } finally {
             this.#renewal = undefined;
@@ -1062,15 +1076,15 @@ class Client {
     #oninput() {
         if (this.state !== "live") return;
         this.#inputAt = performance.now();
-        if (this.#canRenew && performance.now() >= this.#login.renewAt) this.#wake();
-        if (performance.now() - this.#heldAt < HOLD_MS) return;
-        this.#heldAt = performance.now();
+        if (this.#canRenew && now() >= this.#login.renewAt) this.#wake();
+        if (now() - this.#heldAt < HOLD_MS) return;
+        this.#heldAt = now();
         for (const [subject, hold] of this.#holds) if (hold.isSent) this.#sendHold("RENEW", subject, hold);
     }
 
     #open() {
         const url = new URL("subscribe", this.#url).href.replace("http", "ws");
-        this.#heldAt = performance.now();
+        this.#heldAt = now();
         return new Connection(new (this.#options.WebSocket ?? WebSocket)(url), {
             onmessage: (sub, message) => this.#take(sub, message),
             onrevoked: (sub, reason) => sub?.sid && this.#refuse(sub, reason, this.#sentNumber),
@@ -1081,7 +1095,7 @@ class Client {
     }
 
     get #hasUnexpiredLogin() {
-        return this.#login?.expiresAt > performance.now() + RENEWAL_MS_MIN;
+        return this.#login?.expiresAt > now() + RENEWAL_MS_MIN;
     }
 
     // Makes one connection, and returns how it has ended.
