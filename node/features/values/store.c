@@ -450,6 +450,13 @@ static bool must_evict_for_memory(const struct store *store)
            values_excess_bytes(store->node) > slack;
 }
 
+/* A limit that the operator has chosen is a retention policy. Nobody has planned to reach a default. */
+static bool is_default_limit(const struct store *store, enum limit limit)
+{
+    return limit == LIMIT_MAX_LAST_VALUES ? store->max.count == LAST_VALUE_COUNT_DEFAULT
+                                          : store->max.bytes == LAST_VALUE_BYTES_DEFAULT;
+}
+
 /* Removes one entry or tombstone for the narrowest limit that is exceeded, apart from the memory budget. <end_user> may
  * be 0. Returns false if no limit is exceeded, or if nothing can be evicted for it. */
 static bool make_room(struct store *store, const struct rule *rule, uint64_t end_user)
@@ -487,12 +494,19 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
     limit = exceeded_in_account(store, store->used);
     if (limit != LIMIT_NONE) {
         struct candidates all = {.is_count_limit = store->used.count > store->max.count};
+        struct entry *e;
 
         for (const struct rule *r = store->rules; r != NULL; r = r->next) {
             if (!r->is_retained)
                 add_candidate(&all, r);
         }
-        return evict(store, choose_victim(&all), limit);
+        e = choose_victim(&all);
+        if (e != nullptr && is_default_limit(store, limit)) {
+            store_report(store, "Stored messages are evicted, because the account has reached a "
+                                "default limit. Set max_last_values or max_last_value_bytes, or "
+                                "limit its rules: see last_value.evicted in the log.");
+        }
+        return evict(store, e, limit);
     }
     return false;
 }

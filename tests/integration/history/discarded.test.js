@@ -3,7 +3,7 @@
 
 const assert = require("node:assert/strict");
 const { it } = require("node:test");
-const { startMember, startNode, until } = require("../../support/harness");
+const { connectLine, natsClient, startMember, startNode, until } = require("../../support/harness");
 
 const RULE = 'last_value: [ "orders.*" ]';
 const DISCARDED = /node.messages_discarded module=values count=3 /;
@@ -50,4 +50,25 @@ it("nodes that stop together do not rely on each other", async (t) => {
 
     await Promise.all(nodes.map((node) => node.stop()));
     assert.match(nodes.map(({ log }) => log).join(), DISCARDED);
+});
+
+// Stores values of a megabyte until the node evicts one, and returns whether it reports a problem then.
+async function hasProblemWhenFull(t, limits) {
+    const options = `max_memory: 4gb, no_auth_user: app
+        accounts { SHOP { users: [ { user: app, password: x } ], ${RULE}, limits { ${limits} } } }`;
+    const node = await startNode(options, "no_tls: true", { killAfter: t });
+    const client = natsClient(node.port);
+    const body = "x".repeat(1_000_000);
+
+    await client.ask(connectLine());
+    for (let order = 0; !node.log.includes("last_value.evicted"); order++)
+        await client.ask(`PUB orders.${order} ${body.length}\r\n${body}\r\n`);
+    client.destroy();
+    return (await node.metrics()).includes('natter_problem{kind="values"} 1');
+}
+
+it("eviction at an account's default limit is a problem, but not at a configured one", async (t) => {
+    assert.equal(await hasProblemWhenFull(t, "max_last_values: 1000"), true);
+    assert.equal(await hasProblemWhenFull(t, "max_last_values: 3"), false);
+    assert.equal(await hasProblemWhenFull(t, "max_last_value_bytes: 4mb"), false);
 });
