@@ -2,7 +2,7 @@
 // experiment: sends the operations of a setup to two nodes, and records what each connection sends and receives.
 
 const { TIMEOUT_MS, clusterBlock, startNode, until } = require("../../support/harness");
-const drivers = require("../../support/js/drivers.js");
+const { drivers } = require("../../support/js/drivers.js");
 const { GROUPS, configOf } = require("./generate.js");
 const { tryRevocations } = require("./revocations.js");
 
@@ -60,8 +60,6 @@ class Experiment {
 
     receive(connection, delivery) {
         const { client, subject, payload, isStored } = delivery;
-        if (subject === "$SYS.CATCH_UP") return; // a control message of a history subscription
-        if (delivery.reply?.startsWith("$SYS.CATCH_UP")) delivery.reply = undefined;
         const message = this.messages.get(payload);
         if (!message && payload !== "") this.failure ??= new Error(`${client.name} got "${payload}" on ${subject}`);
 

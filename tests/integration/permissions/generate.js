@@ -4,6 +4,7 @@
 // A subject has the form TOPIC.PART.ID. Its last token is unique: "m7" in the subject of operation 7, and "r7" in its
 // reply subject. Mappings and imports replace only a prefix, so they keep that token.
 
+const { newRandom } = require("../../support/js/random.js");
 const { tokenEntry } = require("../../support/js/tokens.js");
 
 const PROTOCOLS = ["nats", "websocket", "leaf", "mqtt", "redis", "http"];
@@ -21,23 +22,6 @@ const GROUP_PATTERNS = [...GROUPS, "mine", "team.*", "*", "*.a", ">"];
 const GATEWAY_PREFIX = "_GR_.aaaaaa.bbbbbb.";
 
 const subjectOf = (entry) => entry.split(" ")[0]; // an entry for subscriptions may also name a queue group
-
-function newRandom(seed) {
-    // mulberry32
-    const next = () => {
-        seed = (seed + 0x6d2b79f5) | 0;
-        let t = Math.imul(seed ^ (seed >>> 15), seed | 1);
-        t ^= t + Math.imul(t ^ (t >>> 7), t | 61);
-        return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
-    };
-    const below = (count) => Math.floor(next() * count);
-    return {
-        below,
-        chance: (probability) => next() < probability,
-        pick: (list) => list[below(list.length)],
-        some: (min, max, make) => [...new Set(Array.from({ length: min + below(max - min + 1) }, make))],
-    };
-}
 
 function generate(seed) {
     const { below, chance, pick, some } = newRandom(seed);

@@ -2,13 +2,22 @@
 // drivers: one raw client for each protocol. A driver has these members:
 //
 //     open(node)                                       connects and authenticates
-//     subscribe({ pattern, queue, wantsHistory })
-//     publish({ subject, reply, payload, ... })
+//     subscribe({ pattern, queue, wantsHistory, after })
+//     publish({ subject, reply, payload, headers, ... })
 //     sync()                                           waits until the node has processed all of the above
+//     subscribeAndWait(subscription)                   waits for the protocol's signal of readiness
+//     publishAndWait(messages)                         returns a verdict for each message. One call at a time
 //     close(), isClosed
 //
-// It calls onMessage({ subject, reply, payload, isStored, queue }) for each delivery, and onRefusal() for each
-// denial. <queue> is the group of the subscription.
+// It calls onMessage({ subject, reply, payload, isStored, queue, eventId }) for each delivery, and onRefusal() for each
+// denial. <queue> is the group of the subscription. A resumable subscription also calls onEvent({ event, eventId }).
+//
+// A verdict is { outcome, status, text, isIgnored }, as far as the protocol tells. <status> is that of HTTP, and
+// <outcome> is one of these:
+//
+//     confirmed, refused
+//     partial      the node has refused at least one message of the call, but does not say which
+//     unknown      the node cannot tell, or the connection has closed
 
 const http = require("node:http");
 const net = require("node:net");
@@ -17,11 +26,33 @@ const mqtt = require("./mqtt.js");
 const resp = require("./resp.js");
 const { tokenOf } = require("./tokens.js");
 
+const CONTROL_SUBJECT = "$SYS.CATCH_UP";
+const CONFIRMED = { outcome: "confirmed" };
+const CLOSED = { outcome: "unknown", text: "the connection has closed" };
+
+// Returns the verdict for an HTTP status. Without a status, there was no response.
+function verdictOfStatus(status, text) {
+    if (status === undefined || status === 504) return { outcome: "unknown", status, text };
+    return status < 300 ? { ...CONFIRMED, status } : { outcome: "refused", status, text };
+}
+
+// Returns the verdicts of messages that have only one answer together.
+function shareVerdict(messages, verdict) {
+    const isPartial = verdict.outcome === "refused" && messages.length > 1;
+    return messages.map(() => (isPartial ? { ...verdict, outcome: "partial" } : verdict));
+}
+
 class Driver {
     isClosed = false;
+    onEvent = () => {};
 
     constructor({ name, user }, onMessage, onRefusal) {
         Object.assign(this, { name, user, onMessage, onRefusal, password: user.isEndUser ? tokenOf(user.name) : "x" });
+    }
+
+    async subscribeAndWait(subscription) {
+        this.subscribe(subscription);
+        await this.sync();
     }
 }
 
@@ -30,6 +61,7 @@ class Driver {
 class SocketDriver extends Driver {
     pongs = []; // a function for each unanswered ping
     subscriptions = []; // { queue } for each subscription ID, which starts at 1
+    #waits = new Set();
 
     dial(port) {
         let input = "";
@@ -37,11 +69,26 @@ class SocketDriver extends Driver {
         this.socket.on("data", (text) => {
             input += text;
             for (let length; input !== "" && (length = this.read(input)) > 0;) input = input.slice(length);
+            for (const check of this.#waits) check();
         });
         this.socket.on("error", () => {}); // "close" follows
         this.socket.on("close", () => {
             this.isClosed = true;
             for (const resolve of this.pongs.splice(0)) resolve();
+            for (const check of this.#waits) check();
+        });
+    }
+
+    // Waits until the input has made <isTrue> true, or the connection has closed.
+    waitFor(isTrue) {
+        return new Promise((resolve) => {
+            const check = () => {
+                if (!isTrue() && !this.isClosed) return;
+                this.#waits.delete(check);
+                resolve();
+            };
+            this.#waits.add(check);
+            check();
         });
     }
 
@@ -62,6 +109,8 @@ class SocketDriver extends Driver {
 
 class Nats extends SocketDriver {
     #parse = natsParser((operation) => this.#handle(operation));
+    options = {}; // for CONNECT
+    answers = []; // the lines that begin with "+" or "-", since publishAndWait() began
 
     open(node) {
         this.dial(node.port);
@@ -71,7 +120,7 @@ class Nats extends SocketDriver {
     login() {
         const { name, user, password } = this;
         const credentials = user.isEndUser ? { auth_token: password } : { user: user.name, pass: password };
-        this.send(connectLine({ name, pedantic: false, headers: true, ...credentials }).trimEnd());
+        this.send(connectLine({ name, pedantic: false, headers: true, ...this.options, ...credentials }).trimEnd());
     }
 
     send(line) {
@@ -81,18 +130,44 @@ class Nats extends SocketDriver {
         this.send("PING");
     }
 
-    subscribe({ pattern, queue, wantsHistory }) {
+    subscribe({ pattern, queue, wantsHistory, after }) {
         const sid = this.subscriptions.push({ queue });
-        this.send(`SUB ${wantsHistory ? "$SYS.READ.ALL." : ""}${pattern} ${queue ?? ""} ${sid}`);
+        const start = after ? `AFTER.${after}` : "ALL";
+        this.send(`SUB ${wantsHistory ? `$SYS.READ.${start}.` : ""}${pattern} ${queue ?? ""} ${sid}`);
     }
 
-    publish({ subject, reply = "", payload }) {
-        this.send(`PUB ${subject} ${reply} ${payload.length}\r\n${payload}`);
+    unsubscribeAll() {
+        this.subscriptions.forEach((_, i) => this.send(`UNSUB ${i + 1}`));
+    }
+
+    publish({ subject, reply = "", payload, headers = {} }) {
+        const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+        if (lines.length === 0) return this.send(`PUB ${subject} ${reply} ${payload.length}\r\n${payload}`);
+        const header = `NATS/1.0\r\n${lines.join("")}\r\n`;
+        this.send(`HPUB ${subject} ${reply} ${header.length} ${header.length + payload.length}\r\n${header}${payload}`);
+    }
+
+    async publishAndWait(messages) {
+        this.answers = [];
+        this.socket.cork();
+        for (const message of messages) this.publish(message);
+        this.socket.uncork();
+        return this.awaitVerdicts(messages);
+    }
+
+    // A PONG with no error before it confirms all messages.
+    async awaitVerdicts(messages) {
+        await this.sync();
+        if (this.isClosed) return shareVerdict(messages, CLOSED);
+        const [text] = this.answers;
+        return shareVerdict(messages, text ? { outcome: "refused", text } : CONFIRMED);
     }
 
     // The words are those between the subject and the sizes.
     deliver(message, [sid, reply]) {
-        this.onMessage({ ...message, reply, ...this.subscriptions[sid - 1] });
+        const eventId = reply?.startsWith(CONTROL_SUBJECT) ? reply.slice(CONTROL_SUBJECT.length + 1) : undefined;
+        if (message.subject === CONTROL_SUBJECT) return this.onEvent({ event: message.payload, eventId });
+        this.onMessage({ ...message, ...(eventId ? { eventId } : { reply }), ...this.subscriptions[sid - 1] });
     }
 
     read(text) {
@@ -105,9 +180,44 @@ class Nats extends SocketDriver {
         if (verb === "PING") this.send("PONG");
         if (verb === "PONG") this.pongs.shift()?.();
         if (line.startsWith("-ERR 'Permissions ")) this.onRefusal();
+        if (/^[+-]/.test(line)) this.answers.push(line);
         if (!verb.endsWith("MSG")) return;
         const { subject, words, header, payload } = operation.message;
         this.deliver({ subject, payload, isStored: header.includes("Nats-Last-Value-Age") }, words);
+    }
+}
+
+class Verbose extends Nats {
+    options = { verbose: true };
+
+    async awaitVerdicts(messages) {
+        await this.sync();
+        if (!this.isClosed && this.answers.length !== messages.length)
+            throw new Error(`${this.name} got these answers to ${messages.length} messages: ${this.answers}`);
+        return messages.map((_, i) => {
+            const text = this.answers[i];
+            if (text === undefined) return CLOSED;
+            return text === "+OK" ? CONFIRMED : { outcome: "refused", text };
+        });
+    }
+}
+
+class Acknowledged extends Nats {
+    options = { publish_acks: true };
+    #sent = 0;
+
+    #verdictOf(number) {
+        for (const line of this.answers) {
+            const [verb, other, status, ...words] = line.split(" ");
+            if (verb === "-NAK" && Number(other) === number) return verdictOfStatus(Number(status), words.join(" "));
+            if (verb === "+ACK" && Number(other) >= number) return CONFIRMED;
+        }
+    }
+
+    async awaitVerdicts(messages) {
+        const numbers = messages.map(() => ++this.#sent);
+        await this.waitFor(() => numbers.every((number) => this.#verdictOf(number)));
+        return numbers.map((number) => this.#verdictOf(number) ?? CLOSED);
     }
 }
 
@@ -172,11 +282,14 @@ class Leaf extends Nats {
 }
 
 class Mqtt extends SocketDriver {
+    level = 5;
     packetId = 0;
+    acknowledgements = new Map(); // by packet ID
 
     open(node) {
         this.dial(node.mqttPort);
-        this.write(mqtt.encode.connect({ level: 5, id: this.name, user: this.user.name, password: this.password }));
+        const { level, name, user, password } = this;
+        this.write(mqtt.encode.connect({ level, id: name, user: user.name, password }));
     }
 
     static topicOf = (subject) => subject.replaceAll(".", "/").replaceAll("*", "+").replace(">", "#");
@@ -189,18 +302,39 @@ class Mqtt extends SocketDriver {
     subscribe({ pattern, queue }) {
         const filter = (queue ? `$share/${queue}/` : "") + Mqtt.topicOf(pattern);
         const subscriptionId = this.subscriptions.push({ queue });
-        this.write(mqtt.encode.subscribe(filter, { level: 5, id: ++this.packetId, subscriptionId }));
+        this.write(mqtt.encode.subscribe(filter, { level: this.level, id: ++this.packetId, subscriptionId }));
     }
 
-    publish({ subject, reply, payload, isRetained }) {
+    subscribeAndWait(subscription) {
+        this.subscribe(subscription);
+        return this.waitFor(() => this.acknowledgements.has(this.packetId));
+    }
+
+    publish({ subject, reply, payload, isRetained, qos = 1 }) {
         const properties = reply && `\x08${mqtt.string(Mqtt.topicOf(reply))}`;
-        const options = { level: 5, qos: 1, id: ++this.packetId, retain: isRetained, properties };
+        const options = { level: this.level, qos, id: ++this.packetId, retain: isRetained, properties };
         this.write(mqtt.encode.publish(Mqtt.topicOf(subject), payload, options));
     }
 
+    // QoS 0 has no acknowledgement, so all that a device learns is that it is still connected.
+    async publishAndWait(messages) {
+        const ids = messages.map((message) => {
+            this.publish(message);
+            return message.qos === 0 ? undefined : this.packetId;
+        });
+        if (ids.includes(undefined)) await this.sync();
+        await this.waitFor(() => ids.every((id) => id === undefined || this.acknowledgements.has(id)));
+        return ids.map((id) => {
+            if (this.isClosed && !this.acknowledgements.has(id)) return CLOSED;
+            const reason = this.acknowledgements.get(id)?.reason ?? 0;
+            return reason < 0x80 ? CONFIRMED : { outcome: "refused", text: `reason code ${reason.toString(16)}` };
+        });
+    }
+
     read(text) {
-        const { value: packet, end = 0 } = mqtt.decode(text, 5) ?? {};
+        const { value: packet, end = 0 } = mqtt.decode(text, this.level) ?? {};
         if (packet?.type === "pingresp") this.pongs.shift()?.();
+        if (packet?.type === "puback" || packet?.type === "suback") this.acknowledgements.set(packet.id, packet);
         if (packet?.reason === 0x87 || packet?.codes?.includes(0x87)) this.onRefusal();
         if (packet?.type === "publish") {
             // The response topic is property 8, and is shorter than 256 bytes here.
@@ -208,14 +342,21 @@ class Mqtt extends SocketDriver {
             const [, length, topic] = /\x08\0([^])([!-~]+)/.exec(rest) ?? [];
             const reply = topic && Mqtt.subjectOf(topic.slice(0, length.charCodeAt(0)));
             const { payload, retain: isStored } = packet;
-            const { queue } = this.subscriptions[packet.subscriptionId - 1];
+            const { queue } = this.subscriptions[this.level === 5 ? packet.subscriptionId - 1 : 0];
             this.onMessage({ subject: Mqtt.subjectOf(packet.topic), reply, payload, isStored, queue });
         }
         return end;
     }
 }
 
+// MQTT 3.1.1 has no subscription identifiers, so this driver supports only one subscription.
+class Mqtt3 extends Mqtt {
+    level = 4;
+}
+
 class Redis extends SocketDriver {
+    answers = []; // the replies, without messages, since the last call that waits for them
+
     open(node) {
         // RESP3 lets a subscriber publish
         this.dial(node.redisPort);
@@ -232,11 +373,29 @@ class Redis extends SocketDriver {
         this.write(resp.encode("PUBLISH", subject, payload));
     }
 
+    subscribeAndWait(subscription) {
+        this.answers = [];
+        this.subscribe(subscription);
+        return this.waitFor(() => this.answers.length > 0);
+    }
+
+    async publishAndWait(messages) {
+        this.answers = [];
+        for (const message of messages) this.publish(message);
+        await this.waitFor(() => this.answers.length === messages.length);
+        return messages.map((_, i) => {
+            const answer = this.answers[i];
+            if (answer === undefined) return CLOSED;
+            return typeof answer === "number" ? CONFIRMED : { outcome: "refused", text: answer };
+        });
+    }
+
     read(text) {
         const { value, end = 0 } = resp.decode(text) ?? {};
         if (value === "+PONG") this.pongs.shift()?.();
         if (String(value).startsWith("-NOPERM")) this.onRefusal();
         if (value?.[0] === "pmessage") this.onMessage({ subject: value[2], payload: value[3] });
+        else if (end > 0) this.answers.push(value);
         return end;
     }
 }
@@ -251,40 +410,61 @@ class Http extends Driver {
         this.port = node.websocketPort;
     }
 
-    // Calls onLine() for each line of a response with the status 200. sync() waits for the body only of a POST.
-    call(method, path, body, onLine) {
+    #request(method, path, headers, onResponse) {
         const { user, password, port, agent } = this;
         const authorization = user.isEndUser ? `Bearer ${password}` : `Basic ${btoa(`${user.name}:${password}`)}`;
+        const options = { host: "127.0.0.1", port, agent, method, path, headers: { authorization, ...headers } };
+        return http.request(options, onResponse);
+    }
+
+    // Returns the whole response as { status, headers, text }, or {} if there is none.
+    ask(method, path, body = "", headers = {}) {
+        return new Promise((resolve) => {
+            const onResponse = (response) => {
+                let text = "";
+                response.setEncoding("latin1").on("data", (data) => (text += data));
+                response.on("end", () => resolve({ status: response.statusCode, headers: response.headers, text }));
+                response.on("error", () => resolve({}));
+            };
+            this.#request(method, path, headers, onResponse)
+                .on("error", () => resolve({}))
+                .end(body);
+        });
+    }
+
+    // Calls onLine() for each line of a response with the status 200. sync() waits for the body only of a POST.
+    call(method, path, body, onLine) {
         this.pending.push(
             new Promise((resolve) => {
-                http.request(
-                    { host: "127.0.0.1", port, agent, method, path, headers: { authorization } },
-                    (response) => {
-                        let input = "";
-                        if (response.statusCode === 403) this.onRefusal();
-                        if (response.statusCode !== 200)
-                            return response.on("error", resolve).on("close", resolve).resume();
-                        if (method === "GET") resolve();
-                        response.setEncoding("latin1").on("error", resolve).on("close", resolve);
-                        response.on("end", () => method === "POST" && onLine(input));
-                        response.on("data", (text) => {
-                            const lines = (input + text).split("\n");
-                            input = lines.pop();
-                            lines.filter((line) => line.trim() !== "").forEach(onLine);
-                        });
-                    },
-                )
+                this.#request(method, path, {}, (response) => {
+                    let input = "";
+                    if (response.statusCode === 403) this.onRefusal();
+                    if (response.statusCode !== 200) return response.on("error", resolve).on("close", resolve).resume();
+                    if (method === "GET") resolve();
+                    response.setEncoding("latin1").on("error", resolve).on("close", resolve);
+                    response.on("end", () => method === "POST" && onLine(input));
+                    response.on("data", (text) => {
+                        const lines = (input + text).split("\n");
+                        input = lines.pop();
+                        lines.filter((line) => line.trim() !== "").forEach(onLine);
+                    });
+                })
                     .on("error", resolve)
                     .end(body);
             }),
         );
     }
 
-    subscribe({ pattern, queue }) {
-        const query = new URLSearchParams({ subject: pattern, ...(queue && { queue }) });
+    subscribe({ pattern, queue, after }) {
+        const query = new URLSearchParams({
+            subject: pattern,
+            ...(queue && { queue }),
+            ...(after && { last_event_id: after }),
+        });
         this.call("GET", `/subscribe?${query}`, "", (line) => {
-            const { event, subject, reply, data } = JSON.parse(line);
-            if (!event) this.onMessage({ subject, reply, payload: data ?? "", queue });
+            const { event, subject, reply, data, id: eventId } = JSON.parse(line);
+            if (event) this.onEvent({ event, eventId });
+            else this.onMessage({ subject, reply, payload: data ?? "", queue, eventId });
         });
     }
 
@@ -292,6 +472,27 @@ class Http extends Driver {
         const subject = encodeURIComponent(message.subject);
         const path = message.type === "request" ? `/request/${subject}?timeout_ms=200` : `/publish/${subject}`;
         this.call("POST", path, message.payload, (payload) => this.onMessage({ request: message, payload }));
+    }
+
+    // Several messages become a batch.
+    async publishAndWait(messages) {
+        const { status, headers, text } = await (messages.length === 1
+            ? this.#post(messages[0])
+            : this.#postBatch(messages));
+        const verdict = verdictOfStatus(status, text?.trim());
+        if (messages.length === 1) verdict.isIgnored = headers?.["nats-ignored"] === "1";
+        return shareVerdict(messages, verdict);
+    }
+
+    #post({ subject, payload, headers = {} }) {
+        const { "Nats-Msg-Id": id, ...others } = headers;
+        return this.ask("POST", `/publish/${subject}`, payload, { ...others, ...(id && { "Idempotency-Key": id }) });
+    }
+
+    #postBatch(messages) {
+        const lineOf = ({ subject, payload, headers = {} }) =>
+            JSON.stringify({ subject, data: payload, id: headers["Nats-Msg-Id"], version: headers["Nats-Version"] });
+        return this.ask("POST", "/publish", `${messages.map(lineOf).join("\n")}\n`);
     }
 
     sync() {
@@ -302,4 +503,16 @@ class Http extends Driver {
     }
 }
 
-module.exports = { nats: Nats, websocket: WebSocket, leaf: Leaf, mqtt: Mqtt, redis: Redis, http: Http };
+const drivers = {
+    nats: Nats,
+    verbose: Verbose,
+    acknowledged: Acknowledged,
+    websocket: WebSocket,
+    leaf: Leaf,
+    mqtt: Mqtt,
+    mqtt3: Mqtt3,
+    redis: Redis,
+    http: Http,
+};
+
+module.exports = { Driver, drivers, verdictOfStatus };

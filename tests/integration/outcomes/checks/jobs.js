@@ -1,0 +1,64 @@
+"use strict";
+// jobs: a confirmed job runs once in each work queue, and a refused one does not run.
+
+const model = require("../model.js");
+const { finding } = require("./finding.js");
+const { confirmedInRound, deliveriesOf, sessionsOf } = require("./subscribers.js");
+
+// Returns the queues that have workers, as { channel, group, isTight, runs }. <runs> are the attempts that they got.
+function queuesOf(record) {
+    return record.scenario.channels.flatMap((channel) =>
+        channel.queues.flatMap((queue) => {
+            const workers = sessionsOf(record, "worker").filter(
+                ({ reader }) => reader.channel === channel.name && reader.group === queue.group,
+            );
+            const runs = workers.flatMap(deliveriesOf).map(({ attempt }) => attempt);
+            return workers.length > 0 ? [{ channel, ...queue, runs }] : [];
+        }),
+    );
+}
+
+// Queues are not replicated, but a drain hands them over. A leaf node does not know that its hub's queue is full.
+function isSafe(attempt, { isTight }) {
+    const { fault } = attempt.round;
+    if (model.isAtLeaf(attempt)) return !fault && !isTight && !attempt.channel.store?.isTight;
+    return !fault || fault.type === "drain" || fault.nodes?.includes("leaf");
+}
+
+function* confirmedJobsRun(record) {
+    const attempts = confirmedInRound(record);
+    for (const queue of queuesOf(record)) {
+        for (const attempt of attempts.filter(({ channel }) => channel === queue.channel)) {
+            if (attempt.twins.some((twin) => queue.runs.includes(twin)) || model.mayBeOutdated(record, attempt))
+                continue;
+            const originals = model.possibleOriginals(attempt);
+            if (!originals.every((original) => isSafe(original, queue))) continue;
+            const kind = originals.length > 1 ? "a confirmed retry of a job never ran" : "a confirmed job never ran";
+            yield finding(kind, `the queue ${queue.group} lacks`, ...originals);
+        }
+    }
+}
+
+// The retry of a job that its queue's owner has not confirmed may run a second time.
+const mayBeInDoubt = (attempt) => !model.isConfirmed(attempt) && (attempt.round.fault || attempt.round.isSlow);
+
+function* jobsRunOnce(record) {
+    for (const { channel, group, isTight, runs } of queuesOf(record)) {
+        for (const [i, attempt] of runs.entries()) {
+            // With two queues, the one that is full must be the one that has refused the job.
+            const isOnlyRefuser = channel.queues.length === 1 || (isTight && !attempt.round.fault);
+            if (isOnlyRefuser && model.isRefused(attempt))
+                yield finding("a refused job ran", `the queue ${group} ran`, attempt);
+            if (runs.indexOf(attempt) < i) yield finding("a job ran twice", `the queue ${group} ran twice`, attempt);
+            const isOriginal = (twin) =>
+                twin.number < attempt.number &&
+                runs.includes(twin) &&
+                !mayBeInDoubt(twin) &&
+                model.remembersId(record, twin, attempt);
+            const original = attempt.twins.find(isOriginal);
+            if (original) yield finding("a job and its retry both ran", `the queue ${group} ran`, original, attempt);
+        }
+    }
+}
+
+module.exports = { ofArrivals: [confirmedJobsRun], invariants: [jobsRunOnce] };

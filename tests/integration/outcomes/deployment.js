@@ -1,0 +1,163 @@
+"use strict";
+// deployment: the nodes of a scenario and their links, and the events that happen to them.
+//
+// The nodes' own timeouts are so long that a loaded machine causes no failure which the scenario does not know.
+
+const { pause, startNode, until } = require("../../support/harness");
+const { drivers } = require("../../support/js/drivers.js");
+const { USERS, accountsOf } = require("./config.js");
+const { Gate } = require("./gate.js");
+
+class Deployment {
+    servers = new Map(); // of the nodes that accept clients, by name
+    epochs = [0]; // two during a reload
+    #started = [];
+    #gates = { route: new Map(), leaf: new Map() }; // by the name of the node behind them
+    #markers = 0;
+
+    constructor(scenario) {
+        this.scenario = scenario;
+        this.names = scenario.hasLeaf ? [...scenario.nodes, "leaf"] : scenario.nodes;
+    }
+
+    get #allGates() {
+        return [...this.#gates.route.values(), ...this.#gates.leaf.values()];
+    }
+
+    async start() {
+        const { nodes, bareNode, hasLeaf, delayMs } = this.scenario;
+        for (const name of nodes) {
+            if (nodes.length > 1) this.#gates.route.set(name, await new Gate().open(delayMs));
+            if (hasLeaf && name !== bareNode) this.#gates.leaf.set(name, await new Gate().open(delayMs, "leaf"));
+        }
+        await this.heal();
+    }
+
+    #linksOf(name, server) {
+        const { route, leaf } = this.#gates;
+        const timeout = "authorization { timeout: 45 }";
+        if (name === "leaf") {
+            const urls = [...leaf.values()].map(({ address }) => `"nats-leaf://backend:x@${address}"`);
+            return `leafnodes { reconnect: 100ms, dial_timeout: 45s, remotes: [ { urls: [ ${urls} ], account: A } ] }`;
+        }
+        const routes = [...route].filter(([other]) => other !== name).map(([, { address }]) => `"nats://${address}"`);
+        const cluster = `cluster { name: east, listen: "127.0.0.1:${server.routePort}", routes: [ ${routes} ]
+            advertise: "${route.get(name)?.address}", ping_interval: 2m, ${timeout} }`;
+        const hub = `leafnodes { listen: "127.0.0.1:${server.leafPort}", no_advertise: true, ${timeout} }`;
+        return [route.has(name) ? cluster : "", leaf.has(name) ? hub : ""].join("\n");
+    }
+
+    #leadGatesTo(name, { routePort, leafPort }) {
+        const { route, leaf } = this.#gates;
+        if (route.has(name)) route.get(name).target = routePort;
+        if (leaf.has(name)) leaf.get(name).target = leafPort;
+    }
+
+    // A restarted node gets new ports, because another test may have taken its old ones.
+    async #startNode(name) {
+        const config = (server) => {
+            this.#leadGatesTo(name, server);
+            return `server_name: ${name}, drain_timeout: 40s
+                ${accountsOf(this.scenario, name, this.epochs.at(-1))}
+                redis { listen: "127.0.0.1:${server.redisPort}" }
+                mqtt { listen: "127.0.0.1:${server.mqttPort}" }
+                ${this.#linksOf(name, server)}`;
+        };
+        const server = await startNode(config, "no_tls: true, http: true", {
+            args: ["--shards", this.scenario.shards],
+        });
+        this.#started.push(Object.assign(server, { name }));
+        this.servers.set(name, server);
+    }
+
+    async reload() {
+        const [epoch] = this.epochs;
+        this.epochs = [epoch, epoch + 1];
+        await Promise.all([...this.servers.values()].map((server) => server.reloadAndWait()));
+        this.epochs = [epoch + 1];
+    }
+
+    async pause({ node, ms }) {
+        this.servers.get(node).signal("SIGSTOP");
+        await pause(ms);
+        this.servers.get(node).signal("SIGCONT");
+    }
+
+    cut({ nodes: [one, other] }) {
+        if (one === "leaf") return this.#gates.leaf.forEach((gate) => gate.cut("leaf"));
+        this.#gates.route.get(one).cut(other);
+        this.#gates.route.get(other).cut(one);
+    }
+
+    // Ends a node by SIGKILL, or drains it. <moveClients> must close its clients.
+    async end({ type, node }, moveClients) {
+        const server = this.servers.get(node);
+        this.servers.delete(node);
+        await Promise.all([type === "kill" ? server.kill() : server.stop(), moveClients(server)]);
+        this.#leadGatesTo(node, {});
+    }
+
+    // Restores all links, and starts the nodes that are down.
+    async heal() {
+        for (const gate of this.#allGates) gate.heal();
+        const down = this.names.filter((name) => !this.servers.has(name));
+        const results = await Promise.allSettled(down.map((name) => this.#startNode(name)));
+        for (const { reason } of results) if (reason) throw reason;
+    }
+
+    // Waits until a new subscription at each node has had a message from each node. Links keep their order, so all
+    // older subscriptions are then in force, and all older messages have crossed the links.
+    async barrier() {
+        for (const user of [USERS.partner, USERS.backend]) {
+            const servers = [...this.servers.values()].filter(({ name }) => user.account === "A" || name !== "leaf");
+            const subject = `marker.${this.#markers++}`;
+            const paths = new Set();
+            const clients = servers.map(
+                ({ name }) => new drivers.nats({ name, user }, ({ payload }) => paths.add(`${payload} to ${name}`)),
+            );
+            for (const [i, client] of clients.entries()) {
+                client.open(servers[i]);
+                client.subscribe({ pattern: subject });
+            }
+            const isMeshed = () => {
+                for (const client of clients) client.publish({ subject, payload: client.name });
+                return paths.size === servers.length ** 2;
+            };
+            await until(isMeshed, "each node reaches all others").finally(() =>
+                clients.forEach((client) => client.close()),
+            );
+        }
+    }
+
+    // Returns each node's rows of /queuez.
+    async queues() {
+        const pages = await Promise.all(this.scenario.nodes.map((name) => this.servers.get(name).page("queuez")));
+        return pages.flatMap((page) => page.queues);
+    }
+
+    // Returns the lost messages of all running nodes, by reason.
+    async losses() {
+        const losses = new Map();
+        for (const metrics of await Promise.all([...this.servers.values()].map((server) => server.metrics()))) {
+            for (const [, reason, count] of metrics.matchAll(/^natter_messages_lost_total\{reason="(\w+)"\} (\d+)/gm))
+                losses.set(reason, (losses.get(reason) ?? 0) + Number(count));
+        }
+        return losses;
+    }
+
+    // Throws if a node has crashed, or if a sanitizer has reported something.
+    async stop() {
+        const running = this.#started.filter((server) => !server.isStopped);
+        const crashed = running.find((server) => server.hasExited);
+        await Promise.all(running.map((server) => server.kill()));
+        for (const gate of this.#allGates) gate.close();
+        const faulty = crashed ?? this.#started.find(({ log }) => /\w+Sanitizer|runtime error:/.test(log));
+        if (faulty) throw new Error(`${faulty.name} has crashed:\n${faulty.log.slice(-5000)}`);
+    }
+
+    get logs() {
+        return this.#started.map(({ name, log }) => `--- log of ${name}\n${log}`).join("");
+    }
+}
+
+module.exports = { Deployment };
