@@ -1,6 +1,6 @@
 "use strict";
-// gate: a proxy in front of a node's port for routes or leaf nodes. It delays and cuts links, and keeps its address when
-// the node restarts.
+// gate: a proxy in front of a node's port for routes or leaf nodes. It delays and cuts links, and keeps its address
+// when the node restarts.
 
 const { once } = require("node:events");
 const net = require("node:net");

@@ -113,7 +113,7 @@ class Reading {
         );
     }
 
-    // Returns a channel's count and stored messages at a node, as { channel, server, round, startedAt, count, entries }.
+    // Returns a channel's count and stored messages at a node: { channel, server, round, startedAt, count, entries }.
     // The entries are attempts, and the oldest of a history comes first.
     async read(channel, node) {
         const reader = { name: `the store of ${node}`, role: "store", protocol: "http", user: "backend", node };

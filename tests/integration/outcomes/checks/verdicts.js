@@ -1,5 +1,5 @@
 "use strict";
-// verdicts: a node confirms what it may, refuses only with a reason, and lets nobody have what it has refused or ignored.
+// verdicts: a node refuses what it must, and only with a reason. Nobody gets what it has refused or ignored.
 
 const model = require("../model.js");
 const { finding } = require("./finding.js");
