@@ -372,19 +372,41 @@ static const struct mapping *find_pattern(const struct mappings *m, struct bytes
     return best;
 }
 
-struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,
-                             char out[TRANSFORM_RESULT_MAX])
+static const struct mapping *find_mapping(const struct mappings *mappings, struct bytes subject)
 {
-    struct bytes subject = request->subject;
     const struct mapping *mapping = NULL;
 
     if (table_count(&mappings->literals) > 0)
         mapping = table_find(&mappings->literals, bytes_hash(subject), is_source, &subject);
-    if (mapping == NULL)
-        mapping = find_pattern(mappings, subject);
+    return mapping != NULL ? mapping : find_pattern(mappings, subject);
+}
+
+struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,
+                             char out[TRANSFORM_RESULT_MAX])
+{
+    const struct mapping *mapping = find_mapping(mappings, request->subject);
+
     if (mapping == NULL)
         return (struct mapped){.outcome = MAPPING_UNCHANGED, .is_steady = true};
     return apply_mapping(mapping, request, out);
+}
+
+bool mappings_may_lead_to(const struct mappings *mappings, struct bytes subject,
+                          bool (*is_wanted)(struct bytes result, const void *arg), const void *arg)
+{
+    const struct mapping *mapping = mappings == nullptr ? nullptr : find_mapping(mappings, subject);
+    char out[TRANSFORM_RESULT_MAX];
+
+    for (size_t i = 0; mapping != nullptr && i < mapping->count; i++) {
+        const struct destination *destination = &mapping->destinations[i];
+        struct mapped mapped =
+            apply_destination(destination, &(struct mapping_request){.subject = subject}, out);
+
+        if (!subject_transform_is_deterministic(destination->transform) ||
+            (mapped.outcome == MAPPING_CHANGED && is_wanted(mapped.subject, arg)))
+            return true;
+    }
+    return is_wanted(subject, arg);
 }
 
 /* --- showing --------------------------------------------------------------------------------- */

@@ -86,6 +86,11 @@ struct mapped {
 struct mapped mappings_apply(const struct mappings *mappings, const struct mapping_request *request,
                              char out[TRANSFORM_RESULT_MAX]);
 
+/* Whether is_wanted() accepts <subject>, or what any destination of any weight or cluster makes of it. A destination
+ * with random() always counts. <mappings> may be NULL. */
+bool mappings_may_lead_to(const struct mappings *mappings, struct bytes subject,
+                          bool (*is_wanted)(struct bytes result, const void *arg), const void *arg);
+
 /* Writes the member <name> of /accountz, unless there are none. Accepts NULL. */
 struct doc;
 void mappings_put(const struct mappings *mappings, const char *name, struct doc *doc);

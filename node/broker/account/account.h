@@ -171,6 +171,8 @@ struct account {
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
     /* Its last_value rules, if any of them keeps a history. */
     _Atomic(const struct last_value_option *) history_rules;
+    /* How many service imports lead from here to the nearest other account with such rules; 0: no chain does. */
+    _Atomic uint8_t imports_to_history;
 
     _Atomic(const struct imports *) imports; /* streams and services of other accounts */
     _Atomic(struct account_load *) load;     /* NULL unless an authority configures it */
@@ -204,6 +206,13 @@ struct account {
  * and must outlive the account. */
 bool account_init(struct account *account, struct bytes name, const struct lock_callbacks *locks);
 void account_fini(struct account *account); /* call it after all clients have left */
+
+/* Whether a message of its clients can enter a history, here or through service imports. */
+static inline bool account_reaches_history(const struct account *account)
+{
+    return atomic_load(&account->history_rules) != nullptr ||
+           atomic_load(&account->imports_to_history) > 0;
+}
 
 static inline struct bytes account_name(const struct account *account)
 {

@@ -1,5 +1,6 @@
 #include "node/broker/account/accounts.h"
 
+#include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
@@ -296,6 +297,33 @@ static bool pass_on_new_streams(struct accounts *accounts)
     return is_passed;
 }
 
+/* Derives <imports_to_history> of each account from that of its exporters. Returns whether any has changed. Accounts
+ * that an authority loads need none, because they all have the same rules. */
+static bool update_imports_to_history(struct accounts *accounts)
+{
+    bool has_changed = false;
+
+    for (struct account *a = accounts->first; a != nullptr; a = accounts_next_local(a)) {
+        const struct imports *imports = atomic_load(&a->imports);
+        size_t count = imports == nullptr ? 0 : imports->of[IMPORT_SERVICE].count;
+        uint64_t nearest = IMPORT_HOPS_MAX + 1;
+
+        for (size_t i = 0; i < count; i++) {
+            const struct account *exporter =
+                accounts_find(accounts, bytes_of_str(imports->of[IMPORT_SERVICE].items[i].account));
+
+            if (exporter != nullptr && exporter->history_rules != nullptr)
+                nearest = 1;
+            else if (exporter != nullptr && exporter->imports_to_history > 0)
+                nearest = min_of(nearest, exporter->imports_to_history + 1U);
+        }
+        if (nearest > IMPORT_HOPS_MAX)
+            nearest = 0;
+        has_changed |= atomic_exchange(&a->imports_to_history, (uint8_t)nearest) != nearest;
+    }
+    return has_changed;
+}
+
 /* Clients keep publishing meanwhile, so accounts that stay configured are never reset in between. */
 bool accounts_configure(struct accounts *accounts, const struct auth *auth)
 {
@@ -320,6 +348,8 @@ bool accounts_configure(struct accounts *accounts, const struct auth *auth)
     accounts->has_new_options = true;
     /* Each pass reaches at least one account further, and no chain is longer than that. */
     for (int hops = 0; hops < IMPORT_HOPS_MAX && pass_on_new_streams(accounts); hops++)
+        continue;
+    for (int hops = 0; hops <= IMPORT_HOPS_MAX && update_imports_to_history(accounts); hops++)
         continue;
     return is_complete;
 }

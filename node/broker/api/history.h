@@ -89,6 +89,19 @@ bool client_is_overtaken(struct client *client, struct bytes subject, uint64_t t
  * end() returns. Each call first delivers the messages that were published so far. */
 void client_backdate(struct client *client, uint64_t time_ns);
 
+/* The wait of a client that has ended, and has a last message to publish. It begins as zeros. */
+struct order_wait {
+    struct timer *timer;
+    uint64_t cid;
+    unsigned answers; /* that other shards have yet to send; 0: the wait is over */
+};
+
+/* Call it in end(). History messages and others take different ways between shards, so the last message could overtake
+ * earlier ones. In that case, this sets wait->answers, and the client should linger with <timer> set. The timer becomes
+ * due when the wait is over. Call the second function before you free <wait>. */
+void client_await_order(struct client *client, struct order_wait *wait, struct timer *timer);
+void client_cancel_order_wait(struct client *client, struct order_wait *wait);
+
 /* The next three concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all
  * in a protocol with <confirms_publishes>. See client_confirm_messages(). */
 

@@ -85,6 +85,7 @@ struct client {
     bool has_service : 1;     /* it may run a microservice: see session/service_checks.h */
     bool is_new_reader : 1;   /* it has asked to catch up on history, which has not started yet */
     bool belongs_on_home : 1; /* the runtime must move it to the home shard, and leave it there */
+    bool uses_both_ways : 1;  /* its latest message: see session/history_order.c */
     uint32_t shed_at;         /* where client_shed() continues in <subs> */
     struct table subs;        /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */

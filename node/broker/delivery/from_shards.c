@@ -204,6 +204,22 @@ static void receive_note(struct shard *shard, struct shard_messages_record *reco
         block_unref(block);
 }
 
+static bool is_wait_of(const void *wait, const void *cid)
+{
+    return ((const struct order_wait *)wait)->cid == *(const uint64_t *)cid;
+}
+
+/* See client_await_order(). Its timer is set, so moving it cannot fail. */
+static void note_answer_for_ended_client(struct shard *shard, uint64_t cid)
+{
+    struct order_wait *wait = table_find(&shard->order_waits, peer_cid_hash(cid), is_wait_of, &cid);
+
+    if (wait == nullptr || --wait->answers > 0)
+        return;
+    table_remove(&shard->order_waits, peer_cid_hash(cid), wait);
+    timers_set(&shard->timers, wait->timer, shard->now_ns);
+}
+
 bool delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
 {
     bool is_done = true;
@@ -244,6 +260,8 @@ bool delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
     case SHARD_MESSAGES_FENCED:
         if (p != NULL)
             peer_note_fence_answer(p);
+        else
+            note_answer_for_ended_client(shard, record.source.client_ref.cid);
         break;
     case SHARD_MESSAGES_INTEREST_CHANGED: /* turn_end() sends the changes */
         break;

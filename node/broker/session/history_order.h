@@ -4,9 +4,10 @@
  * client on another shard switches from one kind to the other, it first waits until its earlier messages are delivered.
  * That would slow down a busy publisher, so such clients move to the home shard, where nothing has to wait.
  *
- * Threads    The client's shard.
- * Limits     The subject counts after mappings, but a weighted one may choose another for the message itself. Service
- *            imports do not count, and a will cannot wait. */
+ * A message that a weighted mapping or a service import may put into a history counts as both kinds, so the client
+ * waits before and after it. A will waits for all earlier messages: see client_await_order() in api/history.h.
+ *
+ * Threads    The client's shard. */
 #ifndef NATTER_NODE_BROKER_SESSION_HISTORY_ORDER_H
 #define NATTER_NODE_BROKER_SESSION_HISTORY_ORDER_H
 
@@ -16,7 +17,7 @@
 /* Whether each message of the client needs history_order_allows(). */
 static inline bool history_order_applies(const struct client *c)
 {
-    return c->peer.shard->index != SHARD_HOME && atomic_load(&c->account->history_rules) != NULL;
+    return c->peer.shard->index != SHARD_HOME && account_reaches_history(c->account);
 }
 
 /* Whether the client may publish <e> now. If not, the client waits, and must then offer the same message again. */

@@ -173,6 +173,7 @@ struct shard {
     struct table delayed_pongs_by_cid; /* see session/delayed_pongs.h */
     struct fence_waiters fence_waiters[FENCE_SCOPES];
 
+    struct table order_waits; /* struct order_wait (api/history.h), by cid */
     struct refill_allowance refills;
     struct pace pace;
     struct client *revocable[REVOCATION_BUCKETS]; /* lists: see client/revocation.h */

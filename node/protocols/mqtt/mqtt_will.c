@@ -5,7 +5,8 @@
  *   - for RETURN_NS at a node that drains, since the device will come back at another node. This applies only to a
  *     retained will: any other could follow the new "online" of a device that returns with another id,
  *   - until RETURN_NS after the node has hung, since the device may have done so already,
- *   - while its end user is throttled for more than THROTTLE_LEAD_NS.
+ *   - while its end user is throttled for more than THROTTLE_LEAD_NS,
+ *   - while it could overtake the device's last messages (client_await_order()).
  * Meanwhile the closed client lingers (client_linger()), and keeps its client id. If the same user claims that id again
  * at any node (client_ids.h), the device is back, and the will is dropped.
  *
@@ -46,6 +47,7 @@ struct mqtt_will {
     struct deadline deadline; /* first */
     struct mqtt_will *next, **back;
     struct client *client;
+    struct order_wait order;
     uint64_t alive_ns; /* the last time at which the device is known to have used this connection */
     uint64_t ended_ns;
     uint32_t delayed_bytes; /* while it waits: its memory, and that of its lingering client */
@@ -149,6 +151,7 @@ void mqtt_drop_will(struct mqtt_client *m)
 {
     if (m->will == NULL)
         return;
+    client_cancel_order_wait(m->client, &m->will->order);
     client_charge(m->client, -(int64_t)will_bytes(m->will));
     free(m->will);
     m->will = NULL;
@@ -212,6 +215,8 @@ static bool keep_waiting(struct mqtt_client *m)
     uint64_t wait_ns = is_about_to_exit ? 0 : delay_ns;
     uint64_t due_ns;
 
+    if (will->order.answers > 0 && !node_of(shard)->is_stopping)
+        return timers_set(view.timers, &will->deadline.timer, view.now_ns + CHECK_INTERVAL_NS);
     if ((view.is_leaving || will->is_moved) && view.has_routes)
         wait_ns = max_of(wait_ns, will->is_retained ? RETURN_NS : min_of(delay_ns, RETURN_NS));
     due_ns = max_of(will->ended_ns + wait_ns, unsure_until_ns(node_of(shard), view.now_ns));
@@ -352,11 +357,14 @@ void mqtt_will_end(struct client *c, enum status why)
     /* A node that stops without lame duck mode drops its wills, except for retained ones. Other nodes, hubs and leaf
      * nodes would otherwise retain "online" for a device that never returns. */
     bool ends_status = m->will != NULL && m->will->is_retained;
+    bool closes_all = why == STATUS_SHUTDOWN && !view.is_lame_duck;
 
-    if (why == STATUS_OK || (why == STATUS_SHUTDOWN && !view.is_lame_duck && !ends_status))
+    if (why == STATUS_OK || (closes_all && !ends_status))
         mqtt_drop_will(m);
     if (m->will != NULL)
         note_end(m->will, shard, why);
+    if (m->will != NULL && !closes_all)
+        client_await_order(c, &m->will->order, &m->will->deadline.timer);
     if (m->will == NULL || !begin_wait(m, shard))
         settle_will(c);
 }

@@ -145,6 +145,7 @@ static void cut(struct peer *p, enum status why)
     p->shard->now_ns = fixture.now_ns;
     peer_close(p, why);
     fixture_part(p);
+    fixture_carry();
 }
 
 static void arrive_from_b(long long seconds_ago)
