@@ -40,9 +40,10 @@ class Experiment {
     #connections = [];
     #failure;
 
-    // <patienceMs> is the time after which something that must happen eventually counts as missing.
-    constructor(scenario, { patienceMs = TIMEOUT_MS, runsAllRounds = false } = {}) {
-        Object.assign(this, { scenario, patienceMs, runsAllRounds });
+    // <patienceMs> is the time after which something that must happen eventually counts as missing. With <onlyKind>,
+    // the experiment ignores all other findings, and does not wait for them.
+    constructor(scenario, { patienceMs = TIMEOUT_MS, runsAllRounds = false, onlyKind } = {}) {
+        Object.assign(this, { scenario, patienceMs, runsAllRounds, onlyKind });
         // A round is { index, fault, isSlow }. <audits> and <losses> are the state after the latest one.
         this.record = {
             scenario,
@@ -146,7 +147,8 @@ class Experiment {
     }
 
     #newFindings(list) {
-        return list.flatMap((check) => [...check(this.record)]).filter(({ text }) => !this.findings.has(text));
+        const isNew = ({ kind, text }) => kind === (this.onlyKind ?? kind) && !this.findings.has(text);
+        return list.flatMap((check) => [...check(this.record)]).filter(isNew);
     }
 
     // Repeats the checks in <list>, each time after <refresh>, until they find nothing or the patience has run out.

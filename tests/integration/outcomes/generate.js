@@ -61,6 +61,7 @@ class Generator {
             delayMs: this.pick([0, 0, 1, 5]),
         };
         this.ruledNodes = nodes.filter((node) => node !== bareNode);
+        this.isRollingRestart = this.ruledNodes.length > 1 && this.chance(0.12);
         this.allNodes = this.scenario.hasLeaf ? [...nodes, "leaf"] : nodes;
         this.storingNodes = this.allNodes.filter((node) => node !== bareNode);
     }
@@ -88,6 +89,8 @@ class Generator {
             { store: this.newStore(pick(["value", "history", "presence"])), queues: anyQueues() },
             { store: anyStore(), queues: anyQueues() },
         ];
+        // Ids must outlive both a rolling restart and the messages that a store has trimmed.
+        if (this.isRollingRestart) channels[3].store = pick([{ kind: "value" }, { kind: "history", history: 2 }]);
         // A bare node publishes to this history, although it does not have the rule.
         if (scenario.bareNode) channels[4].store = { ...this.newStore("history"), isUneven: true };
         const share = ({ store }) => (store?.kind === "presence" ? undefined : pick([undefined, "service", "stream"]));
@@ -104,6 +107,9 @@ class Generator {
         scenario.publishers = [];
         for (const protocol of protocols) add(protocol, "backend", this.ruledNodes);
         this.regulars = [...scenario.publishers];
+        const arena = this.chance(0.5) ? [pick(this.ruledNodes)] : this.ruledNodes;
+        for (let i = 0; i < THREADS; i++) add("nats", "backend", arena);
+        this.racers = scenario.publishers.slice(-THREADS);
         for (const node of this.allNodes) add("http", "backend", [node]);
         for (const user of ["backend", "backend", "backend", "guest", "guest", "hasty", "hasty"])
             add(pick(protocols), user, this.allNodes);
@@ -169,6 +175,10 @@ class Generator {
         return { type: "publish", publisher: publisher.name, channel: channel.name, messages };
     }
 
+    posterAt(node) {
+        return this.scenario.publishers.find((publisher) => publisher.protocol === "http" && publisher.node === node);
+    }
+
     // A small message that only a full store or queue can refuse.
     publishOne(publisher, channel, key, more = {}) {
         const version = channel.store?.kind === "versioned" && { lag: 0 };
@@ -187,12 +197,13 @@ class Generator {
     }
 
     // Which messages were refused is known only at run time, and <choice> then selects one.
-    retry() {
+    retry(focus) {
         const { name } = this.pick(this.scenario.publishers.filter(({ protocol }) => PUBLISHERS[protocol].hasHeaders));
         return [
             {
                 type: "retry",
                 publisher: name,
+                channel: this.chance(0.5) ? focus.name : undefined,
                 wantsRefused: this.chance(0.5),
                 choice: this.below(this.pick([2, 1000])),
             },
@@ -207,27 +218,26 @@ class Generator {
         return [{ type: "join", reader: reader.name }, this.publishOne(pick(this.regulars), channel, key)];
     }
 
-    // The reader misses what the other threads publish meanwhile. A resumable one comes back at any node of its side.
-    reconnect(focus) {
+    // The reader misses a message. A resumable one comes back at any node of its side.
+    reconnect() {
         const reader = this.pick(
             this.scenario.readers.filter(({ role, isLate }) => role === "resumable" || (role === "plain" && !isLate)),
         );
         const node = reader.role === "resumable" && reader.node !== "leaf" ? this.pick(this.ruledNodes) : reader.node;
+        const channel = this.busyChannels.find(({ name }) => name === reader.channel);
+        const poster = this.posterAt(channel.store?.isUneven ? this.scenario.bareNode : this.pick(this.ruledNodes));
         return [
             { type: "leave", reader: reader.name },
-            ...this.publishSome(focus),
+            this.publishOne(poster, channel, this.pick(KEYS)),
             { type: "join", reader: reader.name, node },
         ];
     }
 
     publishAndRead() {
-        const { pick, scenario } = this;
+        const { pick } = this;
         const [channel, node] = [pick(this.busyChannels.filter(({ store }) => store)), pick(this.ruledNodes)];
-        const publisher = scenario.publishers.find(
-            (candidate) => candidate.protocol === "http" && candidate.node === node,
-        );
         return [
-            this.publishOne(publisher, channel, `f${this.freshKeys++}`),
+            this.publishOne(this.posterAt(node), channel, `f${this.freshKeys++}`),
             { type: "read", channel: channel.name, node },
         ];
     }
@@ -240,7 +250,7 @@ class Generator {
         const kinds = [
             ...Array(11).fill(this.publishSome),
             ...Array(5).fill(this.retry),
-            ...[this.joinAndPublish, this.reconnect, this.publishAndRead, this.disconnect],
+            ...[this.joinAndPublish, this.reconnect, this.reconnect, this.publishAndRead, this.disconnect],
         ];
         return Array.from({ length: STEPS_PER_THREAD }, () => this.pick(kinds).call(this, focus)).flat();
     }
@@ -277,14 +287,30 @@ class Generator {
         };
     }
 
-    newRound() {
-        const focus = this.pick(this.busyChannels);
-        const threads = Array.from({ length: THREADS }, () => this.newThread(focus));
+    // Bursts to one subject. All threads begin with them, so that they reach the shards together.
+    race(channel, thread) {
+        const racer = this.racers[thread];
+        const [message] = this.publishOne(racer, channel, KEYS[0]).messages;
+        return Array.from({ length: 3 }, () =>
+            this.publish(
+                racer,
+                channel,
+                Array.from({ length: 8 }, () => ({ ...message })),
+            ),
+        );
+    }
+
+    newRound(focus = this.pick(this.busyChannels)) {
+        const isRace = this.chance(focus.store?.kind === "versioned" ? 0.8 : 0.15);
+        const threads = Array.from({ length: THREADS }, (_, i) => [
+            ...(isRace ? this.race(focus, i) : []),
+            ...this.newThread(focus),
+        ]);
         return { threads, traces: [this.newTrace(), this.newTrace()], holdsJobs: this.chance(0.8) };
     }
 
     // The first round has no event, and a thread that makes sure of the traffic that traffic.js requires.
-    firstRound() {
+    firstRound(focus) {
         const { regulars, busyChannels } = this;
         const [history, versioned] = busyChannels;
         const http = regulars.find(({ protocol }) => protocol === "http");
@@ -297,19 +323,29 @@ class Generator {
                 this.publish(http, versioned, [{ key, path: "direct", size: "small" }]),
             ]),
         ];
-        const round = this.newRound();
+        const round = this.newRound(focus);
         return { ...round, threads: [...round.threads, opening] };
     }
 
+    // Begins with messages that the store trims at once, and retries them in the last round.
+    addOldestIds(rounds, channel) {
+        const posters = this.ruledNodes.map((node) => this.posterAt(node));
+        const publishAll = (more) => posters.map((poster) => this.publishOne(poster, channel, KEYS[0], more));
+        const retry = ({ name }, i) => ({ type: "retry", publisher: name, channel: channel.name, choice: -1 - i });
+        rounds.unshift({ threads: [[...publishAll({ hasId: true }), ...publishAll()]], traces: [] });
+        rounds.at(-1).threads.push(posters.map(retry)); // a negative choice counts from the oldest message
+    }
+
     addRounds() {
-        const { below, chance, ruledNodes } = this;
-        const rounds = [this.firstRound(), ...Array.from({ length: ROUNDS - 1 }, () => this.newRound())];
-        const isRollingRestart = ruledNodes.length > 1 && chance(0.1);
+        const { below, chance, ruledNodes, isRollingRestart } = this;
+        const focus = isRollingRestart ? this.busyChannels[3] : undefined;
+        const rounds = [this.firstRound(focus), ...Array.from({ length: ROUNDS - 1 }, () => this.newRound(focus))];
         for (const [i, { threads }] of rounds.slice(1).entries()) {
             const restart = i < ruledNodes.length && { type: "drain", node: ruledNodes[i] };
             const event = isRollingRestart ? restart : chance(0.5) && this.newEvent();
             if (event) threads[0].splice(below(threads[0].length / 2), 0, event);
         }
+        if (isRollingRestart) this.addOldestIds(rounds, focus);
         this.scenario.rounds = rounds;
     }
 }

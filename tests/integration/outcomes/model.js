@@ -83,13 +83,14 @@ function precedes(record, a, b) {
     );
 }
 
+const isWithinIdLifetime = (a, b) => b.answeredAt - a.sentAt < ID_LIFETIME_MS;
+
 // Whether the node of the retry <b> must know the id of its accepted twin <a>. A tight store evicts ids.
 function remembersId(record, a, b) {
     if (a.channel.store.isTight || isAtBareNode(record, a) || isAtBareNode(record, b)) return false;
-    if (b.answeredAt - a.sentAt > ID_LIFETIME_MS) return false;
-    return (
-        a.server === b.server || (a.round.index < b.round.index && !a.round.fault) || isReplicatedBefore(record, a, b)
-    );
+    if (!isWithinIdLifetime(a, b)) return false;
+    const isEverywhere = !a.round.fault || a.round.fault.type === "drain";
+    return a.server === b.server || (a.round.index < b.round.index && isEverywhere) || isReplicatedBefore(record, a, b);
 }
 
 // Whether a version that is at least as high may have come first.
@@ -130,6 +131,7 @@ module.exports = {
     isRefused,
     isVersioned,
     isWholeHistory,
+    isWithinIdLifetime,
     mayBeOutdated,
     mayTakeEffect,
     mustBeRefused,

@@ -71,7 +71,7 @@ async function shrink(failure, kind, seconds) {
     const attempt = async (simplify) => {
         const copy = structuredClone(failure.experiment.scenario);
         simplify(copy);
-        const experiment = new Experiment(tidy(copy), { patienceMs: PATIENCE_MS, runsAllRounds: true });
+        const experiment = new Experiment(tidy(copy), { patienceMs: PATIENCE_MS, onlyKind: kind });
         return { experiment, findings: (await experiment.run()).filter((finding) => finding.kind === kind) };
     };
     const keepSmallest = async (candidates) => {
@@ -82,10 +82,8 @@ async function shrink(failure, kind, seconds) {
     };
 
     // Most findings concern one channel, and need no later round.
-    const {
-        attempts: [culprit],
-        round,
-    } = failure.findings.find((finding) => finding.kind === kind);
+    const { attempts, round } = failure.findings.find((finding) => finding.kind === kind);
+    const [culprit] = attempts;
     const others = failure.experiment.scenario.channels.filter((channel) => culprit && channel !== culprit.channel);
     const focus = (copy) => {
         copy.rounds.splice(round + 1);
@@ -93,7 +91,7 @@ async function shrink(failure, kind, seconds) {
     };
     await keepSmallest(Array(PARALLEL).fill(focus));
 
-    for (const parts of [1, 2, 4, 1000]) {
+    for (const parts of [2, 2, 4, 1000]) {
         for (let skipped = 0; performance.now() < end;) {
             const candidates = simplifications(failure.experiment.scenario, parts)
                 .drop(skipped)

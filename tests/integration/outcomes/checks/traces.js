@@ -6,26 +6,30 @@ const { finding } = require("./finding.js");
 
 const EXIT = { refused: 1, nobody: 4, late: 5 };
 
-// Whether the nodes must be in the same state for the trace and for the publish. A presence value can expire between
-// them, and a job whose publisher has not waited for its queue can arrive.
-function isComparable({ attempts }, { channel, round, path, id }) {
-    if (channel.store?.kind === "presence" && channel.store.isTight) return false;
-    if (path === "weighted" && !id && channel.store?.isTight) return false;
-    const mayArriveLate = (other) => model.isAtLeaf(other) || other.verdict.outcome === "unknown";
-    const hasLateJobs = attempts.some(
-        (other) => other.channel === channel && other.round === round && mayArriveLate(other),
-    );
-    return !round.isSlow && !(hasLateJobs && channel.queues.some(({ isTight }) => isTight));
+// Whether the nodes must be in the same state for the trace and for the publish. Between them, an id or a presence
+// value can expire, and a job can arrive whose publisher has not waited for its queue.
+function isComparable({ attempts }, attempt) {
+    const { channel, round, path, twins, verdict } = attempt;
+    if (verdict.outcome === "unknown" || !twins.every((twin) => model.isWithinIdLifetime(twin, attempt))) return false;
+    if (channel.store?.isTight && (channel.store.kind === "presence" || path === "weighted")) return false;
+    const mayArriveLate = (other) =>
+        other.channel === channel &&
+        other.round === round &&
+        (model.isAtLeaf(other) || other.verdict.outcome === "unknown");
+    return !(channel.queues.some(({ isTight }) => isTight) && attempts.some(mayArriveLate));
 }
 
 function* tracesPredictVerdicts(record) {
     for (const { prediction, attempt } of record.traces) {
-        const { status, reached } = prediction;
-        if (status === EXIT.late || !model.isPrompt(record, attempt.round) || !isComparable(record, attempt)) continue;
-        const details = `the trace has the status ${status} and reaches ${reached}`;
-        if ((status === EXIT.refused) !== model.isRefused(attempt)) {
+        const { status, reached, events } = prediction;
+        if (status === EXIT.late || !isComparable(record, attempt)) continue;
+        const verdict = events?.[0].verdict ?? "accepted";
+        const details = `the trace says ${verdict}, reaches ${reached} and has the status ${status}`;
+        if ((status === EXIT.refused) !== (attempt.verdict.outcome === "refused")) {
             yield finding("a trace and a publish disagree about a refusal", details, attempt);
-        } else if (attempt.verdict.isIgnored && reached > 0 && attempt.channel.queues.length === 0) {
+        } else if (["duplicate", "outdated"].includes(verdict) !== attempt.verdict.isIgnored) {
+            yield finding("a trace and a publish disagree about ignoring a message", details, attempt);
+        } else if (attempt.verdict.isIgnored && reached > 0) {
             yield finding("a trace promises subscribers for an ignored message", details, attempt);
         } else if (status === EXIT.nobody && reachedLive(record, attempt)) {
             yield finding("a trace says that a delivered message reaches nobody", details, attempt);
