@@ -249,8 +249,9 @@ struct options {
     char *leafnode_user;          /* that leaf nodes log in as; empty: see options_leaf_auth() */
     char *leafnode_password;
     char *leafnode_nkey;
-    char *leafnode_account;                    /* the account of leaf nodes */
-    struct tls_settings leafnode_tls;          /* for the port; enabled if there is a certificate */
+    char *leafnode_account;           /* the account of leaf nodes */
+    struct tls_settings leafnode_tls; /* see client_protocol_leaf_options() */
+    bool leafnode_no_tls;
     int64_t leafnode_tls_first_ns;             /* like tls_first_ns */
     int64_t leafnode_auth_timeout_ns;          /* for the handshake, in both directions */
     int64_t leafnode_dial_timeout_ns;          /* the default of the remotes */

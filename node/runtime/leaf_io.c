@@ -9,6 +9,7 @@
 #include "lib/net/http/tunnel.h"
 #include "lib/net/interfaces.h"
 #include "lib/settings/settings_url.h"
+#include "node/broker/client/client_protocol.h"
 #include "node/broker/cluster/dial_seed.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
@@ -392,8 +393,10 @@ static struct peer *make_accepted_leaf(void *arg, const struct peer_setup *setup
 static void on_accepted(void *arg, const struct listener_accepted *accepted)
 {
     struct leaf_io *leaf_io = arg;
-    struct handshake_terms terms = {
-        .context = leaf_io->tls, .first_ns = leaf_io->home->shard.options->leafnode_tls_first_ns};
+    struct port_options port = client_protocol_leaf_options(leaf_io->home->shard.options);
+    struct handshake_terms terms = {.context = leaf_io->tls,
+                                    .is_optional = port.tls_is_optional,
+                                    .first_ns = port.tls_first_ns};
 
     connection_open(leaf_io->home, &(struct connection_setup){.fd = accepted->fd,
                                                               .address = &accepted->peer,
@@ -537,7 +540,8 @@ bool leaf_io_load_tls(struct leaf_io *leaf_io, const struct options *options)
 
     if (leaf_io->is_stopped)
         return true; /* leaf_io_reload() has not updated the remotes */
-    is_loaded = tls_context_load(&leaf_io->tls, TLS_SERVER, &options->leafnode_tls, "leafnodes");
+    is_loaded = tls_context_load(&leaf_io->tls, TLS_SERVER,
+                                 client_protocol_leaf_options(options).tls, "leafnodes");
     for (struct leaf_dial *dial = leaf_io->dials; dial != NULL; dial = dial->next) {
         struct net_error error;
 

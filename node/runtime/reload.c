@@ -4,6 +4,7 @@
 #include "lib/base/log.h"
 #include "lib/net/tls/stream.h"
 #include "lib/process/files.h"
+#include "lib/settings/ports.h"
 #include "lib/websocket/websocket_stream.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/client_protocol.h"
@@ -40,13 +41,20 @@ static const struct tls_settings *tls_settings_of(struct peer *p, const struct o
         return client_protocol_options(client_of(p)->port_kind, options).tls;
     if (p->type == PEER_CLIENT || (p->type == PEER_LEAF && leaf_of(p)->by_websocket))
         return client_protocol_options(PORT_WEBSOCKET, options).tls;
-    return p->type == PEER_LEAF ? &options->leafnode_tls : &options->cluster_tls;
+    return p->type == PEER_LEAF ? client_protocol_leaf_options(options).tls : &options->cluster_tls;
 }
 
 /* True for a connection that this node has dialled for leafnodes.remotes. leaf_io_reload() applies its options. */
 static bool is_hub(struct peer *p)
 {
     return p->type == PEER_LEAF && leaf_of(p)->dial != NULL;
+}
+
+static enum port_tls leaf_port_tls(const struct options *options)
+{
+    struct port_options port = client_protocol_leaf_options(options);
+
+    return port_tls_of(port.tls, port.tls_is_optional);
 }
 
 /* True if the reload demands TLS or a certificate that this leaf node has not been asked for. */
@@ -60,7 +68,7 @@ static bool predates_leaf_tls(struct peer *p, const struct options *before,
         return false;
     if (leaf_of(p)->by_websocket)
         return is_verify_new && !client_protocol_websocket_verifies_like(before, tls);
-    return is_verify_new || (tls_is_configured(tls) && !tls_is_configured(&before->leafnode_tls));
+    return leaf_port_tls(now) >= PORT_TLS_REQUIRED && leaf_port_tls(now) > leaf_port_tls(before);
 }
 
 static void close_untrusted_peers(struct worker *worker, const struct options *before,

@@ -96,6 +96,20 @@ struct port_options client_protocol_options(enum port_kind kind, const struct op
                                                     : module_options(kind, options);
 }
 
+struct port_options client_protocol_leaf_options(const struct options *o)
+{
+    const struct tls_settings *tls =
+        choose_tls(o, &o->leafnode_tls, o->leafnode_port == 0 || o->leafnode_no_tls);
+
+    return (struct port_options){.host = o->leafnode_host,
+                                 .port = o->leafnode_port,
+                                 .advertise = o->leafnode_advertise,
+                                 .tls = tls,
+                                 .tls_is_optional = o->allow_non_tls && tls == &o->tls,
+                                 .tls_first_ns = o->leafnode_tls_first_ns,
+                                 .ping_interval_ns = o->ping_interval_ns};
+}
+
 const struct auth *client_protocol_auth(enum port_kind kind, const struct options *options)
 {
     const struct auth *own =

@@ -51,6 +51,9 @@ struct port_settings *client_protocol_settings(enum port_kind kind, const struct
 /* A protocol that shares the WebSocket port has no port and no TLS here. */
 struct port_options client_protocol_options(enum port_kind kind, const struct options *options);
 
+/* The port for leaf nodes, which inherits TLS by the same rule as the ports for clients. */
+struct port_options client_protocol_leaf_options(const struct options *options);
+
 /* Returns the users of the port. NULL: anybody may connect. */
 const struct auth *client_protocol_auth(enum port_kind kind, const struct options *options);
 

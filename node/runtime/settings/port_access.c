@@ -5,6 +5,7 @@
 #include "lib/settings/ports.h"
 #include "node/auth/authority.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/runtime/settings/settings_table.h"
 
 #define LABEL "  %-16s"
 
@@ -93,8 +94,10 @@ static struct port_protection client_protection(const struct options *o, enum po
 
 static struct port_protection leaf_protection(const struct options *o)
 {
+    struct port_options port = client_protocol_leaf_options(o);
+
     return protection_of(options_leaf_auth(o), CONNECTION_LEAFNODE,
-                         port_tls_of(&o->leafnode_tls, false));
+                         port_tls_of(port.tls, port.tls_is_optional));
 }
 
 static struct port_protection cluster_protection(const struct options *o)
@@ -119,7 +122,7 @@ static void check_trust(struct reading *r, const struct options *o)
                              port_of(o, kind).tls);
     }
     if (o->leafnode_port != 0)
-        port_check_trust(r, "leaf nodes", leaf_protection(o), &o->leafnode_tls);
+        port_check_trust(r, "leaf nodes", leaf_protection(o), client_protocol_leaf_options(o).tls);
     if (options_route_port(o) != 0 && clients_authenticate(o))
         port_check_trust(r, "other nodes", cluster_protection(o), &o->cluster_tls);
 }
@@ -244,7 +247,20 @@ static void place_cluster_port(struct reading *r, struct options *o)
     }
 }
 
-/* The leaf port takes the users of clients unless it has its own, but never their TLS settings. */
+static void check_leaf_tls(struct reading *r, const struct options *o)
+{
+    if (o->leafnode_no_tls && tls_is_configured(&o->leafnode_tls)) {
+        reading_report(r, true, reading_place(r, "leafnodes.no_tls", nullptr),
+                       "leafnodes: no_tls contradicts the tls block; remove one of them");
+    }
+    if (client_protocol_leaf_options(o).tls == &o->tls && tls_is_configured(&o->tls)) {
+        reading_note(r, reading_place(r, "leafnodes.port", nullptr),
+                     "leafnodes.port uses the top-level tls block; for leaf nodes without TLS, set "
+                     "leafnodes.no_tls: true");
+    }
+}
+
+/* The leaf port takes the users of clients unless it has its own, even if it has other TLS settings. */
 static void place_leaf_port(struct reading *r, struct options *o)
 {
     struct port_protection protection = leaf_protection(o);
@@ -440,6 +456,7 @@ void port_access_check(struct reading *r, struct options *o)
     }
     if (reading_is_merged(r))
         check_reload(r, reading_running(r), o);
+    check_leaf_tls(r, o);
     check_trust(r, o);
     place_ports(r, o);
     warn_of_open_clients(r, o);
@@ -479,11 +496,23 @@ static void print_users(FILE *out, const char *label, const char *host, const st
     fprintf(out, "%s\n", count > 0 ? describe_reach(host) : "nobody");
 }
 
+/* Leaf nodes also enter at the WebSocket port, which has its own address and TLS settings. */
+static void print_leaf_users(const struct options *o, FILE *out)
+{
+    const char *host = o->leafnode_host;
+    unsigned types = leaf_protection(o).tls == PORT_TLS_MUTUAL ? 0 : CONNECTION_LEAFNODE;
+
+    if (o->websocket_port != 0 && !o->leafnode_tls.verify &&
+        !needs_certificate(o, PORT_WEBSOCKET)) {
+        if (types == 0 || port_host_is_loopback(host))
+            host = o->websocket_host;
+        types |= CONNECTION_LEAFNODE_WEBSOCKET;
+    }
+    print_users(out, "leafnodes", host, types == 0 ? nullptr : options_leaf_auth(o), types);
+}
+
 void port_access_print(const struct options *o, FILE *out)
 {
-    unsigned leaf_types =
-        CONNECTION_LEAFNODE | (o->websocket_port != 0 ? CONNECTION_LEAFNODE_WEBSOCKET : 0);
-
     fputs("Who can connect without a password, token, key or certificate:\n", out);
     for (enum port_kind kind = 0; kind < client_protocol_count; kind++) {
         if (port_of(o, kind).port != 0) {
@@ -493,8 +522,7 @@ void port_access_print(const struct options *o, FILE *out)
         }
     }
     if (o->leafnode_port != 0)
-        print_users(out, "leafnodes", o->leafnode_host,
-                    o->leafnode_tls.verify ? NULL : options_leaf_auth(o), leaf_types);
+        print_leaf_users(o, out);
     if (options_have_cluster(o) && port_admits_anybody(cluster_protection(o))) {
         fprintf(out, LABEL "anybody, with the messages of all accounts%s\n", "routes",
                 describe_reach(o->cluster_host));
@@ -502,5 +530,5 @@ void port_access_print(const struct options *o, FILE *out)
         fprintf(out, LABEL "nobody\n", "routes");
     }
     if (o->http_port != 0 || o->https_port != 0)
-        fprintf(out, LABEL "anybody\n", "monitoring");
+        fprintf(out, LABEL "anybody%s\n", "monitoring", describe_reach(monitoring_host(o)));
 }

@@ -528,6 +528,10 @@ static const struct option options_table[] = {
      .help =
          "Send leaf nodes and hubs only the subscription interest of this cluster's clients, not "
          "that of other leaf nodes. See [the guide](../guides/leaf-nodes.md#many-leaf-nodes)"},
+    {"leafnodes.no_tls", NULL, NULL, NULL, SECTION_LEAFNODES, OPTION_BOOL, FIELD(leafnode_no_tls),
+     .help =
+         "Serve leaf nodes without TLS. Otherwise the top-level tls block applies to this port, "
+         "unless it has its own"},
     TLS_OPTIONS("leafnodes.tls.", SECTION_LEAFNODES, leafnode_tls, TLS_NO_FLAG),
     {"leafnodes.tls.handshake_first", "first immediate", NULL, NULL, SECTION_LEAFNODES,
      OPTION_DURATION, FIELD(leafnode_tls_first_ns), .min = 0, .max = DURATION_MAX,

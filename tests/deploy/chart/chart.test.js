@@ -881,7 +881,10 @@ describe("published ports", () => {
             ],
             ["nats: there are no users", { config: { authorization: { tokens: [] } } }],
             ["leafnodes: there are no users", hub],
-            ["leafnodes: there are no users", { ...hub, tls: { clients: certificates } }],
+            [
+                "leafnodes: there are no users",
+                { ...hub, tls: { clients: certificates }, config: { leafnodes: { no_tls: true } } },
+            ],
             ["mqtt: there are no users", { mqtt: { enabled: true }, external: external("mqtt") }],
             [
                 "mqtt: there are no users",
@@ -991,6 +994,13 @@ describe("published ports", () => {
         const hub = { leafnodes: { port: 7422, authorization: site }, external: external("leafnodes") };
         assert.match(notes(hub), /WARNING: The port leafnodes is published without requiring TLS.* Set tls\.leafnodes/);
         assert.doesNotMatch(notes({ ...hub, tls: { leafnodes: { ...certificates, verify: false } } }), /WARNING/);
+        const inheriting = { ...hub, tls: { clients: { ...certificates, verify: false } } };
+        assert.doesNotMatch(notes(inheriting), /WARNING/);
+        for (const config of [{ leafnodes: { no_tls: true } }, { allow_non_tls: true }])
+            assert.match(
+                notes({ ...inheriting, config }),
+                /WARNING: The port leafnodes is published without requiring/,
+            );
         assert.match(
             notes({ accessSecret: "users", websocket: ingress }),
             /WARNING: The Ingress .* Set websocket\.tlsSecret/,

@@ -63,6 +63,16 @@ it("opens every port of a node on its host, unless the port has its own", async 
     }
 });
 
+it("says in the summary of -t which ports only this machine can reach", async () => {
+    const summary = async (config) => (await run(programs.node, ["-t", "-c", writeFile("sum.conf", config)])).stdout;
+    assert.match(await summary("host: 127.0.0.1, http_port: 8222"), /monitoring +anybody \(only from this machine\)/);
+    assert.match(await summary('http: "127.0.0.1:8222"'), /monitoring +anybody \(only from this machine\)/);
+    assert.match(await summary('host: 127.0.0.1, http: "0.0.0.0:8222"'), /monitoring +anybody\n/);
+    const leaf = 'leafnodes { listen: "127.0.0.1:7422" }';
+    assert.match(await summary(leaf), /leafnodes +anybody \(only from this machine\)/);
+    assert.match(await summary(`${leaf}, websocket { port: 8080, no_tls: true }`), /leafnodes +anybody\n/);
+});
+
 it("keeps Redis and MQTT without a login on this machine, unless an address is written", async (t) => {
     const ports = (config) => publicPorts(t, programs.node, `${config}\n${OTHER_PORTS()}`);
     assert.equal(await ports("port: @nats"), "nats websocket leaf cluster");
@@ -189,22 +199,33 @@ it("lets a cluster get its first password one node at a time", async (t) => {
 });
 
 it("offers no public port without a login beside clients that need a certificate", async (t) => {
-    const open = `${verifying()} port: @nats, websocket { port: @websocket, no_tls: true }, leafnodes { port: @leaf }
+    const open = `${verifying()} port: @nats, websocket { port: @websocket, no_tls: true }, leafnodes { port: @leaf, no_tls: true }
         redis { port: @redis, no_tls: true }, host: 0.0.0.0\n`;
     assert.equal(await publicPorts(t, programs.node, open), "nats");
     assert.equal(await publicPorts(t, programs.node, open + LOGIN), "nats websocket redis");
     const users = `${verifying()} ${LOGIN}`;
-    await assertCheck(programs.node, `${users} leafnodes { port: 7422 }`, 1, /their passwords are enough/);
-    await assertCheck(programs.node, `${users} leafnodes { listen: "0.0.0.0:7422" }`, 0, null);
+    await assertCheck(
+        programs.node,
+        `${users} leafnodes { port: 7422, no_tls: true }`,
+        1,
+        /their passwords are enough/,
+    );
+    await assertCheck(programs.node, `${users} leafnodes { listen: "0.0.0.0:7422", no_tls: true }`, 0, null);
 
     const step = /set leafnodes.tls.verify, or add users/;
-    await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422 }`, 1, step);
-    await assertCheck(programs.node, `${verifying("verify_and_map")} leafnodes { port: 7422 }`, 1, step);
-    await assertCheck(programs.node, `${verifying()} leafnodes { listen: "0.0.0.0:7422" }`, 1, step);
+    await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, no_tls: true }`, 1, step);
+    await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422 }`, 0, /uses the top-level tls/);
+    await assertCheck(programs.node, `${verifying("verify_and_map")} leafnodes { port: 7422, no_tls: true }`, 1, step);
+    await assertCheck(programs.node, `${verifying()} leafnodes { listen: "0.0.0.0:7422", no_tls: true }`, 1, step);
     await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, ${verifying()} }`, 0, null);
-    await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, ${ROUTE_LOGIN} }`, 0, null);
+    await assertCheck(programs.node, `${verifying()} leafnodes { port: 7422, no_tls: true, ${ROUTE_LOGIN} }`, 0, null);
     const guest = "no_auth_user: guest, authorization { users: [ { user: guest, password: x } ] }";
-    await assertCheck(programs.node, `${verifying()} ${guest}, leafnodes { listen: "0.0.0.0:7422" }`, 0, null);
+    await assertCheck(
+        programs.node,
+        `${verifying()} ${guest}, leafnodes { listen: "0.0.0.0:7422", no_tls: true }`,
+        0,
+        null,
+    );
 });
 
 it("takes no certificate of the system's CAs as the only login", async () => {

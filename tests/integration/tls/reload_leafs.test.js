@@ -1,9 +1,10 @@
 "use strict";
-// A reload that demands TLS or a certificate from leaf nodes also applies to those that are connected.
+// The leaf port has its own TLS settings, or those of the client port. A reload that demands TLS or a certificate from
+// leaf nodes also applies to those that are connected.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const { file, startServer, tlsBlock, until } = require("../../support/harness");
+const { file, programs, readInfo, run, startServer, tlsBlock, until, writeFile } = require("../../support/harness");
 
 const start = (t, config) =>
     startServer({
@@ -12,8 +13,9 @@ const start = (t, config) =>
     });
 const trusting = (more = "") => tlsBlock(`ca_file: "${file("ca.pem")}"\n${more}`);
 
-it("closes the leaf connections that predate leafnodes.tls or its verify", async (t) => {
-    const hub = await start(t, (node, more = "") => `leafnodes { listen: "127.0.0.1:${node.leafPort}"\n${more} }`);
+// <configure> returns the hub's configuration, from the line for its leaf port and a tls block.
+async function followsReloads(t, configure) {
+    const hub = await start(t, (node, tls = "") => configure(`listen: "127.0.0.1:${node.leafPort}"`, tls));
     const startLeaf = (name, more = "") =>
         start(
             t,
@@ -45,4 +47,32 @@ it("closes the leaf connections that predate leafnodes.tls or its verify", async
         (await leafs()).map((leaf) => leaf.port),
         [port],
     );
+}
+
+it("closes the leaf connections that predate leafnodes.tls or its verify", (t) =>
+    followsReloads(t, (listen, tls) => `leafnodes { ${listen}\n${tls} }`));
+
+it("does the same for the top-level tls block, which the leaf port inherits", (t) =>
+    followsReloads(t, (listen, tls) => `leafnodes { ${listen} }\n${tls}`));
+
+it("requires the inherited TLS, unless leafnodes.no_tls or allow_non_tls is set", async (t) => {
+    const startHub = (own, top = "") =>
+        start(t, (node) => `${tlsBlock()} ${top}\nleafnodes { listen: "127.0.0.1:${node.leafPort}", ${own} }`);
+    const startLeaf = (name, remote) =>
+        start(t, () => `server_name: ${name}, leafnodes { remotes: [ { ${remote} } ] }`);
+    const has = (hub, count) => until(async () => (await hub.page("leafz")).leafs?.length === count);
+
+    assert.equal((await readInfo((await startHub("")).leafPort)).tls_required, true);
+
+    const plain = await startHub("no_tls: true");
+    await startLeaf("a", `url: "nats://localhost:${plain.leafPort}"`);
+    await has(plain, 1);
+
+    const optional = await startHub("", "allow_non_tls: true");
+    await startLeaf("b", `url: "nats://localhost:${optional.leafPort}"`);
+    await startLeaf("c", `url: "tls://localhost:${optional.leafPort}", tls { ca_file: "${file("ca.pem")}" }`);
+    await has(optional, 2);
+
+    const both = writeFile("both.conf", `leafnodes { port: 7422, no_tls: true, ${tlsBlock()} }`);
+    assert.match((await run(programs.node, ["-t", "-c", both])).stderr, /no_tls contradicts the tls block/);
 });

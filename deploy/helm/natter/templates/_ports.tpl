@@ -30,7 +30,7 @@
   port: 7422
   protocol: TCP
   servicePort: {{ .Values.leafnodes.port }}
-  tls: [leafnodes.tls]
+  tls: [leafnodes.tls, tls]
   tlsValue: tls.leafnodes
   logins: [leafnodes]
 - name: websocket
@@ -122,8 +122,10 @@ config.linkerd.io/opaque-ports: {{ sortAlpha $ports | join "," | quote }}
 {{- range splitList "." $path }}{{ $block = get $block . | default dict }}{{ end -}}
 {{- if and (or $block.cert_file $block.certs) (not $found) }}{{ $found = $block }}{{ end -}}
 {{- end -}}
+{{- $leafInherits := and (eq .port.name "leafnodes") (not (dig "leafnodes" "tls" "" $options)) -}}
+{{- $mayBeOptional := or (has .port.name (list "nats" "mqtt")) $leafInherits -}}
 {{- if and $found (not (dig .port.name "no_tls" false $options)) -}}
-{{- toYaml (set $found "isOptional" (and (has .port.name (list "nats" "mqtt")) $options.allow_non_tls)) -}}
+{{- toYaml (set $found "isOptional" (and $mayBeOptional $options.allow_non_tls)) -}}
 {{- end -}}
 {{- end }}
 
