@@ -213,7 +213,7 @@ Test(sim_catch_up, id_from_a_node_that_was_partitioned_stays_valid_when_a_quiet_
 }
 
 /* The same happens while a rolling upgrade adds the first rule. */
-Test(sim_catch_up, message_of_a_node_without_rules_causes_no_gaps)
+Test(sim_catch_up, message_of_a_node_without_rules_causes_no_later_gaps)
 {
     struct auth *without = auth_build(&(struct auth_sources){0}, &(struct auth_listener){0});
 
@@ -222,13 +222,17 @@ Test(sim_catch_up, message_of_a_node_without_rules_causes_no_gaps)
     sim_node_reload(&w.sim->nodes[3], without);
     sim_node_start(&w.sim->nodes[3]);
     sim_run_seconds(w.sim, 5);
+    for (unsigned i = 0; i < READERS; i++)
+        w.readers[i].budget = UINT32_MAX;
     w.is_wanted[w.count++] = true;
     sim_publish(w.sim, NODE_D, "chat.1.x", "0");
     sim_run_seconds(w.sim, 1);
     sim_node_reload(&w.sim->nodes[3], w.auth);
     sim_run_seconds(w.sim, 1);
-    for (unsigned i = 0; i < READERS; i++)
-        w.readers[i].budget = 0;
+    for (unsigned i = 0; i < READERS; i++) {
+        cr_assert_gt(w.readers[i].gaps, 0);
+        w.readers[i].gaps = w.readers[i].budget = 0;
+    }
     chat(200, 5);
     cr_assert_eq(end(), 0);
     auth_free(without);

@@ -14,6 +14,7 @@
 enum { A, B, C, NODES };
 
 static struct sim *sim;
+static const char *rules = "last_value: \"p.>\"";
 static struct conf *conf;
 static struct auth *auth;
 static struct auth *auth_without_rules;
@@ -70,7 +71,7 @@ static void begin_with(enum sim_joining joining, unsigned lookupds)
 {
     struct conf_error error;
 
-    conf = conf_read_text(bytes_of_str("last_value: \"p.>\""), NULL, &error);
+    conf = conf_read_text(bytes_of_str(rules), NULL, &error);
     auth =
         auth_build(&(struct auth_sources){.last_value = conf_find(conf_root(conf), "last_value")},
                    &(struct auth_listener){0});
@@ -345,4 +346,36 @@ Test(first_transfer, reloaded_node_fetches_again_if_its_source_crashes_before_th
     sim_node_crash(&sim->nodes[A]);
     sim_run_seconds(sim, 30);
     cr_assert_eq(count_values(B), VALUES, "it has %d values", (int)count_values(B));
+}
+
+Test(first_transfer, transfer_after_a_reconnect_does_not_overtake_the_messages_of_a_history)
+{
+    unsigned count = 0;
+    long last = -1;
+
+    rules = "last_value: [ { subject: p.new, history: 10 }, \"p.>\" ]";
+    begin(JOIN_LOOKUPD);
+    start(B);
+    expect_ready_with_values(B, 80);
+    sim->nodes[A].options.cluster_max_pending = 1 << 20;
+    sim_subscribe(sim, NODE_B, "p.new");
+    sim_run_seconds(sim, 1);
+    sim_partition(sim, NODE_A, NODE_B);
+    sim_run_seconds(sim, 20);
+    sim_heal(sim);
+    /* This is twice as much as the route can carry. */
+    for (unsigned i = 0; i < 2000; i++) {
+        sim_client_sayf(sim_client_of(sim, NODE_A), "PUB p.new 100\r\n%0100u\r\n", i);
+        sim_run_seconds(sim, 0.005);
+    }
+    sim_run_seconds(sim, 60);
+    for (const char *text = sim_delivered(sim, NODE_B); (text = strstr(text, "p.new ")) != NULL;
+         count++) {
+        long number = strtol(text += strlen("p.new "), NULL, 10);
+
+        cr_assert_gt(number, last, "message %ld came after %ld", number, last);
+        last = number;
+    }
+    cr_expect_gt(count, 500);
+    cr_expect_eq(last, 1999);
 }

@@ -18,6 +18,8 @@
 #include "node/broker/api/history.h"
 #include "node/broker/api/protocol.h"
 
+struct permissions;
+
 #define LAST_VALUE_REQUEST_SUBJECT "$SYS.REQ.LAST_VALUE"
 #define COUNT_REQUEST_SUBJECT "$SYS.REQ.COUNT"
 
@@ -150,6 +152,11 @@ struct store_callbacks {
     /* A message or note of the account was dropped on its way to its receivers, because an allocation has failed. Any
      * shard. Safe. */
     void (*delivery_failed)(const struct account *account);
+    /* Messages to <pattern> may exist that put() has not seen, so their readers need a gap. <publisher> limits that to
+     * the subjects that it allows. It and <account> may be NULL. False if no history is concerned. Any shard,
+     * also within a delivery. */
+    bool (*missed)(struct shard *shard, struct account *account, struct bytes pattern,
+                   const struct permissions *publisher);
     /* Adds its figures to a document about <account>; NULL: about the node. The home shard. */
     void (*put_figures)(const void *state, const struct account *account, struct doc *doc);
 
@@ -226,6 +233,9 @@ bool account_set_stored(struct account *account, const struct bytes *patterns, u
 
 /* Whether an authority (authority.h) is still loading this account. <begins>: it should do so now. The home shard. */
 bool account_is_loading(struct shard *home, const char *name, bool begins);
+
+/* This node has missed live history messages of the account, and so have its leaf nodes. Tells them. The home shard. */
+void account_pass_on_gap(struct shard *home, const struct account *account);
 
 /* Whether messages to this subject are never stored. Safe. */
 bool storable_excludes(struct bytes subject);

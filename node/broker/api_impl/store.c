@@ -4,6 +4,8 @@
 
 #include "node/broker/cluster/route.h"
 #include "node/broker/cluster/route_permissions.h"
+#include "node/broker/leafnode/leaf_gaps.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
 
 bool account_is_loading(struct shard *home, const char *name, bool begins)
@@ -15,6 +17,11 @@ bool account_is_loading(struct shard *home, const char *name, bool begins)
     if (begins)
         auth->authority->load(home, name);
     return auth->authority->is_loading(home, name);
+}
+
+void account_pass_on_gap(struct shard *home, const struct account *account)
+{
+    leaf_gaps_pass_on(home->broker->leafnodes, account, nullptr);
 }
 
 /* --- links ------------------------------------------------------------------------------------ */

@@ -13,7 +13,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/tracing.h"
-#include "node/broker/leafnode/leaf.h"
+#include "node/broker/leafnode/leaf_gaps.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
@@ -131,6 +131,8 @@ static void append_to_link(struct shard *shard, struct link *link, const struct 
     if (!has_room) {
         drop_for_link(shard, link, route == NULL ? LOSS_LEAFNODE_FULL : LOSS_ROUTE_FULL,
                       what->count);
+        if (route == nullptr)
+            leaf_gaps_send(leaf_of(to));
         return;
     }
     delivery_note_backlog(

@@ -203,6 +203,8 @@ void storable_store_batch(struct shard *shard)
         arrival.dated_ns = d->dated_ns;
         arrival.connected_ns = c->peer.started_ns;
     }
+    if ((from->flags & MESSAGE_ANSWER) != 0 && !tracing_is_only(shard))
+        store_callbacks->missed(shard, from->account, arrival.subject, nullptr);
     if (!d->current.plan->is_only_retained)
         clean_batch(shard);
     if ((d->batch.messages[0].reply_len == 0 || arrival.is_retained) &&

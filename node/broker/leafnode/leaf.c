@@ -9,6 +9,7 @@
 #include "node/broker/client/client.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/cluster/route.h"
+#include "node/broker/leafnode/leaf_gaps.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
@@ -282,6 +283,7 @@ static void send_next_changes(struct leaf *leaf)
     account_write_end(account);
     send_taken(leaf, changes, count);
     leaf->first_count -= count < leaf->first_count ? count : leaf->first_count;
+    leaf_gaps_begin(leaf);
 }
 
 /* The clients of an account take turns with all its leaf connections. So the more there are, the less each may do. */

@@ -73,6 +73,16 @@ enum handover_stage {
     HANDOVER_WITHDRAWN
 };
 
+/* What a connection has yet to do about messages that were missed: see leaf_gaps.h. */
+enum gap_stage {
+    GAP_NEW, /* its first interest has yet to be sent */
+    GAP_AWAITS_FENCE,
+    GAP_AWAITS_PONG,
+    GAP_NONE,
+    GAP_SENT, /* and the PING behind that line is unanswered */
+    GAP_TO_SEND_AGAIN
+};
+
 struct leaf {
     union { /* first */
         struct link link;
@@ -90,6 +100,8 @@ struct leaf {
     /* How many of the entries that the account's interest had at the login are still to be sent. */
     uint32_t first_count;
     uint64_t backlog_count; /* entries that it has looked at since it was last up to date */
+    enum gap_stage gap_stage;
+    uint64_t gap_pongs; /* link.pongs when the PING of that stage has been answered */
     enum handover_stage handover;
     struct fence_waiter fence; /* see leaf_handover_fence() */
     uint16_t fence_count;      /* that the leaf node has asked for */

@@ -6,6 +6,7 @@
 #include "lib/nats/trace_headers.h"
 #include "lib/nats/user_key.h"
 #include "lib/nats/version.h"
+#include "node/broker/leafnode/leaf_gaps.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_login.h"
@@ -455,10 +456,12 @@ enum status leaf_handshake_on_info(struct leaf *leaf, const struct route_event *
     enum status st;
 
     if (bytes_equal(e->message.args, bytes_of_str(LEAF_FENCE_JSON))) {
-        if (leaf->dial == NULL)
+        if (leaf->dial == NULL) {
             leaf_handover_fence(leaf);
-        else
+        } else {
+            leaf_gaps_fenced(leaf);
             leaf_move_fenced(leaf);
+        }
         return STATUS_OK;
     }
     if (leaf->dial == NULL) {

@@ -4,6 +4,7 @@
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/storable.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/leafnode/leaf_gaps.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -262,6 +263,7 @@ static void send_last_fence(struct leaf *to)
 static void complete_move(struct leaf *to)
 {
     end_move(to->move);
+    leaf_gaps_begin(to);
     if (to->is_hub_leaving)
         leaf_move_ask(to);
 }
@@ -375,6 +377,8 @@ void leaf_move_closed(struct leaf *leaf)
         to->link.is_gone = false;
         end_move(move);
     } else {
+        if (was_switching && from->gap_stage == GAP_NONE)
+            to->gap_stage = GAP_NONE; /* no outage precedes the new connection */
         if (was_switching)
             peer_continue(&to->peer, WAIT_LEAF_MOVE);
         else

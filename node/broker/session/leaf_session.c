@@ -11,6 +11,7 @@
 #include "node/broker/cluster/fence.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/service_import.h"
+#include "node/broker/leafnode/leaf_gaps.h"
 #include "node/broker/leafnode/leaf_handover.h"
 #include "node/broker/login/login_rate_limit.h"
 #include "node/broker/session/leaf_handshake.h"
@@ -57,6 +58,10 @@ static enum status set_interest(struct link *link, const struct route_event *e, 
     const struct cluster *cluster = leaf->peer.shard->broker->cluster;
     enum status st;
 
+    if (bytes_equal_str(e->message.subject, LEAF_GAP_SUBJECT)) {
+        leaf_gaps_report(leaf);
+        return STATUS_OK;
+    }
     if (cluster != NULL && interest_is_for_loops(e->message.subject))
         step_count(leaf->peer.shard, cluster->route_count);
     if (weight > 0 && leaf_interest_shows_ring(leaf, e->message.subject))
@@ -200,6 +205,7 @@ static enum status on_other(struct link *link, const struct route_event *e)
     case ROUTE_ERROR:
         return on_error(leaf, e);
     case ROUTE_PONG:
+        leaf_gaps_pong(leaf);
         leaf_handover_pong(leaf);
         return STATUS_OK;
     default:
@@ -275,6 +281,7 @@ static void leaf_session_closed(struct peer *p)
     struct leaf *leaf = leaf_of(p);
     bool is_handed_over = leaf->is_hub_leaving && p->status == STATUS_PEER_CLOSED;
 
+    leaf_gaps_closed(leaf);
     leaf_move_closed(leaf);
     if (leaf->account != NULL) {
         log_event(LOG_INFO, "leafnode.disconnected", "peer=\"%s\" ip=%s port=%u reason=\"%s\"",

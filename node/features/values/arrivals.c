@@ -7,6 +7,7 @@
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
  * broker sends the value after the message. dispatch.h has the exceptions for histories and versions. */
 #include "node/features/values/dispatch.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/store_client.h"
 
 #include <sodium.h>
@@ -133,26 +134,20 @@ static void refuse_unstamped(struct store *store, const struct rule *rule, struc
                         "node with the rule: see last_value.not_stored in the log.");
 }
 
-/* A node that is stopping adds no tombstone: other nodes might learn of the new time too late to fetch it, and would
- * have a hole. */
 void arrivals_add_gap_if_late(struct store *store, const struct stamp *added, bool is_refetched)
 {
     const struct sequence *sequence = sequences_find(&store->sequences, added->sequence_id);
     const struct entry *oldest;
-    struct stamp stamp = {0};
 
     if (sequence == NULL || !sequence_is_history(sequence->id) ||
-        added->time_ns > sequence->released_ns || store->node->is_stopping)
+        added->time_ns > sequence->released_ns)
         return;
     /* A message that was fetched again and trimmed at once has been here before. */
     oldest = entry_first(store->pinned->history, IN_HISTORY);
     if (added->time_ns <= sequence->complete_ns &&
         (!is_refetched || oldest == NULL || oldest->time_ns > added->time_ns))
         return;
-    sequences_stamp(store, SEQUENCE_HISTORY, 1, &stamp);
-    sequences_note_messages(store, &stamp, 1);
-    tombstone_add(store, store->pinned, stamp.sequence_id, stamp.time_ns);
-    dispatch_queue_message(store, NULL, &stamp);
+    markers_add(store, subject_name(store->pinned));
 }
 
 /* Returns the publisher if its client will ask for a confirmation. Otherwise, or when out of memory, NULL. */
@@ -309,6 +304,10 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         store->must_wake |= store->confirmations.awaits_messages;
         arrival->revokes = rule->is_revocation;
     }
+    /* The messages have no stamp, that of a node without this history, or a subject too long for a tombstone. */
+    if (rule != nullptr && rule->history_max > 0 && arrival->ignored_count < arrival->count &&
+        (!arrival->is_history || arrival->subject.len > LAST_VALUE_SUBJECT_MAX))
+        markers_add(store, arrival->subject);
     store_write_end(store, shard);
     if (arrival->revokes)
         revocations_announce(store, shard, arrival->subject);

@@ -2,6 +2,7 @@
 
 #include "node/features/values/event_id.h"
 #include "node/features/values/exchange.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
@@ -408,6 +409,8 @@ static bool list_unreleased(struct store *store, struct buffer *out)
     uint32_t visits = 0;
     struct scan scan;
 
+    if (markers_await_release(store))
+        return false;
     for (uint32_t i = 0; i < sequences->count; i++) {
         const struct sequence *sequence = &sequences->items[i];
 

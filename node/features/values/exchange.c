@@ -22,6 +22,7 @@
 
 #include "node/auth/auth.h"
 #include "node/features/values/confirm.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/store_client.h"
 
 #include <stdio.h>
@@ -148,6 +149,7 @@ static void reset_exchange(struct exchange *x)
 {
     transfer_end(&x->transfer);
     x->holds = (struct hold_cursor){0};
+    buffer_fini(&x->unsent_markers);
     x->announced = 0;
     x->has_greeting = x->must_ask = x->is_asked = false;
     x->check_stage = CHECK_NONE;
@@ -295,6 +297,15 @@ void exchange_note_repair(const struct exchange *x, const struct stamp *stamp)
     store_wake(x->store, x->partner->home);
 }
 
+void exchange_note_missed(const struct exchange *x, const struct stamp *stamp)
+{
+    const struct sequence *sequence = sequences_find(&x->store->sequences, stamp->sequence_id);
+
+    x->store->has_missed_live |= sequence_is_history(stamp->sequence_id) &&
+                                 (sequence == nullptr || stamp->time_ns > sequence->settled_ns) &&
+                                 !shard_view(x->partner->home).is_joining;
+}
+
 /* Asks all nodes for a hole that has lasted too long. If all have answered and the hole remains, its messages are
  * lost, and it is skipped. */
 static void request_missing(struct store *store)
@@ -315,8 +326,32 @@ static void request_missing(struct store *store)
             if (sequence_is_history(sequence->id))
                 store_report(store, "History is incomplete, and no connected node has the rest, so "
                                     "subscribers got a gap. Look for a lost node or route.");
+            store->has_missed_live |= sequence_is_history(sequence->id);
             sequences_skip_holes(store, sequence);
         }
+    }
+}
+
+uint32_t exchange_await_survey(struct store *store)
+{
+    store->surveys.is_wanted = true;
+    return store->surveys.begun + 1;
+}
+
+bool exchange_has_surveyed(const struct store *store, uint32_t number)
+{
+    return store->surveys.ended >= number;
+}
+
+static void maintain_surveys(struct store *store)
+{
+    if (!exchange_is_fetching(store))
+        store->surveys.ended = store->surveys.begun;
+    if (store->surveys.ended == store->surveys.begun &&
+        atomic_exchange(&store->surveys.is_wanted, false)) {
+        store->surveys.begun++;
+        ask_all_nodes(store, false);
+        store_maintain_in(store, 0); /* there may be no node to ask */
     }
 }
 
@@ -405,17 +440,23 @@ static bool send_due_line(struct exchange *x, bool is_chosen)
 void exchange_maintain(struct store *store, struct shard *home)
 {
     const struct exchange *asked;
+    bool passes_on_gap;
 
     /* Decide under the lock which lines are due. */
     store_write(store, home);
     if (store->is_refetching && !exchange_fetches_everything(store))
         end_refetch(store, shard_view(home).misses_nodes);
     request_missing(store);
+    maintain_surveys(store);
     choose_nodes_to_announce(store, auth_is_external(shard_view(home).options->auth));
     asked = choose_node_to_ask(store);
+    passes_on_gap = store->has_missed_live && !exchange_is_fetching(store);
+    store->has_missed_live &= !passes_on_gap;
     store_write_end(store, home);
 
     /* Send them without the lock. Any send can close the link, so it is checked each time. */
+    if (passes_on_gap)
+        account_pass_on_gap(home, store->account);
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (x->partner->link != NULL && x->partner->has_missed_line)
             link_close(x->partner->link, STATUS_OUT_OF_MEMORY);
@@ -630,6 +671,8 @@ enum status exchange_on_line(struct link *link, struct bytes account, struct byt
         return on_have(x, words);
     if (bytes_skip(&words, "HOLD "))
         transfer_on_hold(x, words);
+    else if (bytes_skip(&words, "GAP "))
+        return markers_on_line(x, words);
     else if (x->has_greeting && bytes_skip(&words, "WANT"))
         return transfer_on_want(x, words);
     else if (x->is_asked && bytes_skip(&words, "DONE "))

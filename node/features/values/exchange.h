@@ -10,6 +10,7 @@
  *     LVAL ...                                       one entry or tombstone of the answer, the *transfer*
  *     DONE horizon progress...                       ends the transfer: the receiver now has this much, too
  *     HOLD subject yes|reason                        see presence.h
+ *     GAP sequence previous time scope               see markers.h
  *     CHECK number progress..., GOT number           see confirm.h
  *
  * "HAVE first" is the *greeting*. It resets the exchange when a link opens or the rules change, and is answered by
@@ -46,6 +47,7 @@ struct transfer {
     uint64_t until_ns;         /* later ones arrive live */
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
+    uint64_t marker_change;  /* the same for markers */
     bool wants_ids;          /* WANT has MESSAGE_IDS_WORD */
     bool wants_revocations;  /* WANT has REVOCATIONS_WORD */
     uint64_t all_revoked_ns; /* of the store, when the transfer began */
@@ -79,6 +81,7 @@ struct exchange {
     uint64_t announced_ns;
     uint32_t repaired_node_id; /* for the next HAVE: see exchange_note_repair(); 0: none */
     struct hold_cursor holds;
+    struct buffer unsent_markers; /* GAP lines */
     struct transfer transfer;
 
     /* fetching from the partner */
@@ -152,6 +155,12 @@ void exchange_send_line(const struct exchange *x, struct buffer *line);
 
 /* The rest needs the lock. */
 
+/* In a *survey*, this node asks each connected node for all that it lacks. Whatever is still missing afterwards is not
+ * merely late. The first function returns the number of a survey that begins after the call, and after store_wake().
+ * The second tells whether that one has ended. Any shard; a read lock is enough. */
+uint32_t exchange_await_survey(struct store *store);
+bool exchange_has_surveyed(const struct store *store, uint32_t number);
+
 /* Whether this sequence is of this node, or of one that it has a route to. */
 bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
 
@@ -159,6 +168,10 @@ bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
  * this node does not track it, or cannot rely on this partner for it. */
 struct sequence *exchange_accept_progress(const struct exchange *x,
                                           const struct progress *progress);
+
+/* Call it when the partner has sent an entry, a tombstone or a marker in place of a live message. If that is of a
+ * history and is new here, this node's leaf nodes have missed it. They get a gap once all transfers have ended. */
+void exchange_note_missed(const struct exchange *x, const struct stamp *stamp);
 
 /* Whether the other side stores and may send the same subjects. */
 bool exchange_is_equal(const struct exchange *x);

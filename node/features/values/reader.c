@@ -4,7 +4,7 @@
  * has one time for each sequence. An event id is a position as text. refill_reader() goes through the states:
  *
  *     SUBSCRIBING   waits until the client has sent its subscriptions, since they decide which messages it gets
- *     SEEKING       turns the id into a position. If the id is ahead of this node, waits for replication for a while
+ *     SEEKING       turns the id into a position. If the id is ahead of this node, waits for replication
  *     BEHIND        sends the messages after the position, one chunk per refill (reader_chunk.c)
  *     LIVE          has no position. It accepts what the home shard releases to all readers (reader_takes())
  *
@@ -18,12 +18,13 @@
 
 #include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"
+#include "node/features/values/exchange.h"
 #include "node/features/values/reader_chunk.h"
 #include "node/features/values/scan.h"
 
 #include <stdlib.h>
 
-/* How long a reader waits for its node to fetch missing messages, and how often it checks. */
+/* How long a reader waits for missing messages before its node asks for them, and how often it checks. */
 #define SEEKING_NS (3 * CLOCK_NS_PER_SEC)
 #define SEEKING_PAUSE_NS (20 * CLOCK_NS_PER_MS)
 /* How long to wait for the PING that ends a client's subscriptions. A library that reconnects may send none. */
@@ -295,6 +296,33 @@ static bool has_hole(const struct store *store, uint64_t now_ns)
     return false;
 }
 
+/* Whether the node has skipped a hole that a node which is cut off may be able to fill. The ids of a new reader cover
+ * that hole, so it would get no gap after moving to that node. */
+static bool has_skipped_for_partition(const struct reader *reader)
+{
+    const struct sequences *sequences = &reader->store->sequences;
+
+    for (uint32_t i = 0; i < sequences->count; i++) {
+        if (sequence_is_history(sequences->items[i].id) &&
+            sequences->items[i].complete_ns < sequences->items[i].settled_ns)
+            return shard_view(shard_of(reader)).misses_nodes;
+    }
+    return false;
+}
+
+/* Whether the messages that an id names may still come. Until the deadline they may come by themselves, or with a node
+ * that reconnects. Then they are missing only if no connected node has them, however slow its route is. */
+static bool awaits_messages(struct reader *reader, uint64_t now_ns)
+{
+    if (now_ns < reader->deadline_ns)
+        return true;
+    if (!shard_view(shard_of(reader)).has_routes)
+        return false;
+    if (reader->survey == 0)
+        reader->survey = exchange_await_survey(reader->store);
+    return !exchange_has_surveyed(reader->store, reader->survey);
+}
+
 /* Sets the end of a snapshot: at the id <until>, or at the present if that is no id of this account. */
 static enum id_result set_snapshot_end(const struct reader *reader)
 {
@@ -326,8 +354,11 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
     reader->checked = store->change;
     /* A new reader begins with the oldest message. It gets a gap if this node's history has a lasting hole. */
     if (id == NULL && end_result == ID_IS_KNOWN) {
-        *waits = now_ns < reader->deadline_ns;
-        return has_hole(store, now_ns) ? GAP_HOLE : NO_GAP;
+        bool is_stuck = has_hole(store, now_ns);
+
+        *waits = is_stuck && now_ns < reader->deadline_ns;
+        return is_stuck || (!reader->is_snapshot && has_skipped_for_partition(reader)) ? GAP_HOLE
+                                                                                       : NO_GAP;
     }
     if (id != NULL) {
         result = version_vector_align(&reader->position, &store->sequences)
@@ -335,7 +366,7 @@ static enum gap_cause find_position(struct reader *reader, uint64_t now_ns, bool
                      : ID_IS_FOREIGN;
     }
     result = result == ID_IS_KNOWN ? end_result : result;
-    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && now_ns < reader->deadline_ns);
+    *waits = result == ID_IS_EARLY || (result == ID_IS_AHEAD && awaits_messages(reader, now_ns));
     if (result != ID_IS_KNOWN)
         return result == ID_WAS_TOO_LONG ? GAP_ID_TOO_LONG : GAP_UNKNOWN_ID;
     /* The store has forgotten sequences that the reader may not have read to their end. */
@@ -369,6 +400,8 @@ static bool seek_reader(struct reader *reader)
             waits = now_ns < reader->deadline_ns;
         }
         account_lock_read_end(&reader->store->lock);
+        if (reader->store->surveys.is_wanted)
+            store_wake(reader->store, shard_of(reader));
     }
     if (gap != NO_GAP && waits) {
         version_vector_clear(&reader->position); /* all clients of a failed node may wait here */
@@ -381,6 +414,7 @@ static bool seek_reader(struct reader *reader)
     reader->review = reader->last_id == nullptr ? REVIEW_AWAITS_MESSAGE : REVIEW_NONE;
     free(reader->last_id);
     reader->last_id = NULL;
+    reader->survey = 0;
     reader->state = READER_BEHIND;
     return true;
 }

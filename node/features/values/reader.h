@@ -36,6 +36,7 @@ struct reader {
     struct store *store;        /* NULL: it has not started, or its subjects have no history */
     uint64_t released;          /* it has the messages up to this release number */
     uint32_t failed_deliveries; /* of the store, when the reader joined it */
+    uint32_t survey;            /* the one that it awaits (exchange.h); 0: none */
     enum reader_state state;
     enum review review;
     bool is_incomplete;   /* the review has found a removed message */

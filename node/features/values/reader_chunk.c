@@ -6,6 +6,7 @@
 
 #include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/scan.h"
 
 #define VISITS_MAX 1000 /* of one refill */
@@ -91,6 +92,11 @@ static bool is_past_all_tombstones(const struct reader *reader)
     return max_of(sequences->tombstone_ns, sequences->horizon_ns) <= reader->position.default_ns;
 }
 
+static bool is_concerned_by(const struct sub_interest *interest, void *marker)
+{
+    return marker_concerns(marker, interest->pattern);
+}
+
 /* Checks whether a message that the reader lacks was removed since the last check. The chunk's visits may run out
  * first: NO_GAP is final only if the reader's <checked> has reached the store's <change>. */
 static enum gap_cause find_gap(struct chunk *chunk)
@@ -107,6 +113,13 @@ static enum gap_cause find_gap(struct chunk *chunk)
         if (sequence_is_history(sequence->id) && sequence->forgotten_change > reader->checked &&
             sequence->forgotten_ns > reader->position.items[i].time_ns)
             return sequence->complete_ns < sequence->settled_ns ? GAP_HOLE : GAP_FORGOTTEN;
+    }
+
+    for (struct marker *m = store->markers; m != nullptr && m->change > reader->checked;
+         m = m->next) {
+        if (m->time_ns > version_vector_time(&reader->position, m->sequence_id) &&
+            find_interest(reader, is_concerned_by, m))
+            return GAP_REMOVED;
     }
 
     /* A reader that is nearly up to date usually needs to look at no tombstone. */
@@ -321,7 +334,8 @@ static bool send_entries(struct chunk *chunk)
     scan_begin(&chunk->scan, entry_key_behind(start_ns), SCAN_FORWARD);
     while ((e = scan_next(&chunk->scan)) != NULL && e->time_ns <= end_ns) {
         if (wants_entry(chunk, e)) {
-            if (reader->review == REVIEW_AWAITS_MESSAGE && reader->store->tombstones != nullptr) {
+            if (reader->review == REVIEW_AWAITS_MESSAGE &&
+                (reader->store->tombstones != nullptr || reader->store->markers != nullptr)) {
                 advance_to_before(chunk, entry_key_of(e));
                 begin_review(chunk);
                 return false;

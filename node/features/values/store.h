@@ -245,6 +245,8 @@ struct store {
     uint64_t tombstone_bytes;
     uint64_t spared_change; /* tombstone_choose_victim() has skipped the tombstones up to here */
     uint64_t spared_bytes;  /* of these tombstones */
+    struct marker *markers; /* see markers.h */
+    struct buffer unsent_markers; /* the GAP lines of this node's new ones */
     struct sequences sequences;
     struct table counters;     /* by pattern: see count.c */
     struct presence *presence; /* NULL until a subject is held */
@@ -282,6 +284,12 @@ struct store {
     /* They have just changed, and the connected nodes have yet to send everything. Unlike the fields above, any shard
      * may read it under the lock. */
     bool is_refetching;
+    bool has_missed_live; /* history messages, and its leaf nodes have yet to learn that */
+    struct {              /* see exchange_await_survey() */
+        _Atomic bool is_wanted;
+        uint32_t begun;
+        uint32_t ended;
+    } surveys;
     struct confirmations confirmations;
     _Atomic(const char *) problem; /* see store_report() */
     _Atomic uint64_t problem_ns;

@@ -1,8 +1,9 @@
 /* transfer: sends entries, tombstones and holds to another node, and stores those that it sends. exchange.h
  * declares the functions, and exchange.c decides when to ask for a transfer.
  *
- * A transfer answers WANT. It goes out in chunks whenever the link has room: first the holds, then the entries in
- * the order of time, the tombstones and DONE. Each entry or tombstone is one line with a payload:
+ * A transfer answers WANT. It goes out in chunks whenever the link has room: first new markers and the holds, then
+ * the entries in the order of time, the tombstones, the markers and DONE. Each entry or tombstone is one line with a
+ * payload:
  *
  *     LVAL account subject kind version age sequence time end-user header-size size
  *
@@ -10,7 +11,7 @@
  * "past" for a history message whose subject has lost its value, and must not get it back from that message. Version
  * 1.0 takes this kind for "message". */
 #include "node/features/values/dispatch.h"
-#include "node/features/values/exchange.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/scan.h"
 #include "node/features/values/store_client.h"
 
@@ -105,7 +106,8 @@ bool transfer_is_due(const struct exchange *x)
     struct hold_cursor holds = x->holds;
     struct hold_change change;
 
-    return x->transfer.done != NULL || presence_read(x->store, &holds, &change);
+    return x->transfer.done != NULL || x->unsent_markers.len > 0 ||
+           presence_read(x->store, &holds, &change);
 }
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -160,8 +162,7 @@ static void write_entry(const struct exchange *x, struct chunk *chunk, const str
                numbers, payload);
 }
 
-/* This function, write_entries() and write_tombstones() return true if they have written all, and false if they need
- * another chunk. */
+/* This function and the next three return true if they have written all, and false if they need another chunk. */
 static bool write_holds(struct exchange *x, struct chunk *chunk)
 {
     struct hold_change change;
@@ -219,6 +220,26 @@ static bool write_tombstones(struct exchange *x, struct chunk *chunk)
     return true;
 }
 
+/* The list is short, and new markers join its front, so it is sent from its end. */
+static bool write_markers(struct exchange *x, struct chunk *chunk)
+{
+    struct transfer *t = &x->transfer;
+
+    for (;;) {
+        const struct marker *next = nullptr;
+
+        for (const struct marker *m = x->store->markers;
+             m != nullptr && m->change > t->marker_change; m = m->next) {
+            if (m->time_ns > version_vector_time(&t->has, m->sequence_id))
+                next = m;
+        }
+        if (next == nullptr || !has_room(chunk))
+            return next == nullptr;
+        marker_write(x->store, next, &chunk->out);
+        t->marker_change = next->change;
+    }
+}
+
 /* Whether a transfer has the revocations of this node. */
 static bool sends_revocations(const struct exchange *x)
 {
@@ -259,10 +280,12 @@ static bool write_exchange(struct exchange *x, struct chunk *chunk)
 {
     if (!x->has_greeting || x->rules_digest == 0)
         return true;
+    buffer_put(&chunk->out, buffer_bytes(&x->unsent_markers));
+    buffer_fini(&x->unsent_markers);
     if (!write_holds(x, chunk))
         return false;
     if (x->transfer.done != NULL) {
-        if (!write_entries(x, chunk) || !write_tombstones(x, chunk))
+        if (!write_entries(x, chunk) || !write_tombstones(x, chunk) || !write_markers(x, chunk))
             return false;
         write_done(x, chunk);
     }
@@ -365,6 +388,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     if (is_tombstone || is_obsolete(x, rule, a)) {
         if (!sequence_is_history(a->stamp.sequence_id))
             return false;
+        exchange_note_missed(x, &a->stamp);
         x->may_lack_history |= is_tombstone && would_keep(s, rule, a->stamp.time_ns);
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
@@ -378,6 +402,12 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
     x->partner->has_missed_line |= a->is_missing && rule_has_presence(rule);
     if (a->is_new && a->age_ns < rule->max_age_ns)
         arrivals_add_gap_if_late(store, &a->stamp, x->wants_everything);
+    /* Its node has no history of the subject. A starting node fetches the markers of the others instead. */
+    if (a->is_new && rule->history_max > 0 && !sequence_is_history(a->stamp.sequence_id) &&
+        !shard_view(x->partner->home).is_joining)
+        markers_add(store, subject_name(s));
+    if (a->is_new)
+        exchange_note_missed(x, &a->stamp);
     if (a->is_new && a->has_won)
         exchange_note_repair(x, &a->stamp);
     x->taken += a->is_new;

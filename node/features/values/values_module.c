@@ -10,6 +10,7 @@
 #include "node/features/values/confirm.h"
 #include "node/features/values/dispatch.h"
 #include "node/features/values/event_id.h"
+#include "node/features/values/markers.h"
 #include "node/features/values/reader.h"
 
 #include <stdio.h>
@@ -88,6 +89,7 @@ static void free_store(void *state)
     presence_free(store);
     entries_free(store);
     rules_free(store->rules);
+    markers_free(store);
     sequences_free(store);
     dispatch_free(store->notices);
     dispatch_free(store->bulk.first);
@@ -135,6 +137,7 @@ static void maintain_store(struct store *store, struct shard *home)
     }
     event_id_fold_sequences(store);
     revocations_maintain(store);
+    markers_maintain(store);
     store_write_end(store, home);
 
     shard_begin_step(home);
@@ -254,7 +257,7 @@ static bool hand_over(struct shard *home, enum drain_stage stage)
     if (stage != DRAIN_NODE)
         return true;
     for (struct store *store = node->stores; store != NULL; store = store->next) {
-        if (!node->is_stopping && store->charged_bytes > 0) {
+        if (!node->is_stopping && (store->charged_bytes > 0 || store->markers != nullptr)) {
             store->confirmations.is_wanted = true;
             confirm_maintain(store, home);
         }
@@ -462,6 +465,7 @@ static const struct store_callbacks callbacks = {
     .has_versions = has_versions,
     .revoked_ns = revocations_find_ns,
     .delivery_failed = count_failed_delivery,
+    .missed = markers_note_missed,
     .put_figures = put_figures,
     .put = arrivals_put,
     .check = arrivals_check,

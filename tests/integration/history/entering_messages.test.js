@@ -26,7 +26,8 @@ const RETAIN = { retain: true };
 // --- servers
 
 // Starts a server with a NATS client, <nc>. <peer> is another server of its <cluster>, and <hubPort> a leaf port.
-async function start(t, { cluster, peer, hubPort, options = RULES, program, user } = {}) {
+// <remote> has further options for the connection to that hub. The client connects when <isUp>() is true.
+async function start(t, { cluster, peer, hubPort, remote = "", isUp, options = RULES, program, user } = {}) {
     const config = (node) => `${options}
         http: "127.0.0.1:${node.httpPort}"
         ${
@@ -43,13 +44,14 @@ async function start(t, { cluster, peer, hubPort, options = RULES, program, user
         }
         leafnodes { ${
             hubPort
-                ? `remotes: [ { url: "nats://127.0.0.1:${hubPort}" } ]`
+                ? `remotes: [ { url: "nats://127.0.0.1:${hubPort}"\n ${remote} } ]`
                 : `listen: "127.0.0.1:${node.leafPort}", no_advertise: true`
         } }`;
     const server = Object.assign(await startServer({ config, program, killAfter: t }), { t });
+    if (hubPort) await untilLeafConnections(server, 1);
+    if (isUp) await until(isUp);
     server.nc = await connect({ servers: server.address, user, pass: user && "x", reconnect: false });
     t.after(() => server.nc.close());
-    if (hubPort) await untilLeafConnections(server, 1);
     if (peer) await untilConnected(server, peer);
     return server;
 }
@@ -196,12 +198,16 @@ async function expectOnlyLiveDelivery(source, nodes) {
     for (const node of nodes) await untilStored(node, "price.*", ["old"]);
     const readers = await Promise.all(nodes.map((node) => read(node, "subject=chat.a&subject=price.*&values=false")));
     const bystander = await read(nodes[0], "subject=chat.other");
+    const before = readers[0].id;
 
     source.nc.publish("chat.a", "one");
     source.nc.publish("price.a", "new");
     for (const [i, node] of nodes.entries()) {
         await readers[i].sees("new");
-        assert.deepEqual([readers[i].seen, readers[i].withId], [["live", "one", "new"], []]);
+        await readers[i].sees("gap");
+        const messages = readers[i].seen.filter((text) => text !== "gap");
+        assert.deepEqual([messages, readers[i].withId], [["live", "one", "new"], []]);
+        assert.deepEqual(await stored(node, "chat.a", { id: before }), ["gap"]);
         assert.deepEqual([await stored(node, "chat.a"), await stored(node, "price.*")], [[], []]);
         assert.equal(await metric(node, "natter_last_values_refused_total"), 2);
         await until(() => reportsProblem(node));
@@ -212,17 +218,18 @@ async function expectOnlyLiveDelivery(source, nodes) {
     await bystander.sees("after");
     assert.deepEqual(bystander.seen, ["before", "live", "after"]);
     for (const node of nodes) assert.deepEqual(await stored(node, "chat.other", { id: bystander.id }), []);
+    return before;
 }
 
-it(`a message from ${otherServer} in the cluster is only delivered, and drops the old value`, async (t) => {
+it(`a message from ${otherServer} in the cluster is only delivered, with a gap, and drops the old value`, async (t) => {
     const nodes = await startPair(t, "east");
-    await expectOnlyLiveDelivery(
-        await start(t, { cluster: "east", peer: nodes[0], options: "", program: natsServer }),
-        nodes,
-    );
+    const source = await start(t, { cluster: "east", peer: nodes[0], options: "", program: natsServer });
+    const id = await expectOnlyLiveDelivery(source, nodes);
+    const later = await start(t, { cluster: "east", peer: nodes[0] });
+    assert.deepEqual(await stored(later, "chat.a", { id }), ["gap"]);
 });
 
-it("a message from a hub to a leaf cluster is only delivered, and drops the old value", async (t) => {
+it("a message from a hub to a leaf cluster is only delivered, with a gap, and drops the old value", async (t) => {
     const hub = await start(t, natsServer ? { options: "", program: natsServer } : {});
     await expectOnlyLiveDelivery(hub, await startPair(t, "site", { hubPort: hub.leafPort }));
 });
@@ -282,13 +289,13 @@ itAlone("a cluster of MQTT leaf nodes reports no problem for statuses and wills"
 
 // --- nothing is replicated across a leaf connection
 
-itAlone("after a leaf outage, values stay stale until they are published again", async (t) => {
-    const hub = await start(t);
+// Returns a proxy for the leaf port of its <hub>, which the caller can replace.
+async function leafProxy(hub) {
     const sockets = [];
-    let isCut = false;
+    const link = { hub, isCut: false };
     const proxy = net.createServer((near) => {
-        if (isCut) return near.destroy();
-        const far = dial(hub.leafPort);
+        if (link.isCut) return near.destroy();
+        const far = dial(link.hub.leafPort);
         for (const [from, to] of [
             [near, far],
             [far, near],
@@ -296,10 +303,84 @@ itAlone("after a leaf outage, values stay stale until they are published again",
             from.on("error", () => {})
                 .on("close", () => to.destroy())
                 .pipe(to);
+        far.on("data", (data) => (link.hasFence ||= data.includes('"fence"')));
         sockets.push(near);
     });
     await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
-    const leaf = await start(t, { hubPort: proxy.address().port });
+    link.port = proxy.address().port;
+    link.cut = async (leaf) => {
+        link.isCut = true;
+        for (const socket of sockets) socket.destroy();
+        for (const node of [link.hub, leaf]) await untilLeafConnections(node, 0);
+    };
+    return link;
+}
+
+// Waits until the reader has all that its node had released before the call.
+async function flush(node, reader, subject) {
+    const text = randomUUID();
+    node.nc.publish(subject, text);
+    await reader.sees(text);
+}
+
+const countGaps = (reader) => reader.seen.filter((text) => text === "gap").length;
+
+for (const side of ["hub", "leaf node"]) {
+    it(`a leaf outage gives a gap at the ${side} for what it gets from ${natsServer ? otherServer : "a node"}`, async (t) => {
+        const other = natsServer ? { options: "", program: natsServer } : {};
+        const hub = await start(t, side === "hub" ? {} : other);
+        const link = await leafProxy(hub);
+        const leaf = await start(t, {
+            hubPort: link.port,
+            ...(side === "hub" ? other : { remote: 'deny_imports: "chat.local"' }),
+        });
+        const [here, there] = side === "hub" ? [hub, leaf] : [leaf, hub];
+        await untilConnected(leaf, hub);
+        const [live, local] = [await read(here, "subject=chat.a"), await read(here, "subject=chat.local")];
+
+        await link.cut(leaf);
+        await live.sees("gap");
+        const duringOutage = await read(here, "subject=chat.a");
+        const { id } = duringOutage;
+        there.nc.publish("chat.a", "missed");
+        await there.nc.flush();
+        link.isCut = false;
+        await duringOutage.sees("gap");
+        assert.deepEqual(await stored(here, "chat.a", { id }), ["gap"]);
+
+        // Whatever is published after the gap arrives.
+        there.nc.publish("chat.a", "after");
+        await duringOutage.sees("after");
+        assert.deepEqual(duringOutage.seen, ["live", "gap", "after"]);
+        await flush(here, local, "chat.local");
+        assert.equal(countGaps(local) > 0, side === "hub"); // only the leaf node denies that subject
+    });
+}
+
+itAlone("a leaf node that starts, moves to another node of its hub and stops causes no gap", async (t) => {
+    const hubs = await startPair(t, "hub", { options: `${RULES}, drain_timeout: 5s` });
+    const atHub = await read(hubs[1], "subject=chat.*");
+    const link = await leafProxy(hubs[0]);
+    const leaf = await start(t, { hubPort: link.port, isUp: () => link.hasFence });
+    await untilConnected(leaf, ...hubs);
+    const atLeaf = await read(leaf, "subject=chat.*");
+
+    link.hub = hubs[1];
+    await hubs[0].nc.close();
+    await hubs[0].stop();
+    await leaf.logs("Handed Over");
+    await untilConnected(leaf, hubs[1]);
+    await flush(hubs[1], atLeaf, "chat.a");
+    await leaf.stop();
+    await untilLeafConnections(hubs[1], 0);
+    await flush(hubs[1], atHub, "chat.a");
+    assert.deepEqual([countGaps(atHub), countGaps(atLeaf)], [0, 0]);
+});
+
+itAlone("after a leaf outage, values stay stale until they are published again", async (t) => {
+    const hub = await start(t);
+    const link = await leafProxy(hub);
+    const leaf = await start(t, { hubPort: link.port });
     const exchangePrices = (body) => {
         hub.nc.publish("price.hub", body);
         leaf.nc.publish("price.leaf", body);
@@ -309,13 +390,11 @@ itAlone("after a leaf outage, values stay stale until they are published again",
     exchangePrices("old");
     await until(async () => (await prices()) === "old,old");
 
-    isCut = true;
-    for (const socket of sockets) socket.destroy();
-    for (const node of [hub, leaf]) await untilLeafConnections(node, 0);
+    await link.cut(leaf);
     exchangePrices("missed");
     await untilStored(hub, "price.hub", ["missed"]);
     await untilStored(leaf, "price.leaf", ["missed"]);
-    isCut = false;
+    link.isCut = false;
     await untilConnected(leaf, hub);
     assert.equal(await prices(), "old,old");
     exchangePrices("new");

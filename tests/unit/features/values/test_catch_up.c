@@ -269,7 +269,7 @@ Test(catch_up, new_reader_gets_a_gap_while_its_node_has_a_hole)
     cr_assert(strstr(events_after(resume("c.*"), 3.1), "gap ") != NULL);
 }
 
-Test(catch_up, message_of_a_nats_server_arrives_only_live_and_without_an_id)
+Test(catch_up, message_of_a_nats_server_arrives_without_an_id_and_is_followed_by_a_gap)
 {
     struct fake_route *b;
     struct client *c;
@@ -280,9 +280,9 @@ Test(catch_up, message_of_a_nats_server_arrives_only_live_and_without_an_id)
     c = resume("c.*");
     cr_assert_str_eq(events(c), "1 live ");
     fake_route_say(fake_route_dials_in("z"), "RMSG $G c.a 1\r\nx\r\n");
-    cr_assert_str_eq(strstr(heard(c), "MSG "), "MSG c.a 1 1\r\nx\r\n");
+    cr_assert_not_null(strstr(heard(c), "MSG c.a 1 1\r\nx\r\nMSG $SYS.CATCH_UP 0 3\r\ngap\r\n"));
     arrive(b, 2, '2');
-    cr_assert_str_eq(visit("c.*"), "2 live ");
+    cr_assert_str_eq(visit("c.*"), "gap 2 live ");
 }
 
 Test(catch_up, forged_and_foreign_ids_give_one_gap)

@@ -1,4 +1,5 @@
 /* Holes, confirmations and the limits of sequences, with other nodes played by the test. */
+#include "node/features/values/event_id.h"
 #include "node/protocols/http/http_client.h"
 #include "tests/unit/features/values/value_lines.h"
 
@@ -134,6 +135,73 @@ Test(sequences, hole_that_nobody_can_fill_gives_a_gap_and_a_later_node_fills_it)
     cr_expect_str_eq(bodies(reader()), "1 2 3 incomplete live ");
 }
 
+/* Returns the id of message 2 of b, which this node has not seen. */
+static const char *id_from_b(void)
+{
+    struct store *store = store_of(&fixture.broker.global);
+    struct vector_item item = {at(2), OF_B};
+    char text[EVENT_ID_MAX];
+    struct buffer id = buffer_over(text, sizeof text);
+
+    cr_assert_eq(store->sequences.count, 1);
+    event_id_write(store, &(struct version_vector){0, &item, 1}, OF_B, &id);
+    return text_of(CATCH_UP_PREFIX "%.*s", BYTES_ARG(buffer_bytes(&id)));
+}
+
+Test(sequences, reader_that_is_ahead_waits_for_a_slow_route)
+{
+    struct client *c;
+
+    begin_with_b(CHAT(""));
+    arrive(OF_B, 1);
+    last_reply = id_from_b();
+    c = reader();
+    for (int i = 0; i < 10; i++) {
+        pass(1);
+        cr_assert_str_eq(bodies(c), "");
+        settle();
+    }
+    arrive(OF_B, 2);
+    arrive(OF_B, 3);
+    pass(0.1);
+    cr_expect_str_eq(bodies(c), "3 live ");
+}
+
+Test(sequences, reader_that_is_ahead_of_all_connected_nodes_gets_a_gap)
+{
+    struct client *c;
+
+    begin_with_b(CHAT(""));
+    arrive(OF_B, 1);
+    last_reply = id_from_b();
+    c = reader();
+    pass(3.1);
+    cr_expect_str_eq(bodies(c), "");
+    settle();
+    cr_assert(is_asked(b));
+    done(b, progress(OF_B, at(1)));
+    pass(0.1);
+    cr_expect_str_eq(bodies(c), "gap live ");
+}
+
+/* Its ids cover the sequence of b, so it would get neither the earlier messages nor a gap after moving to b. */
+Test(sequences, new_reader_gets_a_gap_while_a_partition_withholds_the_messages_of_a_new_rule)
+{
+    struct fake_route *later;
+
+    begin_with_b("last_value: [ { subject: other, history: 10 } ]");
+    fixture.options.cluster_forget_after_ns = 60 * SECOND;
+    fake_route_sayf(b, "%sRMSG $G other 1\r\nx\r\n", stamp(OF_B, 1, 1));
+    fake_route_leaves(b);
+    configure("last_value: [ { subject: other, history: 10 }, { subject: c.a, history: 10 } ]");
+    pass(1);
+    cr_expect_str_eq(bodies(reader()), "gap live ");
+    later = answer_greeting(new_node("b"), progress(OF_B, at(1)));
+    done(later, progress(OF_B, at(1)));
+    last_reply = CATCH_UP_SUBJECT;
+    cr_expect_str_eq(bodies(reader()), "live ");
+}
+
 Test(sequences, node_that_leaves_while_it_is_asked_blocks_no_reader)
 {
     struct client *c;
@@ -247,6 +315,10 @@ Test(sequences, sequence_that_appears_below_the_floor_of_an_id_gives_a_gap)
     add_sequences(1, 1);
     c = reader();
     pass(3.2);
+    cr_expect_str_eq(bodies(c), "");
+    settle();
+    done(b, "");
+    pass(0.1);
     cr_expect_str_eq(bodies(c), "gap live ");
 }
 
