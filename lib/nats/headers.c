@@ -2,6 +2,7 @@
 
 #include "lib/base/text.h"
 #include "lib/nats/subject.h"
+#include "lib/nats/trace_headers.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -28,6 +29,95 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
     *name = bytes_of(line.data, (size_t)(colon - line.data));
     *value = bytes_trim(bytes_after(line, name->len + 1));
     return name->len > 0 && value->len > 0;
+}
+
+/* --- the grammar ------------------------------------------------------------------------------ */
+
+#define EACH_BYTE UINT64_C(0x0101010101010101)
+
+/* Returns a word with the highest bit of each of the eight bytes at <text> that is below <limit> after an exclusive or
+ * with <flipped>. The first byte is the lowest. */
+static uint64_t mark_below(const char *text, unsigned char flipped, unsigned char limit)
+{
+    uint64_t word;
+
+    memcpy(&word, text, sizeof word);
+    word = le64toh(word) ^ EACH_BYTE * flipped;
+    return ~(((word & EACH_BYTE * 0x7f) + EACH_BYTE * (0x80U - limit)) | word) & EACH_BYTE * 0x80;
+}
+
+static uint64_t mark_equal(const char *text, unsigned char c)
+{
+    return mark_below(text, c, 1);
+}
+
+/* Returns the first byte from <at> on that cannot be part of a name. There must be one before <end>. */
+static inline const char *skip_name(const char *at, const char *end)
+{
+    for (; end - at >= 8; at += 8) {
+        uint64_t others =
+            (mark_below(at, 0, 0x7f) ^ mark_below(at, 0, ' ' + 1) ^ mark_equal(at, ':')) ^
+            EACH_BYTE * 0x80;
+
+        if (others != 0)
+            return at + __builtin_ctzll(others) / 8;
+    }
+    while (*at > ' ' && *at <= '~' && *at != ':')
+        at++;
+    return at;
+}
+
+/* Returns the first CR or LF from <at> on. There must be one before <end>. */
+static inline const char *skip_text(const char *at, const char *end)
+{
+    while (end - at >= 8) {
+        uint64_t controls = mark_below(at, 0, '\r' + 1);
+
+        if (controls == 0) {
+            at += 8;
+            continue;
+        }
+        at += __builtin_ctzll(controls) / 8;
+        if (*at == '\r' || *at == '\n')
+            return at;
+        at++;
+    }
+    while (*at != '\r' && *at != '\n')
+        at++;
+    return at;
+}
+
+enum headers_verdict headers_check(struct bytes block)
+{
+    enum headers_verdict verdict = HEADERS_VALID;
+    const char *at;
+    const char *end;
+
+    /* The line ends at the end of the block stop every search below. */
+    if (!bytes_skip(&block, HEADERS_VERSION) || !bytes_end_with(block, "\r\n\r\n"))
+        return HEADERS_MALFORMED;
+    at = block.data;
+    end = block.data + block.len;
+    if (*at == ' ') {
+        if (!bytes_to_u64(bytes_of(at + 1, 3), 999, &(uint64_t){}) ||
+            (at[4] != ' ' && at[4] != '\r'))
+            return HEADERS_MALFORMED;
+        at = skip_text(at, end);
+    }
+    /* In each round, <at> is at the end of the previous line. */
+    while (at != end - 4) {
+        const char *name = at + 2;
+
+        if (memcmp(at, "\r\n", 2) != 0)
+            return HEADERS_MALFORMED;
+        at = skip_name(name, end);
+        if (at == name || *at != ':')
+            return HEADERS_MALFORMED;
+        if (bytes_equal_str(bytes_of(name, (size_t)(at - name)), TRACE_HEADER_DEST))
+            verdict = HEADERS_TRACED;
+        at = skip_text(at, end);
+    }
+    return verdict;
 }
 
 /* --- searching -------------------------------------------------------------------------------- */
@@ -95,24 +185,6 @@ bool headers_may_be_named(struct bytes line, const char *name)
 }
 
 /* --- changing a block ------------------------------------------------------------------------- */
-
-#define EACH_BYTE UINT64_C(0x0101010101010101)
-
-/* Returns a word with the highest bit of each of the eight bytes at <text> that is below <limit> after an exclusive or
- * with <flipped>. The first byte is the lowest. */
-static uint64_t mark_below(const char *text, unsigned char flipped, unsigned char limit)
-{
-    uint64_t word;
-
-    memcpy(&word, text, sizeof word);
-    word = le64toh(word) ^ EACH_BYTE * flipped;
-    return ~(((word & EACH_BYTE * 0x7f) + EACH_BYTE * (0x80U - limit)) | word) & EACH_BYTE * 0x80;
-}
-
-static uint64_t mark_equal(const char *text, unsigned char c)
-{
-    return mark_below(text, c, 1);
-}
 
 /* Returns the length of the lines at the front of <text> that need no repair: each begins with a visible character, has
  * a colon, and ends with CR LF. It looks at eight bytes at once, so it may stop some lines early. The byte before

@@ -46,6 +46,19 @@
 /* A copy of a block ends after about so many lines that are malformed, or that mention a name which it leaves out. */
 #define HEADERS_ODD_LINES_MAX 1024
 
+enum headers_verdict {
+    HEADERS_VALID,
+    HEADERS_TRACED, /* valid, and one of them is TRACE_HEADER_DEST (trace_headers.h) */
+    HEADERS_MALFORMED
+};
+
+/* Checks any bytes against the grammar of NATS (ADR-4). Client libraries throw, crash or drop all headers if a block
+ * breaks it. A status is a space and three digits, and optionally a space and a text. A name has visible ASCII
+ * characters other than ':'. A value may be empty, and has any bytes other than CR and LF.
+ *
+ * This runs for each message with headers that a client publishes, and takes some time for each line. */
+enum headers_verdict headers_check(struct bytes block);
+
 /* Takes the next line from the front of a block, without LF or CR LF. Accepts any bytes. False after the last one. */
 bool headers_take_line(struct bytes *block, struct bytes *line);
 

@@ -1,10 +1,23 @@
 #include "lib/nats/parser.h"
 
+#include "lib/nats/headers.h"
 #include "lib/nats/parser_line.h"
 
 #include <stddef.h>
 
 #define ARGUMENTS_MAX 3 /* SUB subject queue sid */
+
+void event_check_headers(struct event *event)
+{
+    enum headers_verdict verdict = headers_check(bytes_of(event->payload.data, event->header_len));
+
+    if (verdict == HEADERS_MALFORMED) {
+        event->kind = EVENT_MALFORMED;
+    } else if (verdict == HEADERS_TRACED) {
+        event->kind = EVENT_TRACED;
+        event->tail = bytes_of(NULL, 0);
+    }
+}
 
 /* ---- arguments: the general path ---- */
 
@@ -99,7 +112,8 @@ OUTLINED static enum status read_general(const struct parser_limits *limits, str
     if (st != STATUS_OK)
         return st;
     event->kind = (enum event_kind)kind;
-    line_find_trace(event);
+    if (event->has_headers)
+        event_check_headers(event);
     return STATUS_OK;
 }
 
@@ -135,7 +149,7 @@ FAST bool read_canonical_publish(const struct parser_limits *limits, const char 
     event->tail = bytes_of(tail, (size_t)(p - tail));
     *in = bytes_of(p, (size_t)(end - p));
     if (has_headers)
-        line_find_trace(event);
+        event_check_headers(event);
     return true;
 }
 

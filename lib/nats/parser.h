@@ -23,9 +23,10 @@
 #include <stdint.h>
 
 enum event_kind {
-    EVENT_CONNECT, /* args: the JSON */
-    EVENT_PUBLISH, /* PUB or HPUB */
-    EVENT_TRACED,  /* an HPUB that asks for a trace (trace_headers.h); it has no <tail> */
+    EVENT_CONNECT,   /* args: the JSON */
+    EVENT_PUBLISH,   /* PUB or HPUB */
+    EVENT_TRACED,    /* an HPUB that asks for a trace (trace_headers.h); it has no <tail> */
+    EVENT_MALFORMED, /* an HPUB whose headers fail headers_check(); it must not be delivered */
     EVENT_SUBSCRIBE,
     EVENT_UNSUBSCRIBE,
     EVENT_PING,
@@ -49,6 +50,17 @@ struct event {
      * canonical form; then write the sizes again. */
     struct bytes tail;
 };
+
+/* Whether <event> is a message, which may need special treatment. */
+static inline bool event_is_message(const struct event *event)
+{
+    return event->kind == EVENT_PUBLISH || event->kind == EVENT_TRACED ||
+           event->kind == EVENT_MALFORMED;
+}
+
+/* Marks a client's message that <has_headers> as EVENT_TRACED or EVENT_MALFORMED, if its headers say so. parser_next()
+ * does this itself. */
+void event_check_headers(struct event *event);
 
 /* Most digits of a size, including leading zeros. */
 #define PARSER_SIZE_DIGITS_MAX 9

@@ -14,7 +14,7 @@ static enum status parse_event(const struct parser_limits *limits, struct bytes 
     if (st != STATUS_OK)
         return st;
     pieces_check(limits, &event, block);
-    if (event.kind == EVENT_PUBLISH || event.kind == EVENT_SUBSCRIBE)
+    if (event_is_message(&event) || event.kind == EVENT_SUBSCRIBE)
         assert(event.subject.len > 0);
     if (event.kind == EVENT_SUBSCRIBE || event.kind == EVENT_UNSUBSCRIBE)
         assert(event.sid.len > 0);

@@ -158,7 +158,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     /* Traces and flags apply to a whole batch, so such a message needs a batch of its own. */
     if (is_traced)
         is_admitted = publish_traced(c, e, flags);
-    else if ((flags & PUBLISH_RETAINED) != 0)
+    else if ((flags & PUBLISH_RETAINED) != 0 || e->kind == EVENT_MALFORMED)
         is_admitted = client_session_publish_singly(c, e, input_block, flags);
     else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
         result.receivers = add_to_batch(c, d, e, input_block);
@@ -358,7 +358,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
             if (traffic_is_sample(p) ? publish_sample(c, d, &event, input_block)
                                      : on_publish(c, d, &event, input_block))
                 continue;
-        } else if (publishes || (st == STATUS_OK && event.kind == EVENT_TRACED)) {
+        } else if (publishes || (st == STATUS_OK && event_is_message(&event))) {
             /* A message that must wait stays in the input, and is parsed again when the client resumes. */
             if (!is_plain && history_order_applies(c) && !history_order_allows(c, &event))
                 return left;

@@ -27,19 +27,6 @@ const char *end_user_check_sid(const struct user *user, struct bytes sid)
                                                              : NULL;
 }
 
-/* Removes a status such as " 503" or " 408 Request Timeout" from the start of <block>, if it is well-formed. */
-static void skip_status(struct bytes *block)
-{
-    struct bytes rest = *block;
-    struct bytes line = bytes_take_until(&rest, '\r');
-    struct bytes words = line;
-    struct bytes code = bytes_skip(&words, " ") ? bytes_take_until(&words, ' ') : bytes_of("", 0);
-
-    if (code.len == 3 && bytes_to_u64(code, 999, &(uint64_t){0}) &&
-        memchr(line.data, '\n', line.len) == NULL)
-        *block = bytes_after(*block, line.len);
-}
-
 /* Other bytes in a header value stop a subscriber that uses nats.java. */
 static bool is_printable_ascii(struct bytes value)
 {
@@ -50,45 +37,35 @@ static bool is_printable_ascii(struct bytes value)
     return true;
 }
 
-/* Returns why a block of headers is refused, or NULL. Only lines of the form "name:value" pass. Client libraries parse
- * malformed blocks in different ways, so one could hide a forged header or stop a receiver. Only a trusted backend may
- * set a status such as 503, or the node's own headers. */
+/* Returns why a block that has passed headers_check() is refused, or NULL. Only a trusted backend may set a status such
+ * as 503, or the node's own headers. */
 static const char *check_headers(struct bytes block, const struct user *user)
 {
     static const char *const names[] = {
         SENDER_HEADER,          REQUEST_INFO_HEADER, LAST_VALUE_SUBJECT_HEADER,
         UNROUTED_HEADER_PREFIX, "Nats-Last-Value-",  "Nats-Trace-",
         ROLLUP_HEADER};
-    bool is_trusted = !user->is_end_user && !user->names_sender;
-    bool is_valid = bytes_skip(&block, HEADERS_VERSION);
 
-    if (is_trusted)
-        skip_status(&block);
-    is_valid = is_valid && bytes_skip(&block, "\r\n");
-    while (is_valid && !bytes_equal_str(block, "\r\n")) {
-        struct bytes line = bytes_take_until(&block, '\r');
+    if (!bytes_skip(&block, HEADERS_VERSION "\r\n"))
+        return " with a status";
+    for (struct bytes line; headers_take_line(&block, &line);) {
         struct bytes value = line;
         struct bytes name = bytes_take_until(&value, ':');
 
-        is_valid = bytes_skip(&block, "\n") && name.len > 0 && name.len < line.len &&
-                   bytes_is_word(name) && bytes_are_ascii(name) &&
-                   memchr(line.data, '\n', line.len) == NULL;
-        if (is_valid && user->is_end_user && !is_printable_ascii(value))
+        if (user->is_end_user && !is_printable_ascii(value))
             return " with a header that is not printable ASCII";
         /* nats.py copies the headers of a request into its response. add_sender() replaces this one. */
         if (user->names_sender && bytes_equal_str(name, SENDER_HEADER))
             continue;
         /* nats.go makes no difference between this header and a status in the first line. */
-        if (!is_trusted && bytes_equal_str(name, "Status") && headers_mention(value, "503"))
-            is_valid = false;
-        for (size_t i = 0; is_valid && !is_trusted && i < sizeof names / sizeof names[0]; i++) {
+        if (bytes_equal_str(name, "Status") && headers_mention(value, "503"))
+            return " with a status";
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
             if (headers_may_be_named(line, names[i]))
                 return " with a header that only the node may set";
         }
     }
-    if (is_valid)
-        return NULL;
-    return is_trusted ? " with malformed headers" : " with malformed headers, or a status";
+    return NULL;
 }
 
 const char *end_user_check_message(const struct client *c, const struct event *e)
@@ -103,7 +80,7 @@ const char *end_user_check_message(const struct client *c, const struct event *e
         return ", which has a wildcard or an empty token";
     if (user->is_end_user && e->reply.len > 0 && subject_check_publish(e->reply) != STATUS_OK)
         return " with a reply that has a wildcard or an empty token";
-    if (e->header_len > 0)
+    if (e->header_len > 0 && (user->is_end_user || user->names_sender))
         return check_headers(bytes_of(e->payload.data, e->header_len), user);
     return NULL;
 }

@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/nats/headers.h"
 #include "lib/nats/route_parser.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -118,6 +119,17 @@ static void explain_denial(const struct leaf *leaf, struct bytes subject)
     }
 }
 
+/* A leaf node that has logged in here may be a nats-server, which passes on any headers of its clients. */
+static bool has_malformed_headers(const struct leaf *leaf, const struct event *message)
+{
+    if (!message->has_headers || leaf->dial != NULL ||
+        headers_check(bytes_of(message->payload.data, message->header_len)) != HEADERS_MALFORMED)
+        return false;
+    log_ratelimited(LOG_WARN, "leafnode.malformed_headers", "peer=\"%s\" subject=\"%.*s\"",
+                    leaf->name, BYTES_ARG(message->subject));
+    return true;
+}
+
 static enum status on_message(struct link *link, const struct route_event *e,
                               struct block *input_block)
 {
@@ -146,6 +158,8 @@ static enum status on_message(struct link *link, const struct route_event *e,
     else if (crossing == LEAF_CROSSES && e->message.reply.len > 0 &&
              (subject_is_revocation(reply) || (leaf->rules.listed_bytes[LEAF_INWARD] > 0 &&
                                                !may_use_reply(leaf, e->message.reply))))
+        crossing = LEAF_DENIED;
+    else if (crossing == LEAF_CROSSES && has_malformed_headers(leaf, &e->message))
         crossing = LEAF_DENIED;
     if (traffic_is_sample(&leaf->peer)) {
         traffic_count(&leaf->peer, &(struct traffic_sample){.account = leaf->account,

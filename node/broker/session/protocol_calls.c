@@ -6,7 +6,6 @@
  * share that block, so they can still form a batch. */
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
-#include "lib/nats/trace_headers.h"
 #include "node/broker/api/history.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/client/client_auth.h"
@@ -431,10 +430,10 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     if (e->has_headers && (c->peer.shard->options->no_header_support ||
                            !format_gets_all_parts(protocol_of(c)->format)))
         return (struct published){.status = STATUS_HEADERS_NOT_NEGOTIATED, .loss = LOSS_NONE};
+    if (e->has_headers)
+        event_check_headers(e);
     /* A traced message is delivered alone. Others can join a batch if their text is that of a PUB. */
-    if (e->has_headers && trace_headers_are_in(bytes_of(e->payload.data, e->header_len)))
-        e->kind = EVENT_TRACED;
-    else if (e->tail.len == 0 && e->subject.data == d->input.room) {
+    if (e->kind != EVENT_TRACED && e->tail.len == 0 && e->subject.data == d->input.room) {
         copy_tail(&d->input, e);
         input_block = d->input.copies;
     }

@@ -186,6 +186,12 @@ bool check_publish(struct client *c, struct event *e)
         drop_publish(c, e, LOSS_RATE_LIMIT);
         return false;
     }
+    if (e->kind == EVENT_MALFORMED) {
+        deny_publish(c, "Publish to", e->subject,
+                     " with malformed headers; a name must be ASCII without spaces, and a value "
+                     "must have no line break");
+        return false;
+    }
     /* This check needs the subject as the client sent it, and may add a header. */
     if (c->login.user != NULL && c->login.user->kind == AUTH_JWT && !check_token_user(c, e))
         return false;

@@ -6,12 +6,12 @@
 static const char *const operation_names[] = {
     [EVENT_CONNECT] = "CONNECT",   [EVENT_PUBLISH] = "PUB", [EVENT_SUBSCRIBE] = "SUB",
     [EVENT_UNSUBSCRIBE] = "UNSUB", [EVENT_PING] = "PING",   [EVENT_PONG] = "PONG",
-    [EVENT_IGNORED] = "ignored",   [EVENT_TRACED] = "PUB",
+    [EVENT_IGNORED] = "ignored",   [EVENT_TRACED] = "PUB",  [EVENT_MALFORMED] = "PUB",
 };
 
 void protocol_log_event(const struct peer *p, const struct event *e)
 {
-    bool publishes = e->kind == EVENT_PUBLISH || e->kind == EVENT_TRACED;
+    bool publishes = event_is_message(e);
     bool names_sid = e->kind == EVENT_SUBSCRIBE || e->kind == EVENT_UNSUBSCRIBE;
     struct bytes subject = e->kind == EVENT_SUBSCRIBE || publishes ? e->subject : bytes_of("", 0);
     struct bytes reply = publishes ? e->reply : bytes_of("", 0);

@@ -2,6 +2,7 @@
 
 #include <criterion/criterion.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Messages contain this size: "HMSG reply sid 16 16". */
 Test(headers, no_responders_has_sixteen_bytes)
@@ -98,4 +99,69 @@ Test(headers, copy_ends_after_very_many_odd_lines)
                               "NATS/1.0\r\nb: 1\r\n\r\n"));
     cr_expect(
         bytes_equal_str(rewrite(repeat(block, "a\r\n", 340000, "b: 1\r\n")), "NATS/1.0\r\n\r\n"));
+}
+
+static enum headers_verdict check_in_heap(struct bytes block)
+{
+    char *copy =
+        malloc(block.len + (block.len == 0)); /* so that a sanitizer sees a read beyond its end */
+    enum headers_verdict verdict;
+
+    verdict = headers_check(bytes_of(memcpy(copy, block.data, block.len), block.len));
+    free(copy);
+    return verdict;
+}
+
+Test(headers, check_follows_the_grammar)
+{
+    static const struct {
+        const char *block;
+        enum headers_verdict verdict;
+    } rows[] = {
+        {"NATS/1.0\r\n\r\n", HEADERS_VALID},
+        {"NATS/1.0 503\r\n\r\n", HEADERS_VALID},
+        {"NATS/1.0 100 Idle Heartbeat\r\na:\r\nb: \r\na:b:c\r\n\r\n", HEADERS_VALID},
+        {"NATS/1.0\r\nA: Nats-Trace-Dest: x\r\nNats-Trace-Dests: x\r\n\r\n", HEADERS_VALID},
+        {"NATS/1.0\r\nA: b\r\nNats-Trace-Dest: x\r\n\r\n", HEADERS_TRACED},
+        {"NATS/1.0\r\nNats-Trace-Dest: x\r\nA b: c\r\n\r\n", HEADERS_MALFORMED},
+        {"", HEADERS_MALFORMED},
+        {"NATS/1.0\r\n", HEADERS_MALFORMED},
+        {"NATS/1.1\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.00\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0 \r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0 41\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0 4040\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0 404 a\nb\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\n\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\na\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\n: a\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\na: b\r\n c: d\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\na: b\r\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\r\na: b\r\n\r\nc: d\r\n\r\n", HEADERS_MALFORMED},
+        {"NATS/1.0\na: b\n\n", HEADERS_MALFORMED},
+    };
+
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        cr_expect_eq(check_in_heap(bytes_of_str(rows[i].block)), rows[i].verdict, "row %zu", i);
+}
+
+Test(headers, check_judges_each_byte_at_each_place_of_a_name_and_a_value)
+{
+    for (int len = 2; len <= 20; len++) {
+        for (int at = 1; at < len; at++) {
+            for (int byte = 0; byte <= UINT8_MAX; byte++) {
+                char block[64];
+                size_t size =
+                    (size_t)snprintf(block, sizeof block, "NATS/1.0\r\n%0*d:\r\n\r\n", len, 0);
+
+                block[10 + at] = (char)byte; /* a colon only ends the name earlier */
+                cr_assert_eq(check_in_heap(bytes_of(block, size)) == HEADERS_VALID,
+                             byte > ' ' && byte <= '~');
+                size = (size_t)snprintf(block, sizeof block, "NATS/1.0\r\na:%0*d\r\n\r\n", len, 0);
+                block[12 + at] = (char)byte;
+                cr_assert_eq(check_in_heap(bytes_of(block, size)) == HEADERS_VALID,
+                             byte != '\r' && byte != '\n');
+            }
+        }
+    }
 }

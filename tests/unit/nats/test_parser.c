@@ -19,9 +19,9 @@ static struct bytes text(const char *s)
 static void describe_event(struct story *story, const struct event *event)
 {
     static const char *const kinds[] = {
-        [EVENT_CONNECT] = "connect",   [EVENT_PUBLISH] = "pub", [EVENT_SUBSCRIBE] = "sub",
-        [EVENT_UNSUBSCRIBE] = "unsub", [EVENT_PING] = "ping",   [EVENT_PONG] = "pong",
-        [EVENT_IGNORED] = "ignored",
+        [EVENT_CONNECT] = "connect",   [EVENT_PUBLISH] = "pub",   [EVENT_SUBSCRIBE] = "sub",
+        [EVENT_UNSUBSCRIBE] = "unsub", [EVENT_PING] = "ping",     [EVENT_PONG] = "pong",
+        [EVENT_IGNORED] = "ignored",   [EVENT_MALFORMED] = "pub",
     };
 
     story_add_separator(story);
@@ -33,7 +33,7 @@ static void describe_event(struct story *story, const struct event *event)
     story_add_field(story, " (", event->args, ")");
     if (event->has_headers)
         story_add(story, " %u+", event->header_len);
-    if (event->kind == EVENT_PUBLISH)
+    if (event_is_message(event))
         story_add(story, " [%.*s]", BYTES_ARG(event->payload));
 }
 
@@ -401,6 +401,13 @@ static void expect_tail(const char *stream, const char *tail)
     struct event event = read_event(stream);
 
     cr_expect(bytes_equal_str(event.tail, tail), "%s: [%.*s]", stream, BYTES_ARG(event.tail));
+}
+
+Test(parser, malformed_headers_are_marked_on_the_fast_and_the_general_path)
+{
+    cr_expect_eq(read_event("HPUB a 18 18\r\nNATS/1.0\r\na b:\r\n\r\n\r\n").kind, EVENT_MALFORMED);
+    cr_expect_eq(read_event("hpub a 18 18\r\nNATS/1.0\r\na b:\r\n\r\n\r\n").kind, EVENT_MALFORMED);
+    cr_expect_eq(read_event("HPUB a 18 18\r\nNATS/1.0\r\na-b:\r\n\r\n\r\n").kind, EVENT_PUBLISH);
 }
 
 Test(parser, canonical_publish_can_be_forwarded_unchanged)

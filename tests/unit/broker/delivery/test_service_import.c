@@ -1,6 +1,7 @@
 /* Requests to services in other accounts: on one shard, several shards, and other nodes. */
 #include "node/broker/delivery/service_import.h"
 
+#include "lib/nats/headers.h"
 #include "node/broker/session/turn.h"
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_route.h"
@@ -85,7 +86,7 @@ Test(service_import, only_the_node_describes_the_client)
     open_node(1);
     say(ali, "SUB > 5\r\n");
     eve->peer.rtt_ns = 17;
-    say(eve, "HPUB ask.7 in 44 45\r\nNATS/1.0\nnats-request-info: forged\r\nA: b\r\n\r\nx\r\n");
+    say(eve, "HPUB ask.7 in 45 46\r\nNATS/1.0\r\nnats-request-info: forged\r\nA: b\r\n\r\nx\r\n");
     cr_expect_str_eq(split_request(ali),
                      "HMSG stock.7 5 * 61 62\r\nNATS/1.0\r\n"
                      "Nats-Request-Info: {\"acc\":\"WEB\",\"rtt\":17}\r\nA: b\r\n\r\nx\r\n");
@@ -100,16 +101,26 @@ Test(service_import, only_the_node_describes_the_client)
 
 #define OURS "Nats-Request-Info: {\"acc\":\"WEB\"}\r\n"
 
-/* Sends a request with a client's header block, and checks the block that the service receives. */
+/* Checks the block that the service receives for a request with <block>. A client cannot send a malformed one, but a
+ * hub can, so the function that rewrites it is called directly. */
 static void expect_headers(const char *block, size_t len, const char *seen)
 {
-    const char *text;
+    const struct headers_field added[] = {{"Nats-Request-Info", bytes_of_str("{\"acc\":\"WEB\"}")},
+                                          {}};
+    const struct headers_change change = {added, (const char *const[]){"Nats-Request-Info", NULL}};
+    char out[1024] = "";
 
     sayf(eve, "HPUB ask.7 %zu %zu\r\n", len, len);
     say_bytes(eve, bytes_of(block, len));
     say(eve, "\r\n");
-    text = strstr(heard(ali), "NATS/1.0");
-    cr_expect_str_eq(text, seen, "%s", block);
+    if (len == 0 || headers_check(bytes_of(block, len)) != HEADERS_MALFORMED) {
+        cr_expect_str_eq(strstr(heard(ali), "NATS/1.0"), seen, "%s", block);
+        return;
+    }
+    cr_expect_str_empty(heard(ali), "%s", block);
+    cr_assert_lt(headers_rewrite_room(bytes_of(block, len), &change) + 2, sizeof out);
+    memcpy(headers_rewrite(bytes_of(block, len), &change, out), "\r\n", sizeof "\r\n");
+    cr_expect_str_eq(out, seen, "%s", block);
 }
 
 #define EXPECT_HEADERS(block, seen) expect_headers(block, sizeof(block) - 1, seen "\r\n\r\n")

@@ -10,7 +10,7 @@
     "accounts { A { users: [ {user: ann, password: x} ], " more "\n"                               \
     "  imports: [ {service: {account: B, subject: ask}} ], unrouted: {\"lost.*\": \"v.$1\"} }\n"   \
     "B { users: [ {user: bob, password: x} ], exports: [ {service: ask} ] } }"
-#define VALUES "last_value: [ \"v.>\", \"_INBOX.>\" ]"
+#define VALUES "last_value: [ \"v.>\", \"*.1\" ]" /* the second rule matches _INBOX.1 */
 
 static struct client *ann;
 
@@ -129,8 +129,9 @@ Test(storable, live_message_loses_the_header_of_stored_ones)
 
 Test(storable, stored_headers_are_well_formed_and_name_no_subject)
 {
-    begin(ACCOUNTS(VALUES));
-    say(ann, "HPUB v.a 43 44\r\nNATS/1.0\r\n 9\r\nNats-Subject: x\r\nno\r\nA: b\r\n\r\n1\r\n");
+    begin("authorization { users: [ {user: ann, password: x} ] }\n" VALUES);
+    fake_leaf_say(fake_hub_accepts(""),
+                  "HMSG v.a 43 44\r\nNATS/1.0\r\n 9\r\nNats-Subject: x\r\nno\r\nA: b\r\n\r\n1\r\n");
     cr_expect_str_eq(stored("v.a"),
                      "HMSG v.a 1 42 43\r\nNATS/1.0\r\n" AGE "0\r\nA: b\r\n\r\n1\r\n");
 }

@@ -305,12 +305,9 @@ Test(tracing, mapping_is_a_step)
 
 Test(tracing, message_with_a_bad_destination_is_delivered_without_it)
 {
-    static const char *const bad[] = {"Nats-Trace-Dest: a.*\r\n",
-                                      "Nats-Trace-Dest: a b\r\n",
-                                      "Nats-Trace-Dest: a\rb\r\n",
-                                      DEST "Nats-Trace-Dest: b\r\n",
-                                      "Nats-Trace-Dest: trace disabled\r\n" DEST,
-                                      DEST "Nats-Trace-Origin-Account: B\r\n"};
+    static const char *const bad[] = {
+        "Nats-Trace-Dest: a.*\r\n", "Nats-Trace-Dest: a b\r\n", DEST "Nats-Trace-Dest: b\r\n",
+        "Nats-Trace-Dest: trace disabled\r\n" DEST, DEST "Nats-Trace-Origin-Account: B\r\n"};
     struct client *bob;
     char only[128];
 
@@ -603,8 +600,8 @@ Test(tracing, events_of_other_nodes_return_from_the_exporting_account)
     cr_expect_str_eq(heard(web), "MSG trace 99 1\r\n1\r\nMSG trace 99 1\r\n2\r\n");
 }
 
-/* A request gets new headers, in which continued lines are joined. A destination with blanks would close the route that
- * its events take. */
+/* A request gets new headers, in which continued lines would be joined. A destination with blanks would close the route
+ * that its events take. */
 Test(tracing, request_cannot_change_its_destination_or_be_delivered_by_malformed_headers)
 {
     static const char *const with_other_destination[] = {"Nats-Trace-Dest:\r\n secret\r\n" DEST,
@@ -620,12 +617,9 @@ Test(tracing, request_cannot_change_its_destination_or_be_delivered_by_malformed
     web = join_as(0, "web");
     fake_route_say(b, "RS+ SHOP open\r\n");
     for (size_t i = 0; i < sizeof with_other_destination / sizeof *with_other_destination; i++) {
-        const char *text;
-
         say(web, with_headers("HPUB ask", with_other_destination[i]));
-        text = fake_route_heard(b);
-        cr_expect_eq(count_of(text, "HMSG SHOP open"), 1, "%s", text);
-        cr_expect_eq(count_of(text, "Nats-Trace-Dest"), 0, "%s", text);
+        cr_expect_eq(count_of(heard(web), "with malformed headers"), 1);
+        cr_expect_eq(count_of(fake_route_heard(b), "HMSG"), 0);
     }
     for (size_t i = 0; i < sizeof only / sizeof *only; i++) {
         say(web, with_headers("HPUB ask", only[i]));

@@ -77,8 +77,8 @@ Test(unrouted, sender_keeps_its_headers_but_cannot_forge_those_of_the_node)
     fixture_open(1);
     begin(ORDERS);
     say(sender, message("HPUB orders.a",
-                        "NATS/1.0\r\n folded\r\nA: 1\r\nnats-unrouted-subject : x\r\n more\r\n"
-                        "B: 2\rNats-Unrouted-Size: 1\r\nNats-Trace-Only: true\r\nC: 3\n\r\n",
+                        "NATS/1.0\r\nA: 1\r\nnats-unrouted-subject: x\r\n"
+                        "Nats-Unrouted-Size: 1\r\nNats-Trace-Only: true\r\nC: 3\r\n\r\n",
                         "hi"));
     cr_expect_str_eq(
         heard(catcher),

@@ -427,12 +427,14 @@ Test(leaf_session, other_nodes_learn_which_cluster_messages_and_interest_come_fr
     cr_expect_str_eq(fake_leaf_heard(north), "LS+ up\r\n");
     fake_route_say(b, "RS+ $G up\r\n");
     fake_route_say(c, "RS+ $G up\r\n");
-    fake_leaf_say(west, "LMSG up 2\r\nhi\r\nLMSG up re 2\r\nhi\r\nHMSG up re 1 2\r\nhi\r\n");
+    fake_leaf_say(
+        west,
+        "LMSG up 2\r\nhi\r\nLMSG up re 2\r\nhi\r\nHMSG up re 12 14\r\nNATS/1.0\r\n\r\nhi\r\n");
     cr_expect_str_eq(fake_route_heard(b), "LMSG west $G up 0 2\r\nhi\r\n"
                                           "LMSG west $G up re 0 2\r\nhi\r\n"
-                                          "LMSG west $G up re 1 2\r\nhi\r\n");
+                                          "LMSG west $G up re 12 14\r\nNATS/1.0\r\n\r\nhi\r\n");
     cr_expect_str_eq(fake_route_heard(c), "RMSG $G up 2\r\nhi\r\nRMSG $G up re 2\r\nhi\r\n"
-                                          "HMSG $G up re 1 2\r\nhi\r\n");
+                                          "HMSG $G up re 12 14\r\nNATS/1.0\r\n\r\nhi\r\n");
 
     fake_leaf_say(north, "LS+ news\r\n");
     fake_leaf_heard(west);
