@@ -69,6 +69,9 @@ enum hold_request {
 bool client_hold_value(struct client *client, enum hold_request request, struct bytes subject,
                        struct bytes body);
 
+/* Whether the client begins to hold a presence value by publishing it. See holds_values() in protocol.h. */
+bool client_holds_published_values(const struct client *client);
+
 /* Call it when the reader has made all its subscriptions. NOTICE_LIVE follows their confirmation and their stored
  * messages, even if no subject has a history. */
 void client_catch_up(struct client *client);

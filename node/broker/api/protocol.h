@@ -130,6 +130,8 @@ struct protocol {
     void (*notify)(struct client *client, enum notice notice, struct bytes id);
     /* Whether the client would reconnect after NOTICE_MOVE, and continue where it has left off. */
     bool (*resumes)(const struct client *client);
+    /* Whether the client holds the presence values that it publishes now. NULL: it always does. */
+    bool (*holds_values)(const struct client *client);
     /* The broker closes or refuses the client: tells it why, if the protocol can. */
     void (*send_error)(struct client *client, enum status why);
     /* It has another shard now, and must move its timers there. */

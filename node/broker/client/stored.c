@@ -497,6 +497,13 @@ bool client_hold_value(struct client *c, enum hold_request request, struct bytes
            waiting_begin(c) && store_callbacks->hold(c, request, subject, body);
 }
 
+bool client_holds_published_values(const struct client *c)
+{
+    const struct protocol *protocol = &client_protocols[c->port_kind];
+
+    return protocol->holds_values == nullptr || protocol->holds_values(c);
+}
+
 bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_ns)
 {
     return store_callbacks != NULL && store_callbacks->is_overtaken(c, subject, time_ns);

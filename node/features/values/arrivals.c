@@ -257,9 +257,10 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
 {
     struct publisher *pub =
         arrival->client == NULL ? NULL : store_client_get_publisher(arrival->client, store);
+    bool holds = pub != NULL && client_holds_published_values(arrival->client);
 
     if (rule_has_presence(rule) && store->pinned != NULL && arrival->refusal == NULL &&
-        !presence_note_message(store, store->pinned, pub == NULL ? NULL : &pub->holder))
+        !presence_note_message(store, store->pinned, holds ? &pub->holder : NULL))
         arrival->refusal = "max_last_value_bytes";
     if (pub != NULL && arrival->refusal != NULL)
         pub->owner->refusal = (struct store_refusal){arrival->refusal, rule->is_revocation};

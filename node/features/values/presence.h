@@ -39,7 +39,7 @@ void presence_leave(struct store *store, struct holder **holder, enum value_end 
 
 /* Call it after a message to the pinned subject <s>, whose rule has presence. The publisher's <holder> then
  * holds the subject, or releases it if the message was a deletion. <holder> is NULL if the publisher is no client of
- * this node; a value that nobody holds then begins its grace time. False if presence_hold() fails. */
+ * this node, or an HTTP POST; a value that nobody holds then begins its grace time. False if presence_hold() fails. */
 bool presence_note_message(struct store *store, struct subject *s, struct holder **holder);
 
 /* Accepts NULL. */

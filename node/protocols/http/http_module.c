@@ -98,6 +98,15 @@ static bool resumes(const struct client *c)
     return h->is_reader && h->is_sse && !h->ends_when_live;
 }
 
+/* Only a stream tells that its user is online. A proxy keeps the connection of a POST open long after the user has
+ * left. */
+static bool holds_values(const struct client *c)
+{
+    const struct http_exchange *x = ((const struct http_client *)client_state(c))->exchange;
+
+    return x != NULL && x->action == HTTP_SUBSCRIBES;
+}
+
 static const struct protocol protocols[] = {
     {.name = "http",
      .label = "http",
@@ -118,6 +127,7 @@ static const struct protocol protocols[] = {
      .send_error = http_send_error,
      .notify = http_notify,
      .resumes = resumes,
+     .holds_values = holds_values,
      .moved = http_follow_shard,
      .end = http_end},
     {0},
