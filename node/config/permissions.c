@@ -20,6 +20,22 @@ static bool is_user_inbox(struct bytes subject)
     return bytes_start_with(subject, bytes_of_str(USER_INBOX));
 }
 
+bool permissions_is_private_inbox(struct bytes subject)
+{
+    return is_user_inbox(subject) || bytes_start_with(subject, bytes_of_str(PRIVATE_INBOX_PREFIX));
+}
+
+static bool names_private_inboxes(struct bytes pattern)
+{
+    return permissions_is_private_inbox(pattern) || bytes_end_with(pattern, HTTP_INBOX_SUFFIX);
+}
+
+bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject, struct bytes name)
+{
+    return permissions_is_private_inbox(subject) && !names_private_inboxes(pattern) &&
+           !bytes_equal(name, subject);
+}
+
 static bool is_special(struct bytes subject)
 {
     return subject.len > 0 && (subject.data[0] == '$' || subject.data[0] == '_');
@@ -119,6 +135,7 @@ static bool matches_queue(const struct permission_entry *entry, struct bytes que
 static bool is_allowed(const struct permissions *p, struct bytes pattern, struct bytes queue)
 {
     const struct permission_list *list = &p->subscribe_allow;
+    bool needs_name = !p->is_for_servers && permissions_is_private_inbox(pattern);
     bool has_plain = false;
     bool has_queue = false;
     struct subject_search s;
@@ -128,7 +145,7 @@ static bool is_allowed(const struct permissions *p, struct bytes pattern, struct
 
         if (!subject_covers(entry->subject, pattern) || !may_apply(p, entry, pattern))
             continue;
-        if (p->is_strict && is_user_inbox(pattern) && !is_user_inbox(entry->subject))
+        if (needs_name && !names_private_inboxes(entry->subject))
             continue;
         if (matches_queue(entry, queue))
             return true;
@@ -256,9 +273,33 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
 
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
-    return permissions_find_receive_denial(p, subject_without_gateway(subject), queue) == NULL &&
-           !names_other_groups(p, subject_without_gateway(subject), queue) &&
+    struct bytes plain = subject_without_gateway(subject);
+
+    if (!p->is_strict && p->subscribe_allow.count > 0 && permissions_is_private_inbox(plain) &&
+        !is_allowed(p, plain, queue))
+        return false;
+    return permissions_find_receive_denial(p, plain, queue) == NULL &&
+           !names_other_groups(p, plain, queue) &&
            (!p->is_strict || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
+}
+
+/* The response of an imported service first goes to a subject that a node has generated, and from there perhaps to a
+ * private inbox. No client needs such subjects, so only an entry that names them counts. A leaf node awaits the
+ * responses of its own imports there. */
+static bool hides_service_reply(const struct permissions *p, struct bytes subject)
+{
+    struct bytes prefix = bytes_of_str(SERVICE_REPLY_PREFIX);
+    struct subject_search s;
+
+    if (p->subscribe_allow.count == 0 || !bytes_start_with(subject, prefix))
+        return false;
+    for (begin_search(&s, &p->subscribe_allow, subject); subject_search_next(&s);) {
+        struct bytes allowed = p->subscribe_allow.entries[s.at].subject;
+
+        if (bytes_start_with(allowed, prefix) && subject_matches(allowed, subject))
+            return false;
+    }
+    return true;
 }
 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
@@ -267,6 +308,7 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
     if (permissions_reserve_inbox(p, subject) && !bytes_equal(pattern, subject))
         return false;
     return permissions_may_receive(p, subject, queue) &&
+           !hides_service_reply(p, subject_without_gateway(subject)) &&
            (!p->is_strict || !has_default_prefix(subject) || has_default_prefix(pattern));
 }
 
@@ -276,8 +318,14 @@ bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, 
         return true;
     if (names_other_groups(p, pattern, queue))
         return false;
-    if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>')
-        return !p->is_strict && p->subscribe_deny.count == 0;
+    if (is_special(pattern) || pattern.data[0] == '*' || pattern.data[0] == '>') {
+        /* A wildcard can match private inboxes that the entry which has allowed it does not name. */
+        bool spares_inboxes = p->subscribe_allow.count == 0 || pattern.data[0] == '$' ||
+                              permissions_name_inbox(pattern) ||
+                              permissions_is_private_inbox(pattern);
+
+        return !p->is_strict && p->subscribe_deny.count == 0 && spares_inboxes;
+    }
     return check_denied(&p->subscribe_deny, pattern, queue) == SUBSCRIBE_ALLOWED;
 }
 

@@ -10,13 +10,18 @@
  *
  * A message whose subject has the prefix of a gateway is judged without it: see subject_without_gateway().
  *
+ * The inboxes that natter assigns to users with tokens are *private*: those that begin with USER_INBOX or
+ * PRIVATE_INBOX_PREFIX. In a list of allowed subscriptions, only an entry that *names* them counts, such as
+ * "_INBOX._user.>", "_REPLY.web.>" or "_INBOX.*._http". With "_INBOX.>" or ">", a user may subscribe to that pattern,
+ * but gets no messages to private inboxes. Publishing has no such rule, so that responders can reply there.
+ *
  * An end user with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
  *   - *Special* subjects, which begin with '$' or '_', need an entry that begins so, too. For example, "allow: >"
  *     does not allow "$JS.API.INFO".
  *   - A queue group needs an entry that names it. Otherwise an end user could take the messages of a service.
  *   - An inbox needs an entry, and a subscription with a literal second token: "_INBOX.x7Kq.*" can be allowed, but
- *     never "_INBOX.>". The inboxes below USER_INBOX need an entry that begins with USER_INBOX, too.
+ *     never "_INBOX.>".
  *   - Only a user with allow_responses sees reply subjects.
  *
  * Ownership  Owns its lists. Strings belong to struct auth.
@@ -54,6 +59,8 @@ struct permissions {
     struct permission_list subscribe_deny;
     bool answers_only; /* may only publish responses: <publish_allow> is ignored */
     bool is_strict;    /* the stricter rules apply */
+    /* The lists say what a node sends to its cluster or hub. That includes its responses to private inboxes. */
+    bool is_for_servers;
 
     /* allow_responses: the user may publish to the reply subject of a message it has received, unless
      * permissions_deny_by_name() is true for it. */
@@ -104,12 +111,20 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
 bool permissions_deliver_all(const struct permissions *p, struct bytes pattern, struct bytes queue);
 
 /* The inbox of an HTTP request is "_INBOX.<128 random bits>._http". Nobody can guess it, so it is safe to let
- * responders publish to "_INBOX.*._http". */
+ * responders publish to "_INBOX.*._http". For a user with a token, it begins with USER_INBOX, and so is private. */
 #define HTTP_INBOX_SUFFIX "._http"
 
 /* Whether <subject> is such an inbox, and <p>, which may be NULL, belongs to a token. Only the node may then subscribe
  * to it, on behalf of the client. The caller must enforce this: the other functions allow it without an entry. */
 bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject);
+
+/* Whether <subject>, or all that it matches, is a private inbox. */
+bool permissions_is_private_inbox(struct bytes subject);
+
+/* Whether an import must not apply, because it would rename the private inbox <subject> to <name>, which permissions
+ * no longer recognize. It does apply if its <pattern>, which <subject> has matched, names private inboxes. */
+bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject,
+                                      struct bytes name);
 
 /* Whether an import must not apply to this user, because it renames a private <subject> of the exporter, such as an
  * inbox, to an ordinary <name>. The stricter rules would not recognize it. An import whose <pattern> at the exporter

@@ -6,6 +6,7 @@
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
 #include "node/config/imports.h"
+#include "node/config/permissions.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -349,7 +350,9 @@ struct bytes stream_import_subject(const struct stream_import *imported, struct 
         struct bytes here;
 
         if (subject_transform_apply(imported->import->inward, subject, NULL, text, sizeof text,
-                                    &here) != TRANSFORM_DONE)
+                                    &here) != TRANSFORM_DONE ||
+            permissions_import_exposes_inbox(subject_transform_source(imported->import->inward),
+                                             subject, here))
             return bytes_of(out, 0);
         memcpy(out, here.data, here.len);
         subject = bytes_of(out, here.len);

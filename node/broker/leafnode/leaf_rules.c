@@ -2,6 +2,7 @@
 
 #include "lib/base/array.h"
 #include "lib/base/buffer.h"
+#include "lib/base/log.h"
 #include "lib/nats/jetstream.h"
 #include "lib/nats/subject.h"
 #include "node/broker/account/subscription.h"
@@ -203,6 +204,14 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
 {
     const struct leaf_rules *rules = &leaf_of(sub->peer)->rules;
 
+    if (crossing == LEAF_DENIED && leaf_of(sub->peer)->dial == nullptr &&
+        permissions_is_private_inbox(subscription_pattern(sub))) {
+        log_ratelimited(LOG_WARN, "leafnode.inbox_denied", "peer=\"%s\" reason=\"%s\"",
+                        leaf_of(sub->peer)->name,
+                        "for replies to its users with tokens, it needs a subscribe permission "
+                        "such as " USER_INBOX ".>, _INBOX.*" HTTP_INBOX_SUFFIX
+                        " or " PRIVATE_INBOX_PREFIX ">");
+    }
     return crossing == LEAF_CROSSES ||
            (hub_awaits_answers(sub) &&
             permissions_may_receive(&rules->permissions, subject, bytes_of("", 0)));

@@ -349,7 +349,7 @@ static enum status set_permissions(struct leaf *leaf, const struct server_info *
 {
     struct leaf_permissions accepts = {0};
     struct leaf_permissions sends = {0};
-    struct leaf_rules rules = {0};
+    struct leaf_rules rules = {.permissions.is_for_servers = true};
     enum status st = leaf_permissions_read(info->export, &accepts);
 
     if (st == STATUS_OK)

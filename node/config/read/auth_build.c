@@ -246,28 +246,11 @@ static void check_accounts_of_issuers(struct auth_reading *r)
     }
 }
 
-/* Warns if all users have moved to other accounts, but the top-level option last_value has not. */
-static void warn_if_rules_are_unused(struct auth_reading *r, const struct conf_value *rules)
-{
-    const struct auth *auth = r->auth;
-    bool is_used =
-        auth->kind != AUTH_USERS || auth->authority != NULL || auth->no_auth_user != NULL;
-
-    for (size_t i = 0; i < auth->user_count; i++)
-        is_used |= strcmp(auth->users[i].account, AUTH_GLOBAL_ACCOUNT) == 0;
-    for (const struct token_issuer *issuer = auth->issuers; issuer != NULL; issuer = issuer->next)
-        is_used |= strcmp(issuer->user.account, AUTH_GLOBAL_ACCOUNT) == 0;
-    if (rules != NULL && !is_used) {
-        auth_warn(r, rules->place,
-                  "last_value: these rules apply only to the global account, which has no users; "
-                  "move them into the block of your account");
-    }
-}
-
 static void read_sources(struct auth_reading *r, const struct auth_sources *sources)
 {
     const struct conf_value *authorization = sources->authorization;
     const struct conf_value *limits = NULL;
+    struct permissions *of_nodes;
 
     /* Credentials on the command line replace those in the configuration file. */
     r->user = auth_keep(r, null_if_empty(sources->user));
@@ -289,8 +272,10 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     /* As in nats-server: next to a list of users, a password without a user name is only a variable. */
     if (!r->has_flags && r->has_users && r->user == NULL)
         r->password = NULL;
-    if (sources->of_nodes != NULL)
-        r->auth->of_nodes = permissions_read(r, sources->of_nodes);
+    if (sources->of_nodes != NULL && (of_nodes = permissions_read(r, sources->of_nodes)) != NULL) {
+        of_nodes->is_for_servers = true;
+        r->auth->of_nodes = of_nodes;
+    }
     index_users(r);
     choose_kind(r);
     if (sources->authority != NULL)
@@ -307,7 +292,6 @@ static void read_sources(struct auth_reading *r, const struct auth_sources *sour
     auth_read_jetstream(r, sources);
     read_slow_rules(r, sources->slow_subscribers);
     choose_no_auth_user(r, sources);
-    warn_if_rules_are_unused(r, sources->last_value);
 }
 
 /* Returns r->auth, or frees it after errors. */

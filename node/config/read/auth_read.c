@@ -193,6 +193,11 @@ void auth_read_permissions(struct auth_reading *r, const struct conf_value *valu
 
 void auth_read_connection_types(struct auth_reading *r, const struct conf_value *list, void *field)
 {
+    if (list->kind == CONF_ARRAY && list->first == nullptr) {
+        auth_report(r, list->place,
+                    "%s: an empty list would allow every type; name the types, or remove the list",
+                    list->key);
+    }
     CONF_EACH (value, list) {
         const char *text = auth_text(r, value, "allowed_connection_types");
         unsigned type = text == NULL ? 0 : user_connection_type(text);

@@ -41,15 +41,16 @@ auth_warn(struct auth_reading *r, struct conf_place place, const char *format, .
 bool auth_check_name(struct auth_reading *r, struct conf_place place, struct bytes name);
 
 enum rule_use {
-    RULE_SHARED = 0,      /* nats-server has the option too, and accepts any valid subject */
-    RULE_OWN = 1 << 0,    /* only natter has the option */
-    RULE_DENIES = 1 << 1, /* if it matches nothing, it opens the node */
+    RULE_SHARED, /* a mapping, import or export: nats-server has these too, and accepts any valid subject */
+    RULE_OWN,    /* only natter has the option */
+    RULE_ALLOWS, /* a permission */
+    RULE_DENIES  /* a permission that opens the node if it matches nothing */
 };
 
-/* The same for a pattern, which is also checked for the syntax of other protocols, such as "secret/#". <use> has flags
- * of enum rule_use, and decides whether that is an error or a warning. The caller checks that the pattern is valid. */
+/* The same for a pattern, which is also checked for the syntax of other protocols, such as "secret/#". That is an
+ * error, and for RULE_SHARED a warning. The caller checks that the pattern is valid. */
 bool auth_check_rule(struct auth_reading *r, struct conf_place place, struct bytes rule,
-                     unsigned use);
+                     enum rule_use use);
 
 /* Reports a value of the wrong type: "<what>: expected <expected>, but got ...". */
 void auth_error(struct auth_reading *r, const struct conf_value *value, const char *what,
@@ -168,7 +169,15 @@ block_read_fn slow_rules_read;
  * matching export. */
 void imports_read(struct auth_reading *r, const struct conf_value *accounts);
 
+/* Reads an entry in the form { subject: "a,b", queue: "c.d" }, which is not checked for typing errors. Returns
+ * "subject" or "subject queue", which r->auth owns; or NULL after reporting an error. */
+const char *permissions_read_exact_entry(struct auth_reading *r, const struct conf_value *map);
+
+/* Reports a rule that never applies, because the <earlier> one in its list takes all its subjects. */
+void auth_check_order(struct auth_reading *r, struct conf_place place, const char *option,
+                      struct bytes earlier, struct bytes rule);
+
 /* Reads permissions, which r->auth owns. Returns NULL after reporting an error. */
-const struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block);
+struct permissions *permissions_read(struct auth_reading *r, const struct conf_value *block);
 
 #endif

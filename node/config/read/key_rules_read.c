@@ -96,6 +96,11 @@ void key_rules_read(struct auth_reading *r, const struct conf_value *list, struc
         block_read_short(r, entry, key_rule_keys, &rule);
         if (r->errors == errors && find_error(&rule) != NULL)
             auth_report(r, entry->place, "queue_groups: %s", find_error(&rule));
+        for (uint32_t i = 0; i < rules->count; i++) {
+            if (bytes_equal(rules->items[i].group, rule.group))
+                auth_check_order(r, entry->place, "queue_groups", rules->items[i].pattern,
+                                 rule.pattern);
+        }
         if (r->errors == errors)
             rules->items[rules->count++] = rule;
     }

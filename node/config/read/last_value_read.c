@@ -99,6 +99,13 @@ static void read_rule(struct auth_reading *r, const struct conf_value *entry,
         return;
     if (subject_is_revocation(bytes_of_str(rule.pattern)))
         auth_report(r, entry->place, "last_value: this subject is reserved for revocations");
+    if (subject_is_inbox(bytes_of_str(rule.pattern)))
+        auth_report(r, entry->place,
+                    "last_value: messages to inboxes are never stored; remove this rule");
+    for (uint32_t i = 0; i < option->rule_count; i++) {
+        auth_check_order(r, entry->place, "last_value", bytes_of_str(option->rules[i].pattern),
+                         bytes_of_str(rule.pattern));
+    }
     if (array_grow(&option->rules, &option->rule_cap, option->rule_count + 1, sizeof rule))
         option->rules[option->rule_count++] = rule;
     else

@@ -147,8 +147,13 @@ void slow_rules_read(struct auth_reading *r, const struct conf_value *value, voi
     list = auth_allocate(r, sizeof *list + count * sizeof list->rules[0]);
     if (list == NULL)
         return;
-    CONF_EACH (map, value)
-        read_rule(r, map, &list->rules[list->count++]);
+    CONF_EACH (map, value) {
+        struct slow_rule *rule = &list->rules[list->count++];
+
+        read_rule(r, map, rule);
+        for (const struct slow_rule *earlier = list->rules; earlier < rule; earlier++)
+            auth_check_order(r, map->place, "slow_subscribers", earlier->subject, rule->subject);
+    }
     if (r->errors == 0)
         list->index = auth_add_index(r->auth, list->rules, (uint32_t)count, subject_at);
     *(const struct slow_rule_list **)field = list;

@@ -141,15 +141,6 @@ static struct bytes respell_wildcards(struct bytes rest, struct buffer *out)
     return is_changed ? buffer_bytes(out) : bytes_of("", 0);
 }
 
-static size_t count_wildcards(struct bytes rest)
-{
-    size_t count = 0;
-
-    for (struct bytes token; subject_next_token(&rest, &token);)
-        count += subject_is_star(token) || subject_is_tail(token);
-    return count;
-}
-
 /* Returns why a rule with this token would deny nothing, or NULL. Claims in templates may have any name. */
 static const char *find_dead_token(struct bytes rest)
 {
@@ -170,40 +161,53 @@ static const char *find_dead_token(struct bytes rest)
 }
 
 bool auth_check_rule(struct auth_reading *r, struct conf_place place, struct bytes rule,
-                     unsigned use)
+                     enum rule_use use)
 {
     const struct respeller *respeller = &r->sources->respeller;
     char room[4 * RULE_BYTES_MAX];
     struct buffer out = buffer_over(room, sizeof room);
     struct bytes meant;
-    bool is_error;
+    const char *if_meant = use == RULE_ALLOWS || use == RULE_DENIES
+                               ? "; if you do mean this subject, write it as { subject: ... }"
+                               : "";
 
     if (!auth_check_name(r, place, rule))
         return false;
     if (rule.len > RULE_BYTES_MAX || subject_check_subscription(rule) != STATUS_OK)
         return true;
     /* "admin.a,billing.b" cannot be told from a subject such as "users.Doe,John.inbox". */
-    if ((use & RULE_DENIES) != 0 && memchr(rule.data, ',', rule.len) != nullptr)
-        auth_warn(r, place, "\"%.*s\" is one subject with a comma; to deny several, write a list",
-                  BYTES_ARG(rule));
+    if (use == RULE_DENIES && memchr(rule.data, ',', rule.len) != nullptr) {
+        auth_report(r, place,
+                    "\"%.*s\" is one subject with a comma; to deny several, write a list%s",
+                    BYTES_ARG(rule), if_meant);
+        return false;
+    }
 
     /* The protocol modules know their syntax best, so ask them first. */
     if (respeller->run != nullptr)
         respeller->run(respeller->options, rule, &out);
     meant = out.len > 0 ? buffer_bytes(&out) : respell_wildcards(rule, &out);
-    if (meant.len == 0 && (use & RULE_DENIES) != 0 && find_dead_token(rule) != nullptr) {
+    if (meant.len == 0 && use == RULE_DENIES && find_dead_token(rule) != nullptr) {
         auth_report(r, place, "\"%.*s\" is taken literally: %s", BYTES_ARG(rule),
                     find_dead_token(rule));
         return false;
     }
     if (meant.len == 0)
         return true;
+    (use == RULE_SHARED ? auth_warn : auth_report)(
+        r, place, "\"%.*s\" is taken literally, because rules name subjects; write \"%.*s\"%s",
+        BYTES_ARG(rule), BYTES_ARG(meant), if_meant);
+    return use == RULE_SHARED;
+}
 
-    /* NATS clients may really use "a/b", so only a wildcard that is lost makes a shared deny list wrong. */
-    is_error = (use & RULE_OWN) != 0 ||
-               ((use & RULE_DENIES) != 0 && count_wildcards(meant) > count_wildcards(rule));
-    (is_error ? auth_report : auth_warn)(
-        r, place, "\"%.*s\" is taken literally, because rules name subjects; write \"%.*s\"",
-        BYTES_ARG(rule), BYTES_ARG(meant));
-    return !is_error;
+void auth_check_order(struct auth_reading *r, struct conf_place place, const char *option,
+                      struct bytes earlier, struct bytes rule)
+{
+    if (r->errors == 0 && subject_covers(earlier, rule)) {
+        auth_report(
+            r, place,
+            "%s: the rule for \"%.*s\" never applies, because the first match wins; move it "
+            "before the rule for \"%.*s\", or remove it",
+            option, BYTES_ARG(rule), BYTES_ARG(earlier));
+    }
 }

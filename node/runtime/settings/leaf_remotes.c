@@ -264,6 +264,18 @@ static void read_subjects(struct auth_reading *r, const struct conf_value *value
                         value->key, LEAF_PERMISSIONS_MAX);
             break;
         }
+        if (item->kind == CONF_MAP && r->auth == nullptr)
+            continue; /* the configuration is refused anyway, and nothing could own the text */
+        if (item->kind == CONF_MAP) {
+            const char *exact = permissions_read_exact_entry(r, item);
+            struct permission_entry entry;
+
+            if (exact != nullptr && permission_entry_parse(&entry, bytes_of_str(exact), false))
+                buffer_printf(&text, "%s ", exact);
+            else
+                report(r, item, "expected a subject");
+            continue;
+        }
         if (conf_is_text(item) &&
             !auth_check_rule(r, item->place, bytes_of(item->text, item->text_len), RULE_DENIES))
             break;

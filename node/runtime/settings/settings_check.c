@@ -25,6 +25,7 @@
 #include "node/config/read/auth_build.h"
 #include "node/runtime/settings/leaf_remotes.h"
 #include "node/runtime/settings/port_access.h"
+#include "node/runtime/settings/unreachable_rules.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -440,6 +441,7 @@ void settings_derive(struct reading *r, struct options *o)
     port_access_check(r, o);
     check_leafnodes(r, o);
     check_store_sources(r, o);
+    unreachable_rules_check(r, o, &sources);
     note_token_defaults(r, o->auth);
     if (!auth_is_external(o->auth) && o->websocket_login.jwt_cookie[0] != '\0') {
         reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),

@@ -13,12 +13,13 @@ const OPERATIONS_PER_EPOCH = 1000;
 const REVOCATIONS = 240;
 const PATHS = ["direct", "direct", "mapping", "mapping", "will", "reply", "service import", "stream import"];
 
-const TOPICS = ["admin", "news", "state", "chat", "jobs", "tasks", "late", "old", "ext", "ask", "svc"];
+const TOPICS = ["admin", "news", "state", "chat", "jobs", "tasks", "late", "old", "ext", "ask", "svc", "spy"];
 const INBOXES = ["_INBOX", "_INBOX", "_INBOX", "_REPLY"];
 const SPECIAL = ["_R_", "_INBOXES", "_other", "$JS.ACK", "$JS.FC", "$JS.SNAPSHOT.ACK", "$JSC.R", "$JS.OTHER"];
 const CLIENT_GROUPS = ["workers", "mine", "team.a", "team.b"];
 const GROUPS = [...CLIENT_GROUPS, "edge"]; // only leaf nodes join "edge", so clients cannot take all their messages
 const GROUP_PATTERNS = [...GROUPS, "mine", "team.*", "*", "*.a", ">"];
+const INBOX_ENTRIES = ["_INBOX.>", "_INBOX.>", "_INBOX.>", "_R_.>", "_R_.>", ">", "_INBOX._user.>", "_INBOX.*._http"];
 const GATEWAY_PREFIX = "_GR_.aaaaaa.bbbbbb.";
 
 const subjectOf = (entry) => entry.split(" ")[0]; // an entry for subscriptions may also name a queue group
@@ -31,7 +32,7 @@ function generate(seed) {
 
     function newRules() {
         const rules = {};
-        if (chance(0.7)) rules.allow = some(2, 9, () => (chance(0.15) ? pick(["_INBOX.>", "_R_.>"]) : pattern()));
+        if (chance(0.7)) rules.allow = some(2, 9, () => (chance(0.2) ? pick(INBOX_ENTRIES) : pattern()));
         if (!rules.allow || chance(0.4)) rules.deny = some(1, 3, () => pick([pattern(), pattern(), "admin.>"]));
         return rules;
     }
@@ -61,6 +62,8 @@ function generate(seed) {
         const imports = [];
         for (const remote of some(0, 2, () => pick(["news", "chat"])))
             imports.push({ kind: "stream", account: other(), remote, local: pick(["ext", "ext", "admin"]) });
+        if (chance(0.5))
+            imports.push({ kind: "stream", account: other(), remote: pick(["_INBOX", "_INBOX._user"]), local: "spy" });
         if (chance(0.8))
             imports.push({ kind: "service", account: other(), remote: pick(["svc", "svc", "late"]), local: "ask" });
         return { name, mappings, imports, response: pick(["singleton", "stream", "stream"]) };
@@ -155,7 +158,13 @@ function generate(seed) {
 
 // Returns the accounts and users of a node's configuration.
 function configOf({ accounts, users }, epoch) {
-    const permissionsOf = (user) => `permissions: ${JSON.stringify(user.permissions[epoch])}`;
+    // In a "deny" list, a queue group with a dot needs the long form of an entry.
+    const inLongForm = (entry) => {
+        const [subject, queue] = entry.split(" ");
+        return queue?.includes(".") ? { subject, queue } : entry;
+    };
+    const replacer = (key, value) => (key === "deny" ? value?.map(inLongForm) : value);
+    const permissionsOf = (user) => `permissions: ${JSON.stringify(user.permissions[epoch], replacer)}`;
     const userLine = (user) => `{ user: ${user.name}, password: x, ${permissionsOf(user)} }`;
     const importLine = ({ kind, account, remote, local }) =>
         `{ ${kind}: { account: ${account}, subject: "${remote}.>" }, to: "${local}.>" }`;
@@ -174,7 +183,7 @@ function configOf({ accounts, users }, epoch) {
                    { service: { account: ${next}, subject: "$SYS.*.*" }, to: "kick.*.*" }
                    { stream: { account: ${next}, subject: "$SYS.REVOKE.*" }, to: "seen.*" }
                    { stream: { account: ${next}, subject: "ban.*" }, to: "$SYS.REVOKE.*" } ]
-        exports: [ { stream: "news.>" }, { stream: "chat.>" }
+        exports: [ { stream: "news.>" }, { stream: "chat.>" }, { stream: "_INBOX.>" }
                    { service: "$SYS.*.*" }, { stream: "$SYS.REVOKE.*" }, { stream: "ban.*" }
                    { service: "svc.>", response: ${response} }, { service: "late.>", response: ${response} } ]
         last_value: [ "state.>", { subject: "chat.>", history: 5 } ]

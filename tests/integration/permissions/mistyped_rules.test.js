@@ -70,8 +70,11 @@ it("every option refuses quotes, lists in a string and line ends", () => {
 });
 
 it("every option accepts commas, apostrophes and letters of any script within a subject", () => {
-    for (const option of [...DENY_LISTS, ...OTHER_OPTIONS]) {
-        const { status, stderr } = check(withSubject(option, "größe.52,13.o’brien.日本.c#.«Dune»"));
+    const subject = "größe.52,13.o’brien.日本.c#.«Dune»";
+    const exact = (option) => option.replace("@", "[ { subject: @ } ]");
+
+    for (const option of [...DENY_LISTS.slice(2).map(exact), exact(DENY_LISTS[0]), ...OTHER_OPTIONS]) {
+        const { status, stderr } = check(withSubject(option, subject));
 
         assert.equal(status, 0, stderr);
     }
@@ -101,25 +104,102 @@ it("each kind of typing error is named", () => {
     assertRefused(withSubject(OTHER_OPTIONS[1], "a.b "), /a space/);
 });
 
-it("a foreign wildcard is an error in a deny list, and a warning in an allow list", () => {
+it("a foreign wildcard is an error in a permission, and a warning in an export", () => {
     const mqtt = "\nmqtt { port: -1 }";
 
     for (const option of DENY_LISTS) {
         assertRefused(withSubject(option, "secret.#"), /write "secret.>"/);
         assertRefused(withSubject(option, "secret/#") + mqtt, /write "secret.>"/);
     }
-    for (const text of [user('publish: "secret.#"'), user('publish { deny: "a/b" }') + mqtt]) {
-        const { status, stderr } = check(text);
+    assertRefused(user('publish: "secret.#"'), /write "secret.>"; if you do mean this subject/);
+    assertRefused(user('publish { deny: "a/b" }') + mqtt, /write "a.b"/);
+    assertRefused(user('subscribe: "user.{{sub}}.>"'), /works only in authorization.tokens/);
+    assert.equal(check(user('publish { allow: { subject: "c.#" }, deny: { subject: "a/b" } }') + mqtt).status, 0);
 
-        assert.equal(status, 0);
-        assert.match(stderr, /warning: .* is taken literally/);
+    const { status, stderr } = check(withSubject(OTHER_OPTIONS[1], "secret.#"));
+    assert.equal(status, 0);
+    assert.match(stderr, /warning: .* is taken literally/);
+});
+
+it("refuses a doubtful comma or queue group in a deny list, unless the entry has its long form", () => {
+    for (const list of DENY_LISTS) assertRefused(withSubject(list, "admin.a,billing.b"), /one subject with a comma/);
+    assertRefused(user('subscribe { deny: "secret.> admin.>" }'), /write { subject: "secret.>", queue: "admin.>" }/);
+    assert.equal(check(user('subscribe { deny: { subject: "jobs.>", queue: "team.*" } }')).status, 0);
+    assert.equal(check(user('publish { allow: "geo.52,13", deny: [] }')).status, 0);
+    assertRefused(user('subscribe { deny: { subject: "a b" } }'), /expected one subject/);
+    assertRefused(user("subscribe { deny: { queue: q } }"), /expected one subject/);
+    assertRefused(user("publish { deny: { subject: a, queue: q } }"), /not a valid subject/);
+    assertRefused(remote("deny_imports").replace("@", "{ subject: a, queue: q }"), /expected a subject/);
+});
+
+it("refuses an empty list that would allow everything", () => {
+    for (const permissions of [
+        "subscribe: []",
+        "publish: []",
+        "subscribe { allow: [], deny: a }",
+        "sub: [], allow_responses: true",
+    ])
+        assertRefused(user(permissions), /an empty list would allow every subject/);
+    assertRefused("cluster { port: -1, permissions { import: [] } }", /an empty list would allow every subject/);
+    assertRefused(
+        "authorization { users: [ { user: a, password: p, allowed_connection_types: [] } ] }",
+        /an empty list would allow every type/,
+    );
+    for (const permissions of ["publish: [], allow_responses: true", 'subscribe { allow: [], deny: ">" }'])
+        assert.equal(check(user(permissions)).status, 0, permissions);
+});
+
+const ACCOUNT_RULES = [
+    'last_value: "a.>"',
+    "mappings { a: b }",
+    "unrouted { a: b }",
+    "queue_groups: { subject: a, group: g, single_active: true }",
+    "work_queues: { subject: a, group: g, max_wait: 1s }",
+];
+const IN_ACCOUNT = "accounts { A { users: [ { user: a, password: p } ] } }";
+
+it("refuses rules of the global account if all clients are in other accounts", () => {
+    const ofUsers = [
+        "authorization { default_permissions { publish: a } }",
+        "authorization { limits { max_payload: 1 } }",
+    ];
+    const entrances = [
+        "authorization { users: [ { user: b, password: p } ] }",
+        'leafnodes { remotes: [ { url: "nats://127.0.0.1" } ] }',
+        "leafnodes { port: -1, authorization { user: b, password: p } }",
+    ];
+
+    for (const rule of [...ACCOUNT_RULES, ...ofUsers]) {
+        for (const more of ["", "no_auth_user: a", "leafnodes { port: -1 }"])
+            assertRefused([IN_ACCOUNT, rule, more].join("\n"), /applies only to the global account/);
+    }
+    for (const entrance of entrances)
+        assert.equal(check([IN_ACCOUNT, ...ACCOUNT_RULES.slice(0, 4), entrance].join("\n")).status, 0, entrance);
+    assert.equal(check(`${ACCOUNT_RULES[0]}\nauthorization { users: [] }`).status, 0);
+    assert.equal(check(`${IN_ACCOUNT}\nlast_value: []`).status, 0);
+});
+
+it("refuses rules of an account that nobody can enter, unless it has an empty list of users", () => {
+    for (const rule of ACCOUNT_RULES) {
+        assertRefused(`${user("")}\naccounts { A { ${rule} } }`, /no client can enter the account A/);
+        assert.equal(check(`${user("")}\naccounts { A { users: [], ${rule} } }`).status, 0);
     }
 });
 
-it("a doubtful comma in a deny list and an empty allow list get a warning", () => {
-    assert.match(check(user('publish { deny: "admin.a,billing.b" }')).stderr, /warning: .*one subject with a comma/);
-    assert.match(check(user("publish: []")).stderr, /warning: .*an empty list restricts nothing/);
-    assert.doesNotMatch(check(user('publish { allow: "geo.52,13", deny: [] }')).stderr, /comma|empty/);
+it("refuses a rule that an earlier one hides, and the storing of inboxes", () => {
+    const lists = {
+        last_value: "{ subject: @ }",
+        slow_subscribers: "{ subject: @, keep: latest }",
+        queue_groups: "{ subject: @, group: g, single_active: true }",
+    };
+
+    for (const [option, rule] of Object.entries(lists)) {
+        const list = (...subjects) => `${option}: [ ${subjects.map((subject) => withSubject(rule, subject))} ]`;
+
+        assertRefused(list("a.>", "a.b.*"), /the rule for "a.b.\*" never applies.*before the rule for "a.>"/);
+        assert.equal(check(list("a.b.*", "a.>", "*.b.c")).status, 0);
+    }
+    assertRefused('last_value: "_INBOX.>"', /never stored/);
 });
 
 it("functions of mappings and blanks around a permission stay valid", () => {
@@ -148,7 +228,6 @@ it("refuses a deny rule whose wildcard or variable is taken literally", () => {
         for (const subject of ["[secret.>]", "secret.>#note", "secret.>\ufe0f", "secret.\\u003e", "secret.$PATH.>"])
             assertRefused(withSubject(list, subject), /is taken literally/);
     }
-    assert.match(check(user('subscribe { deny: "secret.> admin.>" }')).stderr, /"admin.>" is a queue group/);
 });
 
 it("refuses a repeated key that would drop rules", () => {

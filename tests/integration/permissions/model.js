@@ -9,6 +9,8 @@
 const isInbox = (subject) => /^(_INBOX|_REPLY\.|_R_\.)/.test(subject);
 const isJetStreamReply = (subject) => /^(\$JS\.(ACK|FC|SNAPSHOT\.ACK)|\$JSC\.R)\./.test(subject);
 const isHttpInbox = (subject) => /^_INBOX\.[^.]+\._http$/.test(subject);
+const isPrivateInbox = (subject) => /^(_INBOX\._user|_REPLY\.)/.test(subject);
+const namesPrivateInboxes = (pattern) => isPrivateInbox(pattern) || pattern.endsWith("._http");
 const withoutGateway = (subject) => subject.replace(/^_GR_\.[^.]{6}\.[^.]{6}\./, "");
 const lastToken = (subject) => subject.slice(subject.lastIndexOf(".") + 1);
 const messagesOf = (deliveries) => [...new Set(deliveries.map(({ message }) => message))];
@@ -70,9 +72,14 @@ const mayRespond = (message, wanted) =>
 const mayRead = (event, wanted) =>
     inSomeEpoch(event, wanted, ({ subscribe }, subject, user) => {
         if (user.isEndUser && isHttpInbox(subject)) return event.type === "request" || event.request !== undefined;
-        if (user.isEndUser && subject.startsWith("_INBOX._user."))
-            return subject.startsWith(`_INBOX._user.${user.name}.`) && event.queue === undefined;
-        return passes(subscribe, subject, user, event);
+        if (user.isEndUser && subject.startsWith(`_INBOX._user.${user.name}.`) && event.queue === undefined)
+            return true;
+        const counts = ({ subjects }) => {
+            if (isPrivateInbox(subject)) return namesPrivateInboxes(subjects);
+            return !subject.startsWith("_R_.") || event.client.protocol === "leaf" || subjects.startsWith("_R_.");
+        };
+        const allow = subscribe.allow?.filter((entry) => counts(parseEntry(entry)));
+        return passes({ ...subscribe, allow }, subject, user, event);
     });
 
 // --- The paths of messages
@@ -112,6 +119,7 @@ class Model {
         const follow = (next, renamed) => renamed && places.push(...this.spread(next, renamed));
         for (const importer of isResponse ? [] : this.accounts) {
             for (const { kind, account: exporter, remote, local } of importer.imports) {
+                if (isPrivateInbox(subject) && !namesPrivateInboxes(`${kind === "stream" ? remote : local}.`)) continue;
                 if (kind === "stream" && exporter === account) follow(importer.name, rename(subject, remote, local));
                 if (kind === "service" && importer.name === account) follow(exporter, rename(subject, local, remote));
             }

@@ -263,17 +263,6 @@ Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
     cr_expect_str_empty(warnings);
 }
 
-Test(auth, top_level_rules_without_a_user_cause_a_warning)
-{
-#define RULES_AND_ACCOUNT                                                                          \
-    "last_value: [ a ]\naccounts { A { users: [ {user: a, password: x} ] } }\n"
-    cr_assert_not_null(build_auth(RULES_AND_ACCOUNT));
-    cr_expect_not_null(strstr(warnings, "only to the global account"), "%s", warnings);
-    cr_assert_not_null(
-        build_auth(RULES_AND_ACCOUNT "authorization { users: [ {user: g, password: x} ] }"));
-    cr_expect_str_empty(warnings);
-}
-
 Test(auth, conflicting_credentials_are_rejected)
 {
     cr_expect(is_refused("authorization { user: u, password: p, token: t }",

@@ -35,9 +35,9 @@ static bool may_receive(const struct permissions *p, const char *subject, const 
 
 /* --- publishing */
 
-Test(permissions, empty_list_allows_everything)
+Test(permissions, missing_list_allows_everything)
 {
-    const char *const blocks[] = {"{}", "{ publish: [] }", "{ publish: { allow: [] } }"};
+    const char *const blocks[] = {"{}", "{ publish: {} }", "{ publish: { deny: [] } }"};
 
     for (size_t i = 0; i < 3; i++)
         cr_expect(may_publish(read_user_permissions(blocks[i]), "any.thing"), "%s", blocks[i]);
