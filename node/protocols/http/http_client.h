@@ -80,7 +80,8 @@ struct http_exchange {
     size_t searched_len;     /* so many bytes of these lines have no line end */
     size_t abandoned_len;    /* so many bytes of these lines may be dropped: see is_abandoned() */
     size_t abandoned_count;  /* the messages that are lost if the request ends now */
-    struct buffer key;       /* the Idempotency-Key of a batch */
+    struct buffer key;       /* the Idempotency-Key, without its quotes */
+    struct buffer trace;     /* the header lines of the request's trace context */
     struct buffer fields;    /* header lines for the response */
     unsigned char login[32]; /* digest of the credentials and the forwarded address */
     struct http_stream_options stream;
@@ -159,7 +160,29 @@ void http_end_stream(struct http_client *h, const char *reason);
 void http_follow_shard(struct client *c);
 void http_end_lifetime(struct http_client *h);
 
+/* --- http_fields.c --- */
+
+/* Reads the standard headers of a POST into x->key and x->trace. False if it has refused the request. */
+bool http_read_fields(struct http_client *h, const struct http_request *request);
+
+/* --- http_line.c --- */
+
+/* Returns a line of a batch without a byte order mark and the blanks around it. If nothing is left, skip the line. */
+struct bytes http_trim_line(struct bytes line);
+
+/* Sets the message from a trimmed line. False if it has refused the request. */
+bool http_read_line(struct http_client *h, struct bytes line);
+
+/* Refuses the request at the current line. The text continues "line 7". Always returns false. */
+[[gnu::format(printf, 3, 4)]] bool http_refuse_line(struct http_client *h, int status,
+                                                    const char *format, ...);
+
+/* Whether a trimmed line has a stored subject, and no reply subject. */
+bool http_line_is_stored(struct http_client *h, struct bytes line);
+
 /* --- http_publish.c --- */
+
+bool http_is_subject(struct bytes text); /* one that can be published to */
 
 /* These build the message. False if the text is invalid. */
 bool http_set_subject(struct buffer *subject, struct bytes text);

@@ -3,6 +3,7 @@
  *
  * The functions of the phases return false if the request cannot go on now: it waits, or was refused. */
 #include "lib/base/random.h"
+#include "lib/nats/subject.h"
 #include "lib/net/http/login.h"
 #include "node/broker/api/history.h"
 #include "node/config/permissions.h"
@@ -31,25 +32,12 @@ bool http_claims(const struct http_request *request)
 
 /* --- the path and the parameters -------------------------------------------------------------- */
 
-/* Returns the header Idempotency-Key of a publish, or an empty text. Gateways may add it by themselves, so it is no
- * error at a node without headers. */
-static struct bytes read_key(const struct http_client *h, const struct http_request *request)
-{
-    struct bytes key;
-
-    return h->exchange->action != HTTP_REQUESTS &&
-                   !session_view(h->client).options->no_header_support &&
-                   http_request_header(request, "Idempotency-Key", &key)
-               ? key
-               : bytes_of("", 0);
-}
-
 /* POST /publish/SUBJECT, and the same part of POST /request/SUBJECT */
 static bool read_publish(struct http_client *h, const struct http_request *request,
                          struct bytes encoded)
 {
     const size_t prefix_len = sizeof HTTP_MESSAGE_HEADER - 1;
-    struct bytes key = read_key(h, request);
+    struct bytes key = buffer_bytes(&h->exchange->key);
     struct bytes version;
     char subject[HTTP_WORD_SIZE];
 
@@ -96,11 +84,13 @@ static bool read_request(struct http_client *h, const struct http_request *reque
 static bool open_inbox(struct http_client *h)
 {
     struct buffer *reply = &h->exchange->reply;
+    const struct permissions *p = client_view(h->client).permissions;
     unsigned long long random[2];
 
     if (!random_secure(random, sizeof random))
         return http_refuse(h, 503, "the node has no random numbers");
-    buffer_printf(reply, "_INBOX.%016llx%016llx" HTTP_INBOX_SUFFIX, random[0], random[1]);
+    buffer_printf(reply, "%s%016llx%016llx" HTTP_INBOX_SUFFIX,
+                  p != nullptr && p->is_strict ? USER_INBOX "-" : "_INBOX.", random[0], random[1]);
     if (reply->has_failed)
         return http_refuse(h, 503, "out of memory");
     http_subscribe(h, 1,
@@ -156,11 +146,10 @@ static bool read_action(struct http_client *h, const struct http_request *reques
         return http_read_count(h, request);
     if (x->action == HTTP_SUBSCRIBES)
         return http_read_stream(h, request);
-    if (x->action == HTTP_PUBLISHES_LINES) {
-        buffer_fini(&x->key);
-        buffer_put(&x->key, read_key(h, request));
-        return !x->key.has_failed || http_refuse(h, 503, "out of memory");
-    }
+    if (!http_read_fields(h, request))
+        return false;
+    if (x->action == HTTP_PUBLISHES_LINES)
+        return true;
     return (x->action == HTTP_PUBLISHES || read_request(h, request)) &&
            read_publish(h, request, path);
 }
@@ -493,8 +482,8 @@ static void begin_exchange(struct http_client *h, struct client *c)
         client_close(c, STATUS_OUT_OF_MEMORY);
         return;
     }
-    x->subject.max = x->reply.max = x->message.max = x->body.max = x->key.max = x->fields.max =
-        SIZE_MAX / 2;
+    x->subject.max = x->reply.max = x->message.max = x->body.max = x->key.max = x->trace.max =
+        x->fields.max = SIZE_MAX / 2;
     x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
     client_set_label(c, CLIENT_LANGUAGE, bytes_of_str("http"));
 }
@@ -506,6 +495,7 @@ static void end_exchange(struct http_client *h)
     http_parse_free(h->exchange->parse);
     http_drop_body(h);
     buffer_fini(&h->exchange->key);
+    buffer_fini(&h->exchange->trace);
     buffer_fini(&h->exchange->fields);
     free(h->exchange);
     h->exchange = NULL;

@@ -147,7 +147,7 @@ Test(http, line_cannot_inject_protocol_text)
         struct client *c = page(CHUNKED("/publish"));
 
         sayf(c, "%zx\r\n\n{%s}\n\r\n", strlen(lines[i]) + 4, lines[i]);
-        expect_in(last_words(c), "line 2 is not a valid message");
+        expect_in(last_words(c), "line 2: \"");
         cr_expect_eq(c->peer.in_msgs, 0);
     }
 }
@@ -157,7 +157,7 @@ Test(http, headers_of_a_line_are_limited)
     struct client *c = page(CHUNKED("/publish"));
 
     say(c, text_of("20000\r\n{\"subject\":\"a\",\"data\":\"\",\"headers\":{%66000s}}\n", ""));
-    expect_in(last_words(c), "line 1 is too large");
+    expect_in(last_words(c), "line 1: \"headers\" is too large");
 }
 
 Test(http, invalid_request_does_not_log_in)
@@ -340,7 +340,7 @@ Test(http, reply_cannot_set_headers_of_the_response)
 
     c = page(POST("/request/a", ""));
     sayf(watcher,
-         "HPUB %s 56 56\r\nNATS/1.0\r\nContent-Type:text/html\r\nK:v\rSet-Cookie:a=b\r\n\r\n\r\n",
+         "HPUB %s 56 56\r\nNATS/1.0\r\nContent-Type:text/html\r\nK:v\vSet-Cookie:a=b\r\n\r\n\r\n",
          next_inbox());
     pass(0.1);
     answer = heard(c);
