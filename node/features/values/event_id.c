@@ -106,8 +106,8 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
     return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
-/* Appends a second id, whose only pair is the message. Versions 1.0 and 1.1 ignore it. The position has just reached the
- * message, so if the store has forgotten its sequence, the default is its time. */
+/* Appends a second id, whose only pair is the message. Versions 1.0 and 1.1 ignore it. The position has just reached
+ * the message, so if the store has forgotten its sequence, the default is its time. */
 static void write_message(const struct store *store, const struct version_vector *position,
                           uint32_t sequence_id, struct buffer *out)
 {
