@@ -27,7 +27,8 @@ struct reading {
     bool is_merged; /* a reload derives a second time; the warnings were reported the first time */
     const struct options *running; /* a reload: the options in use; otherwise NULL */
     FILE *notes;                   /* with -t; otherwise NULL */
-    bool had_options;              /* a reload: the file had some before */
+    bool is_health_check;
+    bool had_options; /* a reload: the file had some before */
 };
 
 void settings_free(struct settings *settings)
@@ -465,6 +466,7 @@ static enum settings_action read_options(struct settings *s, FILE *out, FILE *er
     struct settings_listener listener = {.problem = print_problem, .arg = &console};
     struct reading r = {.program = s->program,
                         .listener = &listener,
+                        .is_health_check = is_health_check,
                         .notes = s->command_line.is_test ? err : nullptr};
     const char *path = s->command_line.config_path;
 
@@ -628,6 +630,11 @@ struct settings *settings_reload(const struct settings *running,
 const struct options *reading_running(const struct reading *r)
 {
     return r->running != NULL ? r->running : r->options;
+}
+
+bool reading_is_health_check(const struct reading *r)
+{
+    return r->is_health_check;
 }
 
 bool reading_is_merged(const struct reading *r)

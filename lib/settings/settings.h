@@ -108,6 +108,9 @@ const struct options *reading_running(const struct reading *reading);
 /* Whether a reload is checking the merged options, with which the program would go on. They have no places. */
 bool reading_is_merged(const struct reading *reading);
 
+/* Whether the options are for --healthcheck, which a container runs with the server's file, but without its flags. */
+bool reading_is_health_check(const struct reading *reading);
+
 /* Reads <map> like the block <name> ("cluster.tls") of the file, but into <options>. For blocks that can occur several
  * times, such as those in a list. */
 void reading_read_block(struct reading *reading, const char *name, const struct conf_value *map,

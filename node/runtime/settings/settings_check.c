@@ -302,7 +302,8 @@ static void check_leafnodes(struct reading *r, const struct options *o)
  * late, and a node that lacks revocations refuses all older tokens. */
 static void check_store_sources(struct reading *r, const struct options *o)
 {
-    if (o->cluster_port == 0 || o->seeds.count > 0 || o->lookupds.count > 0)
+    if (o->cluster_port == 0 || o->seeds.count > 0 || o->lookupds.count > 0 ||
+        reading_is_health_check(r))
         return;
     for (size_t i = 0; i < o->auth->account_count; i++) {
         if (o->auth->accounts[i].last_value.rule_count > 0) {

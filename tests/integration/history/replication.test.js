@@ -3,11 +3,12 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const http = require("node:http");
 const net = require("node:net");
 const readline = require("node:readline");
-const { clusterBlock, joinRaw, startNode, until } = require("../../support/harness");
+const { clusterBlock, freePort, joinRaw, startNode, until } = require("../../support/harness");
 const { Operator } = require("../../support/js/operator.js");
 const { accountWithUsers, login, operatorServer } = require("../../support/js/resolvers.js");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
@@ -315,3 +316,12 @@ it("with an operator, the values of an account without clients survive a rolling
     expectValueAfter(t, async (nodes, start) => {
         for (let step = 0; step < 3; step++) await replaceOldest(nodes, start);
     }));
+
+// The health check of the image reads the file, but does not get the flags of the container.
+it("passes the health check of a node whose routes are on the command line", async (t) => {
+    const routePort = await freePort();
+    const config = `${RULES}\ncluster { listen: "127.0.0.1:${routePort}" }`;
+    const node = await singleNode(t, config, ["--routes", `nats://127.0.0.1:${routePort}`]);
+    await waitForCluster([node]);
+    execFileSync(node.program, ["--healthcheck", "-c", node.config]);
+});
