@@ -1,5 +1,6 @@
 /* A starting node becomes ready only when it has the stored messages, but never waits for data that no node has. */
 #include "lib/base/conf.h"
+#include "node/broker/cluster/route.h"
 #include "node/config/read/auth_build.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/stores.h"
@@ -348,6 +349,14 @@ Test(first_transfer, reloaded_node_fetches_again_if_its_source_crashes_before_th
     cr_assert_eq(count_values(B), VALUES, "it has %d values", (int)count_values(B));
 }
 
+/* Whether another node has announced interest in the subjects of the rules. */
+static bool knows_interest(unsigned node)
+{
+    const struct route *route = cluster_first_node(&sim->nodes[node].cluster);
+
+    return route != NULL && route->link.interest_count >= 2;
+}
+
 Test(first_transfer, transfer_after_a_reconnect_does_not_overtake_the_messages_of_a_history)
 {
     unsigned count = 0;
@@ -362,13 +371,17 @@ Test(first_transfer, transfer_after_a_reconnect_does_not_overtake_the_messages_o
     sim_run_seconds(sim, 1);
     sim_partition(sim, NODE_A, NODE_B);
     sim_run_seconds(sim, 20);
+    sim_client_sayf(sim_client_of(sim, NODE_A), "PUB p.new 1\r\n0\r\n");
     sim_heal(sim);
-    /* This is twice as much as the route can carry. */
-    for (unsigned i = 0; i < 2000; i++) {
+    sim->network.bytes_a_second[B][A] = SLOW_BYTES_PER_SEC / 10;
+    while (!knows_interest(A))
+        sim_run_seconds(sim, 0.001);
+    /* The route is congested by the time that B asks for what it has missed. */
+    for (unsigned i = 1; i <= 900; i++) {
         sim_client_sayf(sim_client_of(sim, NODE_A), "PUB p.new 100\r\n%0100u\r\n", i);
-        sim_run_seconds(sim, 0.005);
+        sim_run_seconds(sim, 0.00002);
     }
-    sim_run_seconds(sim, 60);
+    sim_run_seconds(sim, 90);
     for (const char *text = sim_delivered(sim, NODE_B); (text = strstr(text, "p.new ")) != NULL;
          count++) {
         long number = strtol(text += strlen("p.new "), NULL, 10);
@@ -376,6 +389,6 @@ Test(first_transfer, transfer_after_a_reconnect_does_not_overtake_the_messages_o
         cr_assert_gt(number, last, "message %ld came after %ld", number, last);
         last = number;
     }
-    cr_expect_gt(count, 500);
-    cr_expect_eq(last, 1999);
+    cr_expect_geq(count, 900);
+    cr_expect_eq(last, 900);
 }
