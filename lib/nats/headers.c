@@ -232,6 +232,21 @@ struct bytes headers_value(struct bytes block, struct bytes begin)
                                                                                   : bytes_of("", 0);
 }
 
+struct bytes headers_read(struct bytes headers, const char *name)
+{
+    struct bytes line;
+    struct bytes key;
+    struct bytes value;
+
+    if (headers.len == 0 || !headers_mention(headers, name))
+        return bytes_of("", 0);
+    while (headers_take_line(&headers, &line)) {
+        if (headers_split(line, &key, &value) && bytes_equal_nocase(key, name))
+            return value;
+    }
+    return bytes_of("", 0);
+}
+
 bool headers_is_folded(struct bytes line)
 {
     return line.data[0] == ' ' || (line.data[0] >= '\t' && line.data[0] <= '\r');

@@ -28,7 +28,7 @@
 /* As in JetStream: with the value "sub", a message removes the earlier stored messages of its subject. */
 #define ROLLUP_HEADER "Nats-Rollup"
 
-/* As in JetStream: a history ignores a message that repeats the id of a recent one. */
+/* As in JetStream: the store ignores a message that repeats the id of a recent one. */
 #define MESSAGE_ID_HEADER "Nats-Msg-Id"
 
 /* natter only: the application's version of a last value. The highest wins. */
@@ -68,6 +68,9 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value);
 
 /* Returns the value of the first line that <begin> introduces, such as "\nName:", or an empty text. Case matters. */
 struct bytes headers_value(struct bytes block, struct bytes begin);
+
+/* Returns the value of the first header with this name in any case, or an empty text. See headers_find() for <name>. */
+struct bytes headers_read(struct bytes headers, const char *name);
 
 /* Whether this line, which is not empty, continues the header before it. */
 bool headers_is_folded(struct bytes line);

@@ -30,7 +30,7 @@ bool loss_is_routine(enum loss reason)
     return reason == LOSS_PUBLISH_DENIED || reason == LOSS_RATE_LIMIT || reason == LOSS_MAPPING ||
            reason == LOSS_CONNECTION_CLOSED || reason == LOSS_LATE_RESPONSE ||
            reason == LOSS_ROUTE_DENIED || reason == LOSS_JETSTREAM_DOMAIN ||
-           reason == LOSS_REPLACED || reason == LOSS_DROPPED_OLDEST;
+           reason == LOSS_REPLACED || reason == LOSS_DROPPED_OLDEST || reason == LOSS_STORE_FULL;
 }
 
 enum loss loss_find(struct bytes name)

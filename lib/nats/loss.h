@@ -43,6 +43,8 @@
       "Start more workers, or publish without a reply subject if you do not need the reply.")      \
     X(LOSS_WORKER_GONE, "worker_gone", "its worker disconnected without replying",                 \
       "Have workers unsubscribe and finish their jobs before they exit.")                          \
+    X(LOSS_UNCONFIRMED, "unconfirmed", "its work queue cannot tell whether it has had the job",    \
+      "Let publishers back off while the work queue is full, and start more workers.")             \
     X(LOSS_TOO_MANY_QUEUE_GROUPS, "too_many_queue_groups",                                         \
       "it is for too many queue groups on another node",                                           \
       "Use fewer queue groups for the subject, or shorter names.")                                 \
@@ -76,12 +78,14 @@
     X(LOSS_BAD_VERSION, "bad_version",                                                             \
       "its subject is versioned, and it has no valid Nats-Version header",                         \
       "Send the header Nats-Version with a whole number from 0 to 2^63 - 1.")                      \
+    X(LOSS_STORE_FULL, "store_full", "it exceeds a limit of the store, so it is not stored",       \
+      "Raise the limit that last_value.refused in the log names, or send smaller messages.")       \
     X(LOSS_OUT_OF_MEMORY, "out_of_memory", "the node has run out of memory",                       \
       "Give the node more memory.")                                                                \
     X(LOSS_SHUTDOWN, "shutdown", "the node shut down before it was delivered",                     \
       "Set drain_timeout, so that clients move to other nodes first.")
 
-enum loss {
+enum loss : uint16_t {
     LOSS_NONE,
 #define LOSS_ENUM(reason, name, text, advice) reason,
     LOSS_TABLE(LOSS_ENUM)
@@ -97,13 +101,6 @@ const char *loss_advice(enum loss reason);
 /* Whether the configuration asks for such losses, or clients cause them all the time. They fire no alert. The alert
  * NatterMessagesLost has the same list. */
 bool loss_is_routine(enum loss reason);
-
-/* Whether a publisher gets an error instead of a confirmation if the node drops its message at once for this reason.
- * Only weights are exempt: the configuration asks for a sample, so the rest is like messages without subscribers. */
-static inline bool loss_fails_publish(enum loss reason)
-{
-    return reason != LOSS_NONE && reason != LOSS_MAPPING;
-}
 
 /* Returns the reason with this name, or LOSS_NONE. */
 enum loss loss_find(struct bytes name);

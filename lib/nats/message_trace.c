@@ -54,6 +54,7 @@ static void put_entry(struct buffer *out, const struct trace_entry *e)
         json_put_number(out, "cid", e->cid);
     }
     json_put_text_if(out, "name", e->name);
+    json_put_text_if(out, "user", e->user);
     json_put_text_if(out, "hop", e->hop);
     json_put_text_if(out, "acc", e->account);
     json_put_text_if(out, "subj", e->subject);
@@ -282,6 +283,8 @@ char *message_trace_write(struct message_trace *trace, const struct event_source
         put_texts(&out, trace->last, true);
         json_put_close(&out, ']');
     }
+    if (trace->verdict != nullptr)
+        json_put_str(&out, "verdict", trace->verdict);
     json_put_number_if(&out, "hops", trace->hops);
     json_put_number_if(&out, "omitted", trace->omitted);
     if (trace->has_no_routes)

@@ -58,6 +58,7 @@ struct trace_entry {
     struct bytes queue;
     struct bytes error;
     /* natter only */
+    struct bytes user;    /* the name of a receiver that is an end user */
     struct bytes reason;  /* a name from loss.h, or from the list above */
     struct bytes rule;    /* the entry of the permissions that has decided */
     struct bytes outcome; /* what a feature of the node does with the message, in words */
@@ -78,6 +79,7 @@ struct message_trace {
     bool is_only;
     bool has_no_routes;     /* this server; set it before the event is written */
     uint32_t hops;          /* copies for other servers; only one thread sends these */
+    const char *verdict;    /* on the message of a client, unless it is accepted; a constant text */
     _Atomic enum loss loss; /* set it if the message is lost elsewhere than on its way out */
 
     /* private */

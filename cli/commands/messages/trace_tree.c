@@ -51,6 +51,7 @@ struct tree {
     bool is_cut;               /* lines are missing */
     size_t counts[MARK_COUNT]; /* ends of the path, also those without a line */
     size_t silent_count;       /* servers whose event is missing */
+    bool is_refused;           /* the publisher gets an error */
     const char *unmatched; /* the subject that nobody in the sender's account wants; NULL: none */
 };
 
@@ -148,6 +149,11 @@ static const struct {
      "Allow the subject in the subscribe permissions of the receiver."},
     {"no_echo", "no echo", "it is the sender, and has disabled echo", NULL},
     {"closed", " is closed", "it has just unsubscribed or disconnected", NULL},
+    {"duplicate", "duplicate", "it has had a message with this id",
+     "The publisher gets a confirmation, but nobody receives the message again. Give each new "
+     "message its own id."},
+    {"outdated", "outdated", "it has this version or a later one",
+     "The publisher gets a confirmation, but nobody receives the message. Send a higher version."},
 };
 
 /* Appends why the message does not go on, and notes what to do. */
@@ -193,6 +199,8 @@ static void append_receiver(char text[TEXT_SIZE], const json_t *entry)
     case KIND_CLIENT:
         append(text, "client %s%.100s%s(cid %lld)", *name != '\0' ? "\"" : "", name,
                *name != '\0' ? "\" " : "", json_read_signed(entry, "cid"));
+        if (has(entry, "user"))
+            append(text, " of end user %.100s", json_read_text(entry, "user"));
         break;
     case KIND_ROUTE:
         append(text, "route to %.100s", name);
@@ -610,6 +618,8 @@ static void print_result(const struct tree *t)
     } else {
         append(text, "The message %s nobody.", is_delivered ? "reached" : "would reach");
     }
+    if (t->is_refused)
+        append(text, " The publisher %s an error.", is_delivered ? "got" : "would get");
     if (!is_delivered && (reached > 0 || may_go_on))
         append(text, " It was not delivered; --deliver does that.");
     output_line(0, "%s", "");
@@ -653,6 +663,8 @@ static void print_text(struct tree *t, const struct tracer *tracer, const json_t
 
 static enum command_status choose_status(const struct tree *t, const json_t *in)
 {
+    if (t->is_refused)
+        return COMMAND_FAILED;
     if (t->counts[MARK_REACHED] > 0 || t->counts[MARK_UNKNOWN] > t->silent_count)
         return COMMAND_DONE;
     if (t->silent_count > 0)
@@ -673,6 +685,7 @@ enum command_status trace_tree_run(struct tracer *tracer, const struct outgoing 
         return status;
     first = json_object_get(trace.events, "");
     in = json_array_get(json_object_get(first, "events"), 0);
+    t.is_refused = is(first, "verdict", "refused");
     t.unvisited = json_copy(trace.events);
     t.advice = json_object();
     add_line(&t, 0, MARK_NONE, in, "%.100s: %.200s in account %.100s",

@@ -108,8 +108,8 @@ struct lost {
     uint64_t cid;            /* instead of <peer>, if that has been freed */
 };
 
-/* Counts messages for the node and their account, logs "message.lost", and sets shard->last_loss. Does nothing if
- * <count> is 0. A message that is only traced was not to be delivered, so it only sets shard->last_loss. */
+/* Counts messages for the node and their account, logs "message.lost", and tells the current trace. Does nothing if
+ * <count> is 0. A message that is only traced was not to be delivered, so it is not counted. */
 void lost_count(struct shard *shard, const struct lost *lost);
 
 /* Publishes a copy of a lost message to <subject>, with the headers of the option "unrouted". The copy may reach

@@ -105,27 +105,16 @@ struct order_wait {
 void client_await_order(struct client *client, struct order_wait *wait, struct timer *timer);
 void client_cancel_order_wait(struct client *client, struct order_wait *wait);
 
-/* The next three concern the messages that were delivered since their last result: those with PUBLISH_RETAINED, or all
- * in a protocol with <confirms_publishes>. See client_confirm_messages(). */
-
-/* Returns why one of these messages was kept out of the store. */
-struct store_refusal {
-    const char *limit;  /* its name; NULL: none was refused */
-    bool is_revocation; /* which has no effect unless it is stored */
-};
-struct store_refusal client_take_refusal(struct client *client);
-
-/* Returns how many of them were neither stored nor delivered, because the store had them or a newer version. */
-uint32_t client_take_ignored(struct client *client);
-
 enum confirmation {
     CONFIRMATION_PENDING, /* the client sleeps, and must ask again */
     CONFIRMATION_DONE,    /* the other nodes have them, apart from nodes that are a second late */
     CONFIRMATION_ALONE    /* no other node has them, because all are late or lost */
 };
 
-/* Asks whether other nodes have the stored messages, so that they would survive this node. If the result is final,
- * <id> is not NULL and some of the messages are history messages, it appends an event id that covers them to <id>. */
+/* Asks whether other nodes have the stored messages, so that they would survive this node. It concerns the messages
+ * that were delivered since its last result: those with PUBLISH_RETAINED, or all in a protocol with on_verdict(). See
+ * client_confirm_messages(). If the result is final, <id> is not NULL and some of the messages are history messages, it
+ * appends an event id that covers them to <id>. */
 enum confirmation client_await_stored(struct client *client, struct buffer *id);
 
 #endif

@@ -1,6 +1,7 @@
 /* intake: a feature takes the messages of a queue group, and chooses their members itself.
  *
- *     publisher --> on_intake(), home shard --> note_send() --> on_note(), the member's shard --> note_deliver()
+ *     a client       --> admit(), its shard --+
+ *     another server --> on_intake() ---------+--> home shard --> note_send() --> the member's shard --> note_deliver()
  *
  * Plans treat an intake as the member that gets a message if no other can. struct intake_callbacks has its calls.
  *
@@ -13,6 +14,7 @@
 
 #include "lib/nats/parser.h"
 #include "node/broker/api/feature.h"
+#include "node/broker/api/verdict.h"
 
 #define INTAKES_MAX 64 /* that match one subject */
 
@@ -29,6 +31,35 @@ struct intake {
     struct subscription *sub; /* the broker's; NULL while the intake is closed */
 };
 
+/* A client's message for an intake. */
+struct intake_offer {
+    struct account *account;
+    struct bytes group;
+    struct event message;
+    struct client *client;
+    uint64_t
+        identity; /* by which a retry is recognized: see struct arrival in store.h; 0: it cannot be */
+    /* The store has had the message. So the intake takes it only if it has refused the earlier attempt. */
+    bool is_retry;
+    bool is_dry_run;  /* the intake only decides, and adds to the current trace what it would do */
+    bool has_no_echo; /* the client must not receive it */
+    bool wants_receipt; /* the client is confirmed only when the job is at its final node */
+};
+
+/* Whether the feature will call intake_confirm() for a message, once. */
+enum intake_receipt {
+    RECEIPT_NONE,
+    RECEIPT_FOLLOWS,
+    RECEIPT_AWAITED /* the message may have filled the intake, so the client must not go on before that call */
+};
+
+struct intake_answer {
+    enum loss refusal; /* the feature counts it; or LOSS_NONE */
+    enum intake_receipt receipt;
+    bool is_taken;        /* or would be, in a dry run */
+    bool slows_publisher; /* apply backpressure */
+};
+
 /* See <intake> in struct module. All are required, and apply only to accounts in which the feature has a state. */
 struct intake_callbacks {
     /* A client's subscription with a queue group was added, or is about to be removed. True hides it from other
@@ -37,18 +68,15 @@ struct intake_callbacks {
     /* Whether plans leave a member of the intake's group out. <link_cid> is 0, unless the member stands for the clients
      * of another node. Any shard; the account is locked. */
     bool (*stands_in_for)(const struct intake *intake, uint64_t link_cid);
-    /* Takes a message; true applies backpressure. The home shard; do not publish. If <trace> is not NULL, add to it
-     * what happens to the message: now, or before tracing_release(). With trace->is_only, do nothing else.
-     * <is_rerouted>: it may have been meant for a member that did not take it. <no_echo_cid>: its publisher, which
-     * must not receive it, if that is a client of this node with "echo: false"; otherwise 0. */
+    /* Decides about a client's message, and takes it unless it is refused. The decision is final, at any node. It runs
+     * on the client's shard, and must not publish. */
+    struct intake_answer (*admit)(struct shard *shard, const struct intake_offer *offer);
+    /* Takes any other message, which the feature may still drop for lack of room. True applies backpressure. The home
+     * shard; do not publish. If <trace> is not NULL, add to it what happens to the message: now, or before
+     * tracing_release(). With trace->is_only, do nothing else. <is_rerouted>: it may have been meant for a member that
+     * did not take it. */
     bool (*on_intake)(struct intake *intake, const struct event *message,
-                      struct message_trace *trace, bool is_rerouted, uint64_t no_echo_cid);
-    /* Replaces on_intake() if the publisher waits for the result in client_await_intakes(). Takes a message, and
-     * returns why it is lost, or LOSS_NONE. Set message->cid to 0 if that result is final. Otherwise call
-     * intake_confirm() later. It runs on the publisher's shard, and must not publish. message->id is <no_echo_cid>. */
-    enum loss (*on_confirmed_intake)(struct shard *shard, struct note *message);
-    /* Whether on_confirmed_intake() would report a loss now. Any shard. */
-    bool (*refuses_intake)(struct account *account, struct bytes subject, struct bytes group);
+                      struct message_trace *trace, bool is_rerouted);
     /* Sees a client's message before any check: each one after note_deliver() to that client, and otherwise at least
      * those whose subject begins with '_' or '$'. True: it goes to nobody else. The client's shard; do not publish. */
     bool (*on_publish)(struct client *client, const struct event *message);
@@ -74,8 +102,9 @@ bool delivery_publish_to_group(struct shard *home, struct account *account, stru
 struct link *account_find_member_node(struct shard *home, struct account *account,
                                       struct bytes subject, struct bytes group);
 
-/* Gives the publisher <cid> the result that on_confirmed_intake() has left open. Call it on the publisher's shard. The
- * publisher does not move to another shard while a result is open. */
+/* Gives the publisher <cid> the receipt that admit() has promised. <loss> is LOSS_NONE, unless the publisher has wanted
+ * the receipt and its message has not arrived. Call it on the publisher's shard, which the publisher does not leave
+ * while a receipt is open. */
 void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss);
 
 /* Whether any client or server is known to subscribe to <subject>. True if the search takes too long. Hold no lock. */
@@ -114,6 +143,7 @@ struct note {
     struct bytes sid;
     struct bytes group;
     struct event message;
+    bool pauses_sender;          /* the client <cid> is not read while the other shard is behind */
     struct message_trace *trace; /* NULL: that of the shard's current message, if it has one */
 };
 

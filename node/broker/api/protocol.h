@@ -15,11 +15,11 @@
 #ifndef NATTER_NODE_BROKER_API_PROTOCOL_H
 #define NATTER_NODE_BROKER_API_PROTOCOL_H
 
-#include "lib/nats/loss.h"
 #include "lib/nats/parser.h"
 #include "node/auth/user.h"
 #include "node/broker/api/feature.h"
 #include "node/broker/api/format.h"
+#include "node/broker/api/verdict.h"
 
 struct http_request;
 
@@ -76,8 +76,6 @@ struct protocol {
     bool (*claims)(const struct http_request *request);
     /* That request is its first input, and not an upgrade. It needs <logs_in_first>. */
     bool is_http;
-    /* It tells each publisher what has become of its messages, by client_await_intakes() and client_await_stored(). */
-    bool confirms_publishes;
     /* Its clients expect their commands on different connections to run in order, so all use the home shard. */
     bool is_single_threaded;
 
@@ -122,6 +120,10 @@ struct protocol {
     bool (*outlives_token)(const struct client *client);
     /* Memory in which it keeps the parts of messages. It counts under memory pressure. */
     size_t (*held_bytes)(const struct client *client);
+    /* For a protocol that confirms many messages at once, after client_await_intakes() and client_await_stored(). It
+     * gets each verdict but VERDICT_ACCEPTED here, so its messages can share a batch, and the verdict that
+     * client_publish() returns means nothing. It may run within a delivery, and must only take notes. */
+    void (*on_verdict)(struct client *client, struct verdict verdict);
     /* Gets the reason for a denial or an error, as a line for humans, before the result or send_error(). With it, a
  * slow consumer still gets some whole messages, and the text of send_error(). */
     void (*explain)(struct client *client, const char *reason);
@@ -317,17 +319,20 @@ enum {
     PUBLISH_RETAINED = 1, /* the node keeps it as the last value of its subject */
     /* The message is a will, which end() may publish. Now it is only checked for its size, and paid for at the rate
      * limits that delay: a client that has left cannot wait. */
-    PUBLISH_LATER = 2
+    PUBLISH_LATER = 2,
+    /* The protocol cannot tell the client of a refusal. So subscribers get the message even if it exceeds a limit of
+     * the store, and the store's verdict may be missing from the result. */
+    PUBLISH_UNANSWERED = 4
 };
 
 struct published {
     /* STATUS_MORE: the client has to wait; call it again when input() gets the message again.
      * STATUS_LINE_TOO_LONG, STATUS_PAYLOAD_TOO_LARGE: these come with LOSS_TOO_LARGE.
      * STATUS_HEADERS_NOT_NEGOTIATED: the node or the format does not support headers. */
-    enum status status : 16;
-    enum loss loss : 16; /* why it was dropped, which is counted; or LOSS_NONE */
+    enum status status;
     /* Each subscription on this node, each queue group, each other server, and one for all other accounts. */
     uint32_t receivers;
+    struct verdict verdict;
 };
 
 /* Publishes the subject, reply and payload of <message>, and may change it. If the input has the message as
@@ -342,38 +347,14 @@ char *client_reserve_subject(struct client *client, const struct event *message,
 /* Only in input(). Delivers its messages. Its output waits until no later message at this node can overtake them. */
 void client_confirm_messages(struct client *client);
 
-/* With <confirms_publishes>, client_state() begins with this. Only the broker uses it. */
-struct intake_results {
-    int32_t open_count;
-    enum loss loss;
-};
-
 #define INTAKE_CONFIRM_NS (10 * CLOCK_NS_PER_SEC)
-#define LOSS_UNCONFIRMED LOSS_ROUTE_CLOSED /* the message may have arrived nevertheless */
 
-/* Waits until work queues have taken the client's messages. Call it after client_confirm_messages(), and only with
- * <confirms_publishes>.
+/* Waits until the owners of work queues have the client's jobs. Call it after client_confirm_messages(), and only with
+ * on_verdict(), which gets LOSS_UNCONFIRMED if they do not answer. End the connection then, since late answers would
+ * count for its next messages. A client with a subscription expects a reply, and does not wait for this.
  *
- * If it returns false, the client sleeps until the results are there, or until <due_ns>. Call it again then. Otherwise
- * *loss says why a message was lost since the last result, or is LOSS_NONE. After LOSS_UNCONFIRMED, end the connection,
- * since late results would count for its next messages. A client with a subscription never waits, because it expects a
- * reply. */
-bool client_await_intakes(struct client *client, uint64_t due_ns, enum loss *loss);
-
-/* Why a confirmed publish has failed. HTTP and the NATS option "publish_acks" report the same errors. */
-struct publish_error {
-    int status; /* of HTTP; 0: no error */
-    char text[200];
-};
-
-/* The errors for the <loss> of struct published, and for a job that has reached no worker. Both accept LOSS_NONE. A
- * reason without a status of its own gives 503. Every protocol derives its answer from these, so that none can report
- * success for a reason that it does not know. */
-struct publish_error publish_error_of_refusal(enum loss loss);
-struct publish_error publish_error_of_lost_job(enum loss loss);
-
-/* The error of delivered messages: for <job_loss> from client_await_intakes(), or else for client_take_refusal(). */
-struct publish_error client_take_publish_error(struct client *client, enum loss job_loss);
+ * If it returns false, the client sleeps until the answers are there, or until <due_ns>. Call it again then. */
+bool client_await_intakes(struct client *client, uint64_t due_ns);
 
 /* Counts a message of the client that the protocol could not pass on. */
 void client_lose(struct client *client, enum loss reason);

@@ -65,21 +65,27 @@ struct arrival {
     struct client *client; /* the publisher; NULL: none on this node */
     struct link *link;     /* that has brought them, or NULL */
     bool is_retained;
-    bool enters_cluster;   /* no other node gets them without a stamp */
-    bool is_awaited;       /* the client will call client_await_stored() */
+    bool enters_cluster; /* no other node gets them without a stamp */
+    bool is_awaited;     /* the client will call client_await_stored() */
+    bool
+        may_refuse; /* the client learns of a refusal; otherwise what does not fit is still delivered */
+    bool is_dry_run;       /* put() only decides, and changes nothing */
+    bool has_headers;      /* any of the messages */
+    size_t size_max;       /* no message has more bytes of headers and payload */
     uint64_t dated_ns;     /* see client_backdate(); 0: they describe the present */
     uint64_t connected_ns; /* when the client has connected, on the same clock */
     struct stamp stamp;    /* as it has come; put() completes it */
 
     /* results */
     uint64_t number; /* grows with each change of a store on this node; 0: they are not stored */
-    const char *refusal;    /* why they are not stored although a rule applies, or NULL */
+    const char
+        *refusal; /* why they are delivered but not stored although a rule applies, or NULL */
     uint32_t ignored_count; /* see delivery_ignore_message() */
-    uint32_t
-        unversioned_count; /* of these: they lack the version that their rule requires, and are lost */
-    bool is_history;       /* readers get them from flush() */
-    bool revokes;          /* notes to all shards are on their way: see revocation_mark() */
-    bool has_lost;         /* another value stays, so subscribers need repeat() */
+    /* By which the store recognizes a retry of the last message: a digest of its id, or its version; or 0. */
+    uint64_t identity;
+    bool is_history; /* readers get them from flush() */
+    bool revokes;    /* notes to all shards are on their way: see revocation_mark() */
+    bool has_lost;   /* another value stays, so subscribers need repeat() */
 };
 
 /* How a batch from another shard relates to the stored value of its subject. */
@@ -144,7 +150,7 @@ struct store_callbacks {
     bool (*overlaps)(const struct account *account, struct bytes pattern);
     /* Whether a rule with presence matches <subject>. Any shard. */
     bool (*is_presence)(const struct account *account, struct bytes subject);
-    /* Whether put() may refuse a message for lack of a version. Any shard. Safe. */
+    /* Whether one of the account's rules is versioned. Any shard. Safe. */
     bool (*has_versions)(const struct account *account);
     /* Returns when the user of this subject was last revoked, since 1970; or 0. A start without the store of another
      * node revokes all users. <account> may be NULL. Any shard. */
@@ -162,7 +168,7 @@ struct store_callbacks {
 
     /* --- messages. The first two run within a delivery; the others after it, and may publish --- */
 
-    /* Stamps and stores a batch, and sets the results in <arrival>. */
+    /* Decides about each message of a batch, stamps and stores the accepted ones, and sets the results in <arrival>. */
     void (*put)(struct shard *shard, struct arrival *arrival);
     /* Another shard has sent the messages of the change <number>, and this one is about to deliver them. */
     enum freshness (*check)(struct shard *shard, struct account *account, struct bytes subject,
@@ -206,9 +212,8 @@ struct store_callbacks {
     void (*forget)(struct client *client, const struct subscription *sub);
     void (*moved)(struct client *client); /* perhaps to another shard */
     size_t (*client_bytes)(const struct client *client);
-    struct store_refusal (*take_refusal)(struct client *client); /* these four: see history.h */
-    uint32_t (*take_ignored)(struct client *client);
-    bool (*is_overtaken)(struct client *client, struct bytes subject, uint64_t time_ns);
+    bool (*is_overtaken)(struct client *client, struct bytes subject,
+                         uint64_t time_ns); /* these two: see history.h */
     enum confirmation (*await)(struct client *client, struct buffer *id);
     /* Whether put() would ignore this message if the client had published it before, up to <age_ns> ago. */
     bool (*can_check_retry)(struct client *client, const struct event *message, uint64_t age_ns);
@@ -240,10 +245,10 @@ void account_pass_on_gap(struct shard *home, const struct account *account);
 /* Whether messages to this subject are never stored. Safe. */
 bool storable_excludes(struct bytes subject);
 
-/* Both only within put(). After the second, nobody receives the message, and it must not be read again. put() counts
- * these calls in <ignored_count>. Safe. */
+/* Both only within put(). The second is for a message that is not accepted: nobody receives it, it must not be read
+ * again, and the broker reports the verdict. put() counts these calls in <ignored_count>. Safe. */
 struct event delivery_message(const struct shard *shard, uint32_t index);
-void delivery_ignore_message(struct shard *shard, uint32_t index);
+void delivery_ignore_message(struct shard *shard, uint32_t index, struct verdict verdict);
 
 enum {
     /* Only for those that reader_takes(); each message has the next number. */

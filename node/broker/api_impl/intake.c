@@ -225,7 +225,6 @@ enum status note_deliver(struct shard *shard, const struct note *note)
     c->checks = CHECKS_NEEDED;
     if (c->peer.allows_responses)
         permission_cache_allow_response(c->permission_cache, e->reply, shard->now_ns);
-    shard->last_loss = LOSS_NONE;
     if (shard->trace != NULL) /* first, since its last message frees <sub> */
         tracing_note_subscriber(shard, sub, e->subject);
     return subscription_deliver(sub, &message) ? STATUS_OK : STATUS_PEER_CLOSED;

@@ -34,6 +34,15 @@ void client_send_ok(struct client *c)
         peer_send(&c->peer, bytes_of_str("+OK\r\n"));
 }
 
+static void send_denial(struct client *c, const struct denial *denial)
+{
+    PEER_SEND(&c->peer, bytes_of_str("-ERR 'Permissions Violation for "),
+              bytes_of_str(denial->what), bytes_of_str(" \""), denial->name,
+              bytes_of_str(denial->queue.len > 0 ? "\" using queue \"" : ""), denial->queue,
+              bytes_of_str("\""), bytes_of_str(text_or_empty(denial->more)), denial->of,
+              bytes_of_str(text_or_empty(denial->end)), bytes_of_str("'\r\n"));
+}
+
 void client_deny(struct client *c, const struct denial *denial)
 {
     peer_log_refusal(&c->peer, STATUS_DENIED);
@@ -45,36 +54,61 @@ void client_deny(struct client *c, const struct denial *denial)
                  denial->more == NULL || denial->end != NULL ? "" : denial->more);
         c->peer.kind->explain(&c->peer, text);
     }
-    if (c->peer.kind->send_error != NULL)
-        return;
-    PEER_SEND(&c->peer, bytes_of_str("-ERR 'Permissions Violation for "),
-              bytes_of_str(denial->what), bytes_of_str(" \""), denial->name,
-              bytes_of_str(denial->queue.len > 0 ? "\" using queue \"" : ""), denial->queue,
-              bytes_of_str("\""), bytes_of_str(text_or_empty(denial->more)), denial->of,
-              bytes_of_str(text_or_empty(denial->end)), bytes_of_str("'\r\n"));
+    if (c->peer.kind->send_error == NULL)
+        send_denial(c, denial);
 }
 
 void client_note_refused_subscription(struct client *c, struct bytes pattern, enum status why)
 {
-    c->peer.refused_subscriptions += c->peer.refused_subscriptions < UINT16_MAX;
+    if (c->peer.refused_subscriptions < UINT16_MAX)
+        c->peer.refused_subscriptions++;
     log_ratelimited(LOG_WARN, "client.subscription_refused",
                     "cid=%llu ip=%s account=\"%s\" user=\"%s\" status=%s subject=\"%.*s\"",
                     (unsigned long long)c->peer.cid, c->peer.ip, c->account->name,
                     login_user_name(&c->login), status_name(why), BYTES_ARG(pattern));
 }
 
-void client_answer_publish(struct client *c, struct bytes subject, enum loss loss)
+void client_send_refusal(struct client *c, const char *what, struct bytes subject,
+                         struct verdict verdict)
 {
     char why[200];
 
-    if (!loss_fails_publish(loss)) {
+    snprintf(why, sizeof why, ", dropped (%s): %s%s%s", loss_name(verdict.reason),
+             loss_text(verdict.reason), verdict.limit == LIMIT_NONE ? "" : ": ",
+             limit_names[verdict.limit]);
+    send_denial(c, &(struct denial){.what = what, .name = subject, .more = why});
+}
+
+/* The Ruby client reconnects after any -ERR, and never returns to that server if it needs a login. */
+static bool survives_errors(const struct client *c)
+{
+    return c->connect.lang == nullptr || strstr(c->connect.lang, "ruby") == nullptr;
+}
+
+void client_tell_verdict(struct client *c, struct bytes subject, struct verdict verdict)
+{
+    const struct protocol *protocol = &client_protocols[c->port_kind];
+
+    if (protocol->on_verdict != nullptr && verdict.kind != VERDICT_ACCEPTED)
+        protocol->on_verdict(c, verdict);
+    if (client_protocol_is_module(c->port_kind) || verdict.reason == LOSS_PUBLISH_DENIED)
+        return;
+    if (verdict.kind != VERDICT_REFUSED) {
         client_send_ok(c);
-    } else if (c->verbose || loss == LOSS_PUBLISH_DENIED) {
-        snprintf(why, sizeof why, ", dropped (%s): %s", loss_name(loss),
-                 loss == LOSS_PUBLISH_DENIED ? "its service import leads to a denied subject"
-                                             : loss_text(loss));
-        client_deny(c, &(struct denial){.what = "Publish to", .name = subject, .more = why});
+    } else if (c->verbose) {
+        client_send_refusal(c, "Publish to", subject, verdict);
+    } else if (!c->connect.publish_acks && !c->has_refusal && survives_errors(c)) {
+        /* After the usual words, nats.js would fail the oldest of its open requests to this subject. */
+        client_send_refusal(c, "Publish to subject", subject, verdict);
+        c->has_refusal = true;
     }
+}
+
+void client_await_receipts(struct client *c, uint64_t due_ns)
+{
+    c->awaits_intakes = true;
+    if (!peer_wait_until(&c->peer, WAIT_OPERATION, due_ns))
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
 }
 
 /* --- INFO ------------------------------------------------------------------------------------ */
@@ -229,6 +263,12 @@ static bool close_if_drained(struct client *c)
     if (c->is_finishing && !peer_is_ending(&c->peer))
         peer_close_in_order(&c->peer, STATUS_MOVED);
     return c->is_finishing;
+}
+
+bool client_closes_later(struct client *c)
+{
+    return c->awaits_intakes && client_protocols[c->port_kind].on_verdict != nullptr &&
+           client_ask_to_move(c);
 }
 
 void client_move_away(struct client *c)

@@ -67,10 +67,9 @@ struct client {
     bool has_expired : 1;   /* its token has expired, but it may finish its jobs */
 
     /* Confirmations of its messages: see session/publish_acks.h and api/intake.h */
-    bool awaits_intakes : 1;      /* it sleeps until work queues have confirmed its messages */
-    bool has_open_results : 1;    /* work queues have yet to confirm some of them */
-    bool awaits_ack : 1;          /* the node still owes it +ACK or -NAK */
-    bool is_in_acked_publish : 1; /* the message that is being delivered will get +ACK or -NAK */
+    bool awaits_intakes : 1; /* it sleeps until it has no <open_receipts> */
+    bool awaits_ack : 1;     /* the node still owes it +ACK or -NAK */
+    bool has_refusal : 1;    /* since its last PING: see client_tell_verdict() */
 
     /* Closing */
     bool is_finishing : 1;      /* it is about to be closed, and only finishes its jobs */
@@ -86,8 +85,11 @@ struct client {
     bool is_new_reader : 1;   /* it has asked to catch up on history, which has not started yet */
     bool belongs_on_home : 1; /* the runtime must move it to the home shard, and leave it there */
     bool uses_both_ways : 1;  /* its latest message: see session/history_order.c */
-    uint32_t shed_at;         /* where client_shed() continues in <subs> */
-    struct table subs;        /* struct subscription by sid */
+    union {
+        uint32_t open_receipts; /* that work queues owe it, until it closes */
+        uint32_t shed_at; /* then: where client_shed() continues in <subs>; any start will do */
+    };
+    struct table subs;           /* struct subscription by sid */
     uint64_t subscription_bytes; /* estimated memory for them */
     /* imported subscriptions, in other accounts: see stream_import.h */
     struct table stream_imports;
@@ -159,9 +161,22 @@ void client_deny(struct client *c, const struct denial *denial);
 /* Sends +OK if the client is in verbose mode. */
 void client_send_ok(struct client *c);
 
-/* Answers a NATS client's message: with +OK as above, unless the node has dropped it for <loss>. Every client learns
- * of a denial, and a verbose one of any other loss too, by an -ERR that libraries survive. */
-void client_answer_publish(struct client *c, struct bytes subject, enum loss loss);
+/* Gives the client the verdict on a message to <subject>, if its protocol does not take it from struct published. A
+ * verbose NATS client gets +OK or -ERR. One that is neither verbose nor has publish acknowledgements gets -ERR for the
+ * first refusal after each PING, so a PONG without an error before it confirms its messages. For a denial, the caller
+ * has sent the error with client_deny(). */
+void client_tell_verdict(struct client *c, struct bytes subject, struct verdict verdict);
+
+/* Sends a NATS client the -ERR for a refusal that is no denial. It has the form of one, since libraries survive no
+ * other error. <what> is that of struct denial. */
+void client_send_refusal(struct client *c, const char *what, struct bytes subject,
+                         struct verdict verdict);
+
+/* Lets the client sleep until it has no <open_receipts>, or until <due_ns>. Closes it if memory runs out. */
+void client_await_receipts(struct client *c, uint64_t due_ns);
+
+/* A work queue reports a missing receipt by itself. Waiting a little longer for that saves the connection. */
+#define CLIENT_RECEIPT_NS (INTAKE_CONFIRM_NS + CLOCK_NS_PER_SEC)
 
 /* Sends "INFO {...} CRLF", with the client's account or without. Closes the client if the line is too long, or if
  * memory runs out. */
@@ -186,10 +201,7 @@ void client_move_due(struct peer *p);
 /* Call it before a planned close. Returns true if the client waits for a work queue to confirm its messages. The client
  * is then asked to move, and closes by itself after the confirmation, so the caller must not close it. A NATS
  * client gets no such delay, because nothing would force it to close. */
-static inline bool client_closes_later(struct client *c)
-{
-    return c->awaits_intakes && !c->awaits_ack && client_ask_to_move(c);
-}
+bool client_closes_later(struct client *c);
 
 /* Closes a client of a drained node, or one that has <must_move>. A worker of a work queue first finishes its jobs. A
  * subscriber whose protocol has notify() is closed by that protocol, which may let it connect elsewhere first. */

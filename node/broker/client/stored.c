@@ -509,16 +509,6 @@ bool client_is_overtaken(struct client *c, struct bytes subject, uint64_t time_n
     return store_callbacks != NULL && store_callbacks->is_overtaken(c, subject, time_ns);
 }
 
-struct store_refusal client_take_refusal(struct client *c)
-{
-    return stored_knows(c) ? store_callbacks->take_refusal(c) : (struct store_refusal){};
-}
-
-uint32_t client_take_ignored(struct client *c)
-{
-    return stored_knows(c) ? store_callbacks->take_ignored(c) : 0;
-}
-
 enum confirmation client_await_stored(struct client *c, struct buffer *id)
 {
     return stored_knows(c) ? store_callbacks->await(c, id) : CONFIRMATION_DONE;

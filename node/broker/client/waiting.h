@@ -86,17 +86,7 @@ struct waiting {
     uint64_t refilled_bytes;           /* where the last chunk ends: see waiting_mark_outbox() */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
-    /* The job for which a client with publish_acks waits. These are here to keep struct client small. */
-    struct intake_results job_results;
-    uint64_t job_due_ns;
 };
-
-/* Only for a client whose protocol has <confirms_publishes>, or after waiting_begin(). */
-static inline struct intake_results *waiting_intake_results(struct client *c)
-{
-    return client_protocols[c->port_kind].confirms_publishes ? client_state(c)
-                                                             : &c->waiting->job_results;
-}
 
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */
 bool waiting_begin(struct client *c);

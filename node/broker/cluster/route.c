@@ -66,11 +66,9 @@ static void drop_messages(struct route *route, struct outbox *dropped)
 {
     struct peer *p = &route->peer;
     struct shard *shard = p->shard;
-    enum loss last_loss = shard->last_loss;
     uint64_t count = lost_count_routed(shard, &(struct lost){.reason = LOSS_ROUTE_FULL, .peer = p},
                                        dropped, UINT64_MAX);
 
-    shard->last_loss = last_loss; /* these are older messages, not the one being delivered */
     route->link.dropped += count;
     /* They are counted as lost now, and must not count as "perhaps lost" when the route closes. */
     p->confirmed_msgs += count;

@@ -120,6 +120,39 @@ void delivery_lose(struct shard *shard, enum loss reason, uint64_t count, const 
                                      .peer = p});
 }
 
+void delivery_note_verdict(struct delivery *d, struct verdict verdict)
+{
+    struct client *c = d->source.peer == nullptr ? nullptr : client_of(d->source.peer);
+
+    if (c == nullptr)
+        return;
+    if (d->decision == nullptr)
+        client_tell_verdict(c, d->current.subject, verdict);
+    else if (d->decision->verdict.kind != VERDICT_REFUSED)
+        d->decision->verdict = verdict;
+}
+
+void delivery_note_unreached(struct shard *shard, const struct source *from, struct bytes subject,
+                             enum loss reason)
+{
+    struct decision *decision = delivery_decision(shard->delivery, from);
+
+    if (decision != nullptr)
+        decision->unreached = reason;
+    lost_count(shard, &(struct lost){.reason = reason,
+                                     .count = 1,
+                                     .account = from->account,
+                                     .subject = subject,
+                                     .peer = from->peer});
+}
+
+/* For the message that was to begin or join the current batch. */
+__attribute__((cold)) static void refuse_for_memory(struct delivery *d)
+{
+    delivery_lose(d->shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+    delivery_note_verdict(d, verdict_of_loss(LOSS_OUT_OF_MEMORY));
+}
+
 __attribute__((noinline)) void delivery_call_store(struct delivery *d, struct account *account,
                                                    struct bytes subject)
 {
@@ -174,8 +207,7 @@ static bool normalize_tail(struct shard *shard, const struct event *e, struct by
 {
     *block = block_take(&shard->blocks, batch_tail_room(e));
     if (*block == NULL) {
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
-        shard->delivery->results.refusal = LOSS_OUT_OF_MEMORY;
+        refuse_for_memory(shard->delivery);
         return false;
     }
     *tail = bytes_of((*block)->data, batch_write_tail(e, (*block)->data));
@@ -264,7 +296,7 @@ __attribute__((always_inline)) static inline bool open_batch(struct shard *shard
         has_links ? plan_for_links(shard, from->account, subject) : plan_find(shard, from, subject);
     if (d->current.plan == NULL) {
         d->current.subject = subject;
-        delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, NULL);
+        refuse_for_memory(d);
         return false;
     }
     d->current.subject = plan_subject(d->current.plan);
@@ -367,17 +399,6 @@ static bool may_ask_twice(const struct shard *shard, const struct account *accou
            service_import_matches(account, subject);
 }
 
-/* Counts a message to one of JetStream's subjects as lost: only a leaf node or hub has interest, and the subject
- * must not cross to it. */
-static void count_js_blocked(struct shard *shard, struct account *account, struct bytes subject)
-{
-    shard->delivery->results.refusal = LOSS_JETSTREAM_DOMAIN;
-    lost_count(shard, &(struct lost){.reason = LOSS_JETSTREAM_DOMAIN,
-                                     .count = 1,
-                                     .account = account,
-                                     .subject = subject});
-}
-
 /* Returns the node's own subscription, such as that to $SYS.REQ.SERVER.PING, if it gets the message that begins the
  * batch; otherwise NULL. It never gets responses: a client could otherwise run a command by naming it as a reply
  * subject.
@@ -406,45 +427,14 @@ static struct node_subscription *choose_node_subscription(struct delivery *d)
     return sub;
 }
 
-/* Whether the publisher gets an answer, and a work queue in the current plan refuses jobs. */
-static bool has_refusing_intake(struct delivery *d)
-{
-    const struct plan *p = d->current.plan;
-
-    for (uint32_t i = 0; d->results.is_answered && i < p->queue_count; i++) {
-        const struct plan_queue *q = &p->queues[i];
-
-        if (q->intake != nullptr &&
-            modules[q->intake_slot].module->intake->refuses_intake(
-                d->source.account, d->current.subject, plan_text(p, q->name_at, q->name_len)))
-            return true;
-    }
-    return false;
-}
-
-/* Calls deliver_batch() for one message. If a work queue refuses jobs, the message takes the way of a confirmed job,
- * which tells the result. All other jobs take the usual way, which has backpressure. */
-static uint32_t deliver_message(struct delivery *d)
-{
-    struct client *c = d->source.peer == nullptr ? nullptr : client_of(d->source.peer);
-    uint32_t reached;
-
-    if (c == nullptr || !has_refusing_intake(d) || !waiting_begin(c))
-        return deliver_batch(d->shard);
-    c->is_in_acked_publish = true;
-    reached = deliver_batch(d->shard);
-    c->is_in_acked_publish = false;
-    d->results.job_loss = waiting_intake_results(c)->loss;
-    waiting_intake_results(c)->loss = LOSS_NONE;
-    return reached;
-}
-
 /* Delivers one message to its subscribers, then to the node's own subscription, then to other accounts. The last two
  * may publish, which can replace the plan. So the plan's flags are copied first. */
 static uint32_t publish_at_once(struct shard *shard, const struct source *from,
                                 const struct event *event, struct block *input_block)
 {
     struct delivery *d = shard->delivery;
+    struct decision *decision = delivery_decision(d, from);
+    struct source onward = *from;
     struct bytes tail = event->tail;
     struct block *block = NULL;
     uint32_t reached = 0;
@@ -454,10 +444,8 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     bool is_forwarded = may_ask_twice(shard, from->account, event->subject);
     uint32_t reached_there = is_forwarded ? service_import_forward(shard, from, event) : 0;
 
-    if (!begin_batch(shard, from, event->subject, input_block)) {
-        d->results.refusal = LOSS_OUT_OF_MEMORY;
+    if (!begin_batch(shard, from, event->subject, input_block))
         return reached_there;
-    }
     of_node = choose_node_subscription(d);
     crosses_accounts = d->current.plan->crosses_accounts && !is_forwarded;
     is_js_blocked = d->current.plan->is_js_blocked;
@@ -467,14 +455,25 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         (tail.len > 0 || normalize_tail(shard, event, &tail, &block))) {
         if (block != NULL)
             d->batch.input_block = block;
-        add_message(d, event, tail);
-        reached = deliver_message(d);
-        if (d->batch.count == 0) { /* the store has ignored the message */
-            of_node = nullptr;
-            crosses_accounts = false;
+        if ((from->flags & MESSAGE_RETRY) == 0) {
+            add_message(d, event, tail);
+            reached = deliver_batch(shard);
         }
-        if (reached == 0 && d->current.plan->has_too_many_wildcards)
-            d->results.refusal = LOSS_TOO_MANY_WILDCARDS;
+        /* A store has not accepted the message. If it has had it before, a work queue may still lack it, also in the
+         * account of a service. */
+        if (d->batch.count == 0) {
+            bool is_retry = decision != nullptr && ((from->flags & MESSAGE_RETRY) != 0 ||
+                                                    decision->verdict.kind != VERDICT_REFUSED);
+
+            if (is_retry)
+                deliver_retry(shard, event);
+            onward.flags |= MESSAGE_RETRY;
+            crosses_accounts &= is_retry;
+            of_node = nullptr;
+            reached = 1;
+        }
+        if (reached == 0 && d->current.plan->has_too_many_wildcards && decision != nullptr)
+            decision->unreached = LOSS_TOO_MANY_WILDCARDS;
         end_batch(d);
     }
     d->current.plan = NULL;
@@ -483,14 +482,13 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
     if (of_node != NULL)
         reached += !tracing_note_node(shard) || of_node->on_message(of_node, event);
     if (crosses_accounts)
-        reached_there = service_import_forward(shard, from, event);
+        reached_there = service_import_forward(shard, &onward, event);
+    /* Only a leaf node or hub has interest in this subject of JetStream, and it must not cross to them. */
     if (is_js_blocked && reached + reached_there == 0)
-        count_js_blocked(shard, from->account, event->subject);
-    /* Subscribers in the publisher's own account do not make up for a service that it cannot reach. A store
-     * counts as reached even if it has refused the message. */
-    if ((reached_there > 0 || (reached > 0 && !crosses_accounts)) &&
-        d->results.refusal != LOSS_BAD_VERSION)
-        d->results.refusal = LOSS_NONE;
+        delivery_note_unreached(shard, from, event->subject, LOSS_JETSTREAM_DOMAIN);
+    /* Subscribers in the publisher's own account do not make up for a service that it cannot reach. */
+    if (decision != nullptr && (reached_there > 0 || (reached > 0 && !crosses_accounts)))
+        decision->unreached = LOSS_NONE;
     return reached + reached_there;
 }
 
@@ -498,7 +496,6 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
                                   const struct event *event, struct block *input_block)
 {
     struct message_trace *trace = shard->trace;
-    enum loss last_loss = shard->last_loss;
     uint32_t reached;
 
     if (trace == NULL)
@@ -512,35 +509,36 @@ uint32_t delivery_publish_at_once(struct shard *shard, const struct source *from
     shard->trace = NULL; /* the traced message has caused another one */
     reached = publish_at_once(shard, from, event, input_block);
     shard->trace = trace;
-    shard->last_loss = last_loss;
     return reached;
 }
 
-bool delivery_may_refuse(struct delivery *d)
+struct verdict delivery_publish_singly(struct client *c, const struct event *event,
+                                       struct block *input_block, unsigned flags)
 {
-    const struct plan *p = d->current.plan;
-
-    return p->crosses_accounts || p->is_js_blocked || p->has_too_many_wildcards ||
-           has_refusing_intake(d) || (p->is_stored && store_callbacks->has_versions(p->account));
-}
-
-/* Not inlined, to keep delivery_publish() small. */
-__attribute__((noinline)) bool delivery_publish_singly(struct client *c, const struct event *event,
-                                                       struct block *input_block, uint8_t flags)
-{
-    struct source from = {
-        .peer = &c->peer, .account = c->account, .kind = SOURCE_CLIENT, .flags = flags};
+    struct source from = {.peer = &c->peer,
+                          .account = c->account,
+                          .kind = SOURCE_CLIENT,
+                          .flags = (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0};
+    struct decision decision = {.is_answered = (flags & PUBLISH_UNANSWERED) == 0};
     struct delivery *d = c->peer.shard->delivery;
-    uint32_t copies_before = d->source.client_ref.copy;
+    uint32_t copies_before;
     uint32_t reached;
-    enum loss refusal;
-    bool goes_on;
 
+    delivery_flush(d->shard);
+    copies_before = d->source.client_ref.copy;
     d->results.reached = d->results.asked_shards = 0;
-    d->results.refusal = d->results.job_loss = LOSS_NONE;
+    d->decision = &decision;
     reached = delivery_publish_at_once(c->peer.shard, &from, event, input_block);
-    refusal = d->results.job_loss != LOSS_NONE ? d->results.job_loss : d->results.refusal;
-    client_answer_publish(c, event->subject, refusal);
+    d->decision = nullptr;
+    if (decision.verdict.kind != VERDICT_REFUSED && decision.unreached != LOSS_NONE)
+        decision.verdict = verdict_of_loss(decision.unreached);
+    if (decision.verdict.reason == LOSS_PUBLISH_DENIED) {
+        client_deny(c, &(struct denial){.what = "Publish to",
+                                        .name = event->subject,
+                                        .more = ", dropped (publish_denied): its service import "
+                                                "leads to a denied subject"});
+    }
+    client_tell_verdict(c, event->subject, decision.verdict);
     d->results.had_no_subscribers = reached == 0;
     if (c->no_responders && event->reply.len > 0) {
         if (reached == 0)
@@ -548,7 +546,8 @@ __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const s
         else if (d->results.reached == 0 && d->results.asked_shards > 0)
             no_responders_expect(c, event->reply, d->results.asked_shards, copies_before);
     }
-    if (flags == MESSAGE_RETAINED && unrouted_is_configured(c)) {
+    if (from.flags == MESSAGE_RETAINED && decision.verdict.kind == VERDICT_ACCEPTED &&
+        unrouted_is_configured(c)) {
         /* Each node keeps retained messages of all subjects, which does not make it a subscriber. */
         const struct plan *p =
             plan_find(d->shard, &(struct source){.account = c->account}, event->subject);
@@ -556,29 +555,29 @@ __attribute__((noinline)) bool delivery_publish_singly(struct client *c, const s
         if (p != NULL && p->is_empty && !p->crosses_accounts)
             reached = 0;
     }
-    goes_on = reached > 0 || unrouted_publish(c, event);
-    d->results.refusal = refusal; /* not that of the unrouted copy */
-    return goes_on;
+    if (reached == 0)
+        unrouted_publish(c, event);
+    return decision.verdict;
 }
 
 /* --- publishing ------------------------------------------------------------------------------- */
 
 /* These three are not inlined, so that delivery_publish() has no registers to save. */
-__attribute__((noinline)) static bool publish_to_nobody(struct client *c, const struct event *event)
+__attribute__((noinline)) static bool
+publish_without_batch(struct client *c, const struct event *event, struct block *input_block)
 {
     struct delivery *d = c->peer.shard->delivery;
-    bool goes_on;
 
+    if (d->current.plan->is_decided_singly) {
+        delivery_publish_singly(c, event, input_block, 0);
+        return !d->shard->step.is_over && !peer_is_waiting(&c->peer);
+    }
     d->results.had_no_subscribers = true;
-    if (d->current.plan->is_js_blocked)
-        count_js_blocked(d->shard, c->account, event->subject);
     if (c->no_responders && event->reply.len > 0) {
         d->current.plan = NULL;
         no_responders_send(c, event->reply);
     }
-    goes_on = !unrouted_is_configured(c) || unrouted_publish(c, event);
-    d->results.refusal = LOSS_NONE; /* that of the unrouted copy does not count */
-    return goes_on;
+    return !unrouted_is_configured(c) || unrouted_publish(c, event);
 }
 
 /* For extra blanks or leading zeros: subscribers get a normal form. */
@@ -598,10 +597,8 @@ bool delivery_publish(struct client *c, const struct event *event, struct block 
 {
     struct delivery *d = c->peer.shard->delivery;
 
-    if (d->current.plan->bypasses_batch) {
-        return d->current.plan->crosses_accounts ? delivery_publish_singly(c, event, input_block, 0)
-                                                 : publish_to_nobody(c, event);
-    }
+    if (d->current.plan->bypasses_batch)
+        return publish_without_batch(c, event, input_block);
     if (event->tail.len == 0)
         return publish_without_tail(c, event);
     add_message(d, event, event->tail);
@@ -643,7 +640,7 @@ __attribute__((noinline)) static bool publish_mapped(const struct source *from,
                                                      struct block *input_block)
 {
     struct shard *shard = from->peer->shard;
-    const struct mapped *mapped = subject_mapping_apply(shard, mappings, m->subject);
+    const struct mapped *mapped = subject_mapping_apply(shard, mappings, m);
     struct source sender = *from;
     struct event event = *m;
 
@@ -801,7 +798,7 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
         return;
     if (d->current.plan->is_empty && d->source.queues.len == 0) {
         if (d->current.plan->is_js_blocked)
-            count_js_blocked(d->shard, account, m->subject);
+            delivery_note_unreached(d->shard, &d->source, m->subject, LOSS_JETSTREAM_DOMAIN);
         return;
     }
     add_message(d, m, m->tail);

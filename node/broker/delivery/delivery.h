@@ -18,8 +18,8 @@
  *
  * A shard has only one current batch, in struct delivery. So a message that causes further messages cannot wait in
  * the batch: a request to an imported service or to the node, or a traced message. delivery_publish_at_once()
- * delivers such a message as a batch of one, and publishes the further messages afterwards. README.md defines the
- * terms.
+ * delivers such a message as a batch of one, and publishes the further messages afterwards. Nor can a job, or a message
+ * whose publisher needs the store's verdict (api/verdict.h) at once. README.md defines the terms.
  *
  * Owns      the plans of a shard, and scratch memory for the batch.
  * Threads   one shard's.
@@ -78,17 +78,21 @@ struct current_batch {
     unsigned from_shard; /* TO_NAMED_LINKS: the shard that has named them */
 };
 
-/* The outcome of the last messages. A caller resets a member before it publishes, and reads it afterwards. */
+/* The receivers of the last messages. A caller resets a member before it publishes, and reads it afterwards. */
 struct delivery_results {
     uint32_t reached; /* receivers that certainly got them */
     /* Other shards that got them; their subscribers may have left meanwhile. */
     uint32_t asked_shards;
     bool had_no_subscribers;
-    /* Set by the caller, and reset by it afterwards: the publisher gets an answer for the message, but does not wait
-     * for work queues. */
-    bool is_answered;
-    enum loss refusal;  /* why the node has dropped a message that it has delivered singly */
-    enum loss job_loss; /* why a work queue has refused it, with <is_answered> */
+};
+
+/* The state of delivery_publish_singly(), while a client's message passes through all accounts that it reaches. */
+struct decision {
+    struct verdict verdict; /* the first refusal stays */
+    /* Why a receiver is out of reach. That refuses the message only if it reaches no other of the same kind. */
+    enum loss unreached;
+    uint64_t identity; /* from the first store that has one: see struct arrival */
+    bool is_answered;  /* see PUBLISH_UNANSWERED */
 };
 
 /* Memory that each batch uses again. */
@@ -113,7 +117,8 @@ struct delivery_scratch {
     uint32_t assignment_cap;
     uint64_t *targets; /* cids of links */
     uint32_t target_cap;
-    char *names;           /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+    char *names;                        /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
+    struct verdict verdicts[BATCH_MAX]; /* by message, for those of delivery_ignore_message() */
     struct block *cleaned; /* the tails that storable_store_batch() has written last; or NULL */
 };
 
@@ -137,7 +142,8 @@ struct delivery {
     uint64_t dated_ns; /* see client_backdate() */
     bool has_request;  /* a batch began with a request; the runtime resets it in each turn */
     struct delivery_results results;
-    uint64_t receiver_shards; /* other shards that got messages: see delivery_note_receivers() */
+    struct decision *decision; /* NULL outside delivery_publish_singly() */
+    uint64_t receiver_shards;  /* other shards that got messages: see delivery_note_receivers() */
     uint16_t
         received[SHARDS_MAX]; /* by sender: messages of its current record that are delivered */
     struct delivery_scratch scratch;
@@ -299,8 +305,8 @@ static inline bool delivery_has_batch_for(const struct delivery *d, struct bytes
 bool delivery_begin(struct client *from, const struct event *event, struct block *input_block);
 
 /* Adds a client's message to the current batch. Views in <event> must stay valid until the batch is
- * delivered, at the latest when turn_input() returns. False if the step may be over (step.h), or
- * when out of memory. */
+ * delivered, at the latest when turn_input() returns. False if the step may be over (step.h), if
+ * the client has to wait, or when out of memory. */
 bool delivery_publish(struct client *from, const struct event *event, struct block *input_block);
 
 /* The same for a message from another server; starts a new batch if needed. <kind> is SOURCE_ROUTE, SOURCE_LEAF or
@@ -313,15 +319,25 @@ void delivery_publish_routed(struct peer *from, struct account *account, enum so
 void delivery_refuse_routed(struct peer *from, struct account *account, enum loss reason,
                             const struct event *message);
 
-/* Whether the node may still drop the message for which delivery_begin() was called. It must then go to
- * delivery_publish_singly(), and must not be confirmed before. */
-bool delivery_may_refuse(struct delivery *d);
+/* Delivers a client's message at once, after the current batch. Passes its verdict to client_tell_verdict(), answers
+ * "no responders" if nobody receives it, and returns the verdict. <flags> are those of client_publish(). A work queue
+ * may let the client wait. */
+struct verdict delivery_publish_singly(struct client *from, const struct event *event,
+                                       struct block *input_block, unsigned flags);
 
-/* Delivers a client's message at once, after the current batch, and sets results.refusal. It calls
- * client_answer_publish(), and answers "no responders" if nobody receives the message. <flags>: 0 or MESSAGE_RETAINED.
- * False if the step may be over. */
-bool delivery_publish_singly(struct client *from, const struct event *event,
-                             struct block *input_block, uint8_t flags);
+/* Returns the decision about a message of <from>, or NULL if the message is not that of delivery_publish_singly(). */
+static inline struct decision *delivery_decision(const struct delivery *d,
+                                                 const struct source *from)
+{
+    return from->peer != nullptr ? d->decision : nullptr;
+}
+
+/* Notes a verdict other than VERDICT_ACCEPTED on a message of the current batch. Only a client learns of it. */
+void delivery_note_verdict(struct delivery *d, struct verdict verdict);
+
+/* Counts a message that cannot go to a receiver as lost, and sets <unreached> of its decision. */
+void delivery_note_unreached(struct shard *shard, const struct source *from, struct bytes subject,
+                             enum loss reason);
 
 /* Delivers a message at once, after the current batch, in this account and in those that it reaches by
  * service imports. Returns the number of receivers. Does not send the "no responders" answer. */

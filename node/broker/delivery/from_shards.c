@@ -236,7 +236,6 @@ bool delivery_receive(struct shard *shard, unsigned from, struct bytes bytes)
         shard->delivery->current.from_shard = from;
         shard->is_bulk = record.is_bulk;
         shard->trace = record.trace;
-        shard->last_loss = LOSS_NONE;
         if (record.kind == SHARD_MESSAGES_NOTE)
             receive_note(shard, &record);
         else

@@ -848,7 +848,9 @@ bool plan_build(struct plan *p, struct shard *shard, struct account *account)
     p->crosses_accounts =
         p->crosses_accounts || (!is_revocation && service_import_matches(account, plan_subject(p)));
     add_system_service(&builder, account);
-    p->bypasses_batch = p->is_empty || p->crosses_accounts;
+    p->is_decided_singly =
+        p->crosses_accounts || builder.has_intakes || p->is_js_blocked || p->has_too_many_wildcards;
+    p->bypasses_batch = p->is_empty || p->is_decided_singly;
     if (key_rules != NULL)
         queue_key_ignore_affinity(p, cache, key_rules);
     sort_matches(cache);

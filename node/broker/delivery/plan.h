@@ -202,15 +202,18 @@ struct plan {
     bool has_too_many_wildcards; /* receivers may be missing: deliver_batch() counts the loss */
     /* A service import, a pending service reply, or a service of the node itself matches: see service_import.h. */
     bool crosses_accounts;
-    bool bypasses_batch;   /* <is_empty> or <crosses_accounts>: do not add messages to the batch */
-    bool is_js_blocked;    /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
-    bool delivers_singly;  /* to all receivers: see plan_note_client() for the usual reasons */
-    bool has_many_texts;   /* see PLAN_BATCH_COPIES_MAX */
-    bool has_ending;       /* a subscription on this shard ends soon */
-    bool is_stored;        /* the node keeps the last value of the subject: see storable.h */
-    bool is_only_retained; /* it is stored only because the messages have the retain flag */
-    bool may_wait;         /* messages may have to wait at a subscription: see waiting.h */
-    bool is_special;       /* <is_stored> or <may_wait> */
+    /* Something besides the store may refuse a client's message, such as an import or a work queue. */
+    bool is_decided_singly;
+    bool
+        bypasses_batch; /* <is_empty> or <is_decided_singly>: do not add a client's messages to the batch */
+    bool is_js_blocked;      /* a leaf node or hub has interest, but see LEAF_JS_BLOCKED */
+    bool delivers_singly;    /* to all receivers: see plan_note_client() for the usual reasons */
+    bool has_many_texts;     /* see PLAN_BATCH_COPIES_MAX */
+    bool has_ending;         /* a subscription on this shard ends soon */
+    bool is_stored;          /* the node keeps the last value of the subject: see storable.h */
+    bool is_only_retained;   /* it is stored only because the messages have the retain flag */
+    bool may_wait;           /* messages may have to wait at a subscription: see waiting.h */
+    bool is_special;         /* <is_stored> or <may_wait> */
     bool has_stream_imports; /* so it depends on the left accounts */
     uint8_t marks;           /* the MESSAGE_MARKS of its messages */
     bool is_reusable; /* the receivers are the same for all subjects that match the same patterns */

@@ -28,6 +28,7 @@
 
 struct block;
 struct delivery;
+struct event;
 struct plan;
 struct plan_group;
 struct shard;
@@ -35,6 +36,10 @@ struct shard;
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
  * shard, another server and the store each count as one. */
 uint32_t deliver_batch(struct shard *shard);
+
+/* Offers a client's message that a store has had before to the work queues in the current plan. Only within
+ * delivery_publish_singly(). */
+void deliver_retry(struct shard *shard, const struct event *message);
 
 /* Whether a message in the batch has an *ordinary* reply subject: one that is neither an inbox nor JetStream's.
  * Accounts that import the batch as a stream then get it without reply subjects, since its senders have no permissions

@@ -6,7 +6,6 @@
 #include "node/broker/client/client_protocol.h"
 #include "node/broker/client/silent_member.h"
 #include "node/broker/client/subscriber.h"
-#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/fan_out.h"
 #include "node/broker/delivery/plan.h"
@@ -121,29 +120,62 @@ static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q,
     shard_messages_send(shard, &batch);
 }
 
-/* Gives a chain to the intake's feature for a publisher that wants a confirmation, such as an HTTP POST. The feature
- * reports a loss at once, or leaves note.cid set and calls intake_confirm() later. An HTTP client with a subscription
- * awaits a reply instead, so it asks for no later result. */
-static void confirm_intake(struct client *c, const struct plan_queue *q,
-                           const struct shard_batch *batch)
+/* Whether the client is confirmed only when the owner of a work queue has <message>. A client that awaits a reply
+ * learns more from that. */
+static bool wants_receipt(const struct client *c, const struct event *message)
 {
-    struct intake_results *results = waiting_intake_results(c);
+    if (client_protocols[c->port_kind].on_verdict != nullptr)
+        return table_count(&c->subs) == 0;
+    return c->connect.publish_acks && message->reply.len == 0;
+}
 
-    for (uint32_t at = batch->at; at != BATCH_END; at = batch->next[at]) {
-        struct note note = {
-            .account = batch->source.account,
-            .slot = q->intake_slot,
-            .id = c->peer.echo ? 0 : c->peer.cid,
-            .cid = c->is_in_acked_publish || table_count(&c->subs) == 0 ? c->peer.cid : 0,
-            .group = batch->source.queues,
-            .message = delivery_event_of(batch->subject, &batch->messages[at])};
-        enum loss loss =
-            modules[note.slot].module->intake->on_confirmed_intake(c->peer.shard, &note);
+/* Lets the intake of <q> decide about the message of delivery_publish_singly(). */
+static void offer_to_intake(struct shard *shard, const struct plan_queue *q,
+                            const struct event *message, bool is_retry)
+{
+    struct delivery *d = shard->delivery;
+    struct client *c = client_of(d->source.peer);
+    struct intake_offer offer = {.account = d->source.account,
+                                 .group = plan_text(d->current.plan, q->name_at, q->name_len),
+                                 .message = *message,
+                                 .client = c,
+                                 .identity = d->decision->identity,
+                                 .is_retry = is_retry,
+                                 .is_dry_run = tracing_is_only(shard),
+                                 .has_no_echo = !c->peer.echo,
+                                 .wants_receipt = wants_receipt(c, message)};
+    struct intake_answer answer = modules[q->intake_slot].module->intake->admit(shard, &offer);
 
-        if (note.cid != 0)
-            c->has_open_results = ++results->open_count > 0;
-        if (loss != LOSS_NONE)
-            results->loss = loss;
+    if (answer.refusal != LOSS_NONE)
+        delivery_note_verdict(d, verdict_of_loss(answer.refusal));
+    else if (answer.is_taken && is_retry && d->decision->verdict.kind != VERDICT_REFUSED)
+        d->decision->verdict = (struct verdict){};
+    if (answer.slows_publisher && !is_retry)
+        pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, message->tail.len));
+    if (answer.receipt == RECEIPT_NONE || c->peer.is_closing || c->has_ended)
+        return;
+    /* On the home shard, the receipt may have come already. */
+    if (++c->open_receipts != 0 && answer.receipt == RECEIPT_AWAITED)
+        client_await_receipts(c, shard->now_ns + CLIENT_RECEIPT_NS);
+}
+
+static void note_intake_work(struct shard *shard)
+{
+    if (shard->index == SHARD_HOME)
+        shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
+    else
+        shard->delivery->receiver_shards |= UINT64_C(1) << SHARD_HOME;
+}
+
+void deliver_retry(struct shard *shard, const struct event *message)
+{
+    const struct plan *p = shard->delivery->current.plan;
+
+    for (uint32_t i = 0; i < p->queue_count; i++) {
+        if (p->queues[i].intake != nullptr) {
+            note_intake_work(shard);
+            offer_to_intake(shard, &p->queues[i], message, true);
+        }
     }
 }
 
@@ -156,7 +188,6 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     struct shard_batch batch =
         delivery_chain_for_shard(d, SHARD_HOME, SOURCE_SHARD_INTAKE,
                                  plan_text(d->current.plan, q->name_at, q->name_len), first);
-    struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     const struct leaf *leaf = d->source.peer == NULL ? NULL : leaf_of(d->source.peer);
 
     if (batch.count == 0 || d->source.kind == SOURCE_INTAKE || authority_uses(batch.subject))
@@ -165,19 +196,14 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
      * nodes would exchange the message for ever. */
     if (leaf != NULL && leaf->is_hub && !leaf->is_natter)
         batch.source.reroutes = 1;
-    if (c != nullptr && !c->peer.echo)
-        batch.source.flags |= MESSAGE_NO_ECHO;
-    if (shard->index == SHARD_HOME)
-        shard->has_new_interest = true; /* so the turn ends early if nobody else is ready */
-    else
-        d->receiver_shards |= UINT64_C(1) << SHARD_HOME;
-    /* A publisher that awaits a confirmation needs the result on its own shard. Other messages travel to the home
-     * shard, or are there already. */
-    if (c != NULL &&
-        (client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish) &&
-        !tracing_is_only(shard)) {
-        confirm_intake(c, q, &batch);
-        return batch.count;
+    note_intake_work(shard);
+    /* A client's message is decided on its own shard. Others travel to the home shard, or are there already. */
+    if (delivery_decision(d, &d->source) != nullptr) {
+        struct event e = delivery_event_of(batch.subject, d->batch.messages);
+
+        e.reply.len -= reply_cut(d, false);
+        offer_to_intake(shard, q, &e, false);
+        return 1;
     }
     if (shard->index != SHARD_HOME) {
         shard_messages_send(shard, &batch);
@@ -185,12 +211,10 @@ static uint32_t deliver_to_intake(struct shard *shard, const struct plan_queue *
     }
     for (uint32_t at = first; at != BATCH_END; at = d->scratch.next[at]) {
         struct event e = delivery_event_of(batch.subject, &d->batch.messages[at]);
-        uint64_t no_echo_cid =
-            (batch.source.flags & MESSAGE_NO_ECHO) != 0 ? batch.source.client_ref.cid : 0;
 
         e.reply.len -= reply_cut(d, false);
-        if (modules[q->intake_slot].module->intake->on_intake(
-                q->intake, &e, shard->trace, batch.source.reroutes > 0, no_echo_cid))
+        if (modules[q->intake_slot].module->intake->on_intake(q->intake, &e, shard->trace,
+                                                              batch.source.reroutes > 0))
             pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, e.tail.len));
     }
     shard->pace.least_pending = 0;

@@ -53,12 +53,7 @@ bool service_import_matches(const struct account *account, struct bytes subject)
 static uint32_t lose(struct shard *shard, enum loss reason, const struct source *from,
                      const struct event *e)
 {
-    shard->delivery->results.refusal = reason;
-    lost_count(shard, &(struct lost){.reason = reason,
-                                     .count = 1,
-                                     .account = from->account,
-                                     .subject = e->subject,
-                                     .peer = from->peer});
+    delivery_note_unreached(shard, from, e->subject, reason);
     return 0;
 }
 
@@ -223,7 +218,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
                            .account = target->account,
                            .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,
                            .hops = (uint8_t)(from->hops + 1),
-                           .flags = from->flags & MESSAGE_ANSWER,
+                           .flags = from->flags & (MESSAGE_ANSWER | MESSAGE_RETRY),
                            .is_shared = from->is_shared,
                            .origin = stays_here ? from->origin : bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};
@@ -276,7 +271,8 @@ static uint32_t request_service(struct shard *shard, const struct source *from,
 }
 
 /* Applies the exporter's own subject mappings. Returns why they drop the message, or LOSS_NONE. */
-static enum loss apply_exporter_mappings(struct shard *shard, struct service_target *target,
+static enum loss apply_exporter_mappings(struct shard *shard, struct event request,
+                                         struct service_target *target,
                                          char text[TRANSFORM_RESULT_MAX])
 {
     const struct mappings *mappings = atomic_load(&target->account->mappings);
@@ -285,7 +281,8 @@ static enum loss apply_exporter_mappings(struct shard *shard, struct service_tar
 
     if (mappings == NULL)
         return LOSS_NONE;
-    mapped = subject_mapping_apply_once(shard, mappings, target->subject, out);
+    request.subject = target->subject;
+    mapped = subject_mapping_apply_once(shard, mappings, &request, out);
     if (mapped.outcome == MAPPING_CHANGED) {
         memcpy(text, mapped.subject.data, mapped.subject.len);
         target->subject = bytes_of(text, mapped.subject.len);
@@ -296,15 +293,15 @@ static enum loss apply_exporter_mappings(struct shard *shard, struct service_tar
 /* Finds the exporting account and the subject's name there. Returns why the message cannot go
  * there, or LOSS_NONE. */
 static enum loss find_service(struct shard *shard, const struct import *import,
-                              struct bytes subject, char text[TRANSFORM_RESULT_MAX],
+                              const struct event *e, char text[TRANSFORM_RESULT_MAX],
                               struct service_target *target)
 {
     target->account = accounts_find(&shard->broker->accounts, bytes_of_str(import->account));
     if (target->account == NULL ||
-        subject_transform_apply(import->outward, subject, NULL, text, TRANSFORM_RESULT_MAX,
+        subject_transform_apply(import->outward, e->subject, NULL, text, TRANSFORM_RESULT_MAX,
                                 &target->subject) != TRANSFORM_DONE)
         return LOSS_IMPORT_FAILED;
-    return apply_exporter_mappings(shard, target, text);
+    return apply_exporter_mappings(shard, *e, target, text);
 }
 
 /* Whether a JetStream request must be refused because it would run with the rights of the system account. That is so
@@ -402,7 +399,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
         if (subject_has_gateway(e->subject) &&
             subject_transform_source(import->outward).data[0] != e->subject.data[0])
             continue; /* the import begins with a wildcard */
-        loss = find_service(shard, import, e->subject, text, &target);
+        loss = find_service(shard, import, e, text, &target);
         if (loss == LOSS_NONE &&
             permissions_import_exposes_inbox(subject_transform_source(import->outward), e->subject,
                                              target.subject))
@@ -411,6 +408,8 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
             (!import_walk_is_admitted(walk, import) || is_for_operators(shard, &target) ||
              is_denied_to_client(from, &target) || authority_uses(target.subject) ||
              subject_is_revocation(target.subject) ||
+             (c != nullptr && e->reply.len > 0 &&
+              !storable_may_request(c, target.account, target.subject)) ||
              service_import_reserves_subject(shard, from->account, target.subject) ||
              (c != NULL && permissions_refuse_import(c->login.permissions,
                                                      subject_transform_source(import->inward),
@@ -501,9 +500,15 @@ static uint32_t forward_response(struct shard *shard, const struct source *from,
     char *reply;
     uint32_t reached;
 
-    if (!service_reply_find(shard, from->account, e->subject, &return_path))
-        return service_reply_is_own(shard, e->subject) ? lose(shard, LOSS_LATE_RESPONSE, from, e)
-                                                       : 0;
+    /* Only the requester's shard knows that a response is late, so that is a loss of its receiver, and no refusal. */
+    if (!service_reply_find(shard, from->account, e->subject, &return_path)) {
+        lost_count(shard, &(struct lost){.reason = LOSS_LATE_RESPONSE,
+                                         .count = service_reply_is_own(shard, e->subject),
+                                         .account = from->account,
+                                         .subject = e->subject,
+                                         .peer = from->peer});
+        return 0;
+    }
     if (tracing_is_only(shard)) /* the request goes on waiting for its response */
         return publish_response(shard, from, e, &return_path);
     reply = bytes_dup(return_path.reply); /* the pending request may be freed during delivery */

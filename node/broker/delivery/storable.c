@@ -26,6 +26,13 @@ uint8_t storable_answer_flags(struct bytes subject)
     return storable_excludes(subject) ? 0 : MESSAGE_ANSWER;
 }
 
+bool storable_may_request(const struct client *c, const struct account *account,
+                          struct bytes subject)
+{
+    return !c->peer.is_end_user || !account->has_last_values || storable_excludes(subject) ||
+           !store_callbacks->overlaps(account, subject);
+}
+
 struct bytes storable_mark_of(unsigned flags)
 {
     if ((flags & MESSAGE_ANSWER) != 0)
@@ -143,14 +150,27 @@ struct event delivery_message(const struct shard *shard, uint32_t index)
     return delivery_event_of(plan_subject(d->current.plan), &d->batch.messages[index]);
 }
 
-void delivery_ignore_message(struct shard *shard, uint32_t index)
+void delivery_ignore_message(struct shard *shard, uint32_t index, struct verdict verdict)
 {
     shard->delivery->batch.messages[index].tail = nullptr;
+    shard->delivery->scratch.verdicts[index] = verdict;
+}
+
+static void report_verdict(struct delivery *d, struct verdict verdict)
+{
+    if (verdict.kind == VERDICT_REFUSED)
+        delivery_lose(d->shard, verdict.reason, 1, d->source.peer);
+    if (d->shard->trace != nullptr && verdict.kind != VERDICT_REFUSED)
+        tracing_note_store(d->shard, verdict_name(verdict));
+    else if (d->shard->trace != nullptr && verdict.limit != LIMIT_NONE)
+        tracing_note_store(d->shard, limit_names[verdict.limit]);
+    delivery_note_verdict(d, verdict);
 }
 
 /* Fills the batch again, so that its sums are right. */
-static void remove_ignored_messages(struct batch *batch)
+static void remove_ignored_messages(struct delivery *d)
 {
+    struct batch *batch = &d->batch;
     struct block *input_block = batch->input_block;
     uint32_t count = batch->count;
 
@@ -161,14 +181,25 @@ static void remove_ignored_messages(struct batch *batch)
 
         if (m.tail != nullptr)
             batch_add(batch, &m);
+        else
+            report_verdict(d, d->scratch.verdicts[i]);
     }
 }
 
-/* Whether the publisher will ask what has become of the batch: see api/history.h. */
+/* Whether the publisher will call client_await_stored(). */
 static bool is_awaited(const struct client *c, const struct source *from)
 {
-    return client_protocols[c->port_kind].confirms_publishes || c->is_in_acked_publish ||
+    return client_protocols[c->port_kind].on_verdict != nullptr || c->connect.publish_acks ||
            ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
+}
+
+/* Whether the publisher learns of a refusal. In a batch, only client_tell_verdict() can tell it. */
+static bool is_answered(const struct delivery *d, const struct client *c)
+{
+    if (d->decision != nullptr)
+        return d->decision->is_answered;
+    return !client_protocol_is_module(c->port_kind) ||
+           client_protocols[c->port_kind].on_verdict != nullptr;
 }
 
 /* Whether this is the only node that gets the batch without a stamp. A hub sends its messages to each node of a leaf
@@ -197,6 +228,8 @@ void storable_store_batch(struct shard *shard)
                               .is_retained = (from->flags & MESSAGE_RETAINED) != 0,
                               .enters_cluster = enters_cluster(shard),
                               .is_awaited = c != NULL && is_awaited(c, from),
+                              .may_refuse = c != nullptr && is_answered(d, c),
+                              .is_dry_run = tracing_is_only(shard),
                               .stamp = from->stamp};
 
     if (c != NULL) {
@@ -207,18 +240,20 @@ void storable_store_batch(struct shard *shard)
         store_callbacks->missed(shard, from->account, arrival.subject, nullptr);
     if (!d->current.plan->is_only_retained)
         clean_batch(shard);
+    arrival.has_headers = d->batch.header_bytes > 0;
+    arrival.size_max = d->batch.payload_bytes;
     if ((d->batch.messages[0].reply_len == 0 || arrival.is_retained) &&
-        (from->flags & MESSAGE_ANSWER) == 0 && !storable_excludes(arrival.subject) &&
-        !tracing_is_only(shard))
+        (from->flags & MESSAGE_ANSWER) == 0 && !storable_excludes(arrival.subject))
         store_callbacks->put(shard, &arrival);
     if (arrival.ignored_count > 0)
-        remove_ignored_messages(&d->batch);
-    if (arrival.unversioned_count > 0) {
-        delivery_lose(shard, LOSS_BAD_VERSION, arrival.unversioned_count, from->peer);
-        d->results.refusal = LOSS_BAD_VERSION;
-    } else if (shard->trace != NULL) {
-        tracing_note_store(shard, d->batch.count == 0 ? "ignored" : arrival.refusal);
-    }
+        remove_ignored_messages(d);
+    else if (shard->trace != NULL)
+        tracing_note_store(shard, arrival.refusal);
+    /* Only a failed allocation keeps out a message that the store has accepted. */
+    if (arrival.may_refuse && arrival.refusal != nullptr)
+        delivery_note_verdict(d, verdict_of_limit(LIMIT_OUT_OF_MEMORY));
+    if (c != nullptr && d->decision != nullptr && d->decision->identity == 0)
+        d->decision->identity = arrival.identity;
     /* See session/history_order.h. End users and devices are too many for one shard. */
     if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)
@@ -281,7 +316,6 @@ uint32_t delivery_publish_stored(struct shard *shard, struct account *account, u
     struct current_batch current = d->current;
     struct source source = d->source;
     struct message_trace *trace = shard->trace;
-    enum loss last_loss = shard->last_loss;
     struct source from = {.account = account, .kind = SOURCE_STORED};
     uint32_t subscribers = 0;
 
@@ -306,6 +340,5 @@ uint32_t delivery_publish_stored(struct shard *shard, struct account *account, u
     d->current = current;
     d->source = source;
     shard->trace = trace;
-    shard->last_loss = last_loss;
     return subscribers;
 }

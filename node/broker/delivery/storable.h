@@ -33,10 +33,17 @@
 
 #include <stdbool.h>
 
+struct client;
+
 #define STORABLE_MARK_ROOM 8 /* bytes, with a blank */
 
 /* Returns the flags of an answer to <subject>: MESSAGE_ANSWER, or none if the subject is an inbox. */
 uint8_t storable_answer_flags(struct bytes subject);
+
+/* False if the client is an end user, and <account> stores <subject>. Other end users do not see reply subjects, so
+ * they would take a request for a message that the store then lacks. Takes the lock of the store. */
+bool storable_may_request(const struct client *c, const struct account *account,
+                          struct bytes subject);
 
 /* Returns the mark that stands for <flags> on a link. It is empty if they need none. */
 struct bytes storable_mark_of(unsigned flags);
@@ -45,7 +52,8 @@ struct bytes storable_mark_of(unsigned flags);
 uint8_t storable_take_mark(struct bytes *queues);
 
 /* Gives the store (api/store.h) the shard's batch, which has just entered this node, and has either only requests or
- * none. Sets its number, stamp and flags. Removes the messages that the store ignores, which can leave it empty.
+ * none. Sets its number, stamp and flags. Reports the messages that the store does not accept, and removes them,
+ * which can leave the batch empty.
  *
  * First removes LAST_VALUE_AGE_HEADER and LAST_VALUE_DELETED_HEADER, so that no live message looks like a stored one or
  * a notice, and marks the deletions. Without memory for that, the messages stay as they are. */

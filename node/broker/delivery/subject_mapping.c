@@ -1,6 +1,7 @@
 #include "node/broker/delivery/subject_mapping.h"
 
 #include "lib/base/text.h"
+#include "lib/nats/headers.h"
 #include "node/broker/cluster/cluster.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/shard/broker.h"
@@ -92,19 +93,30 @@ static void add_to_cache(struct subject_mapping *subject_mapping, const struct m
 
 static struct mapped apply_mappings(struct shard *shard,
                                     const struct subject_mapping *subject_mapping,
-                                    const struct mappings *mappings, struct bytes subject,
+                                    const struct mappings *mappings, const struct event *message,
                                     char *out)
 {
-    struct mapping_request request = {.subject = subject,
+    struct mapping_request request = {.subject = message->subject,
                                       .cluster = bytes_of_str(subject_mapping->cluster),
                                       .chance = &shard->random};
+    struct mapped mapped = mappings_apply(mappings, &request, out);
+    struct bytes id;
+    struct random of_id;
 
+    if (mapped.is_steady)
+        return mapped;
+    id = headers_read(bytes_of(message->payload.data, message->header_len), MESSAGE_ID_HEADER);
+    if (id.len == 0)
+        return mapped;
+    random_init(&of_id, bytes_digest(id, bytes_digest(message->subject, 0)));
+    request.chance = &of_id;
     return mappings_apply(mappings, &request, out);
 }
 
 const struct mapped *subject_mapping_apply(struct shard *shard, const struct mappings *mappings,
-                                           struct bytes subject)
+                                           const struct event *message)
 {
+    struct bytes subject = message->subject;
     struct subject_mapping *subject_mapping = subject_mapping_of(shard);
     const struct cached_mapping *m =
         subject_mapping == NULL ? NULL : find_cached(subject_mapping, mappings, subject);
@@ -114,19 +126,20 @@ const struct mapped *subject_mapping_apply(struct shard *shard, const struct map
     if (m != NULL)
         return &m->mapped;
     subject_mapping->mapped =
-        apply_mappings(shard, subject_mapping, mappings, subject, subject_mapping->out);
+        apply_mappings(shard, subject_mapping, mappings, message, subject_mapping->out);
     add_to_cache(subject_mapping, mappings, subject);
     return &subject_mapping->mapped;
 }
 
 struct mapped subject_mapping_apply_once(struct shard *shard, const struct mappings *mappings,
-                                         struct bytes subject, char out[TRANSFORM_RESULT_MAX])
+                                         const struct event *message,
+                                         char out[TRANSFORM_RESULT_MAX])
 {
     const struct subject_mapping *subject_mapping = subject_mapping_of(shard);
 
     if (subject_mapping == NULL)
         return (struct mapped){.outcome = MAPPING_DROPPED, .has_failed = true}; /* out of memory */
-    return apply_mappings(shard, subject_mapping, mappings, subject, out);
+    return apply_mappings(shard, subject_mapping, mappings, message, out);
 }
 
 struct bytes subject_mapping_cluster(struct shard *shard)

@@ -74,11 +74,11 @@ static void set_error(struct trace_entry *entry, const char *error, const char *
 /* Moves the reason for a loss into the entry. False if nothing was lost. */
 static bool take_loss(struct shard *shard, struct trace_entry *entry)
 {
-    enum loss loss = shard->last_loss;
+    enum loss loss = shard->traced_loss;
 
     if (loss != LOSS_NONE)
         set_error(entry, loss_text(loss), loss_name(loss));
-    shard->last_loss = LOSS_NONE;
+    shard->traced_loss = LOSS_NONE;
     return loss != LOSS_NONE;
 }
 
@@ -167,7 +167,6 @@ bool tracing_begin(struct peer *from, struct account *account, struct event *e)
     ingress.wall_ns = broker_wall_ns(shard);
     ingress.account = account_name(account);
     ingress.subject = e->subject;
-    shard->last_loss = LOSS_NONE;
     shard->trace = obstacle == NULL ? message_trace_new(&request, &ingress) : NULL;
     if (shard->trace != NULL)
         return true;
@@ -209,8 +208,9 @@ void tracing_end(struct shard *shard)
     d->tracing.copy = NULL;
     if (trace == NULL)
         return;
-    if (shard->last_loss != LOSS_NONE)
-        trace->loss = shard->last_loss;
+    if (shard->traced_loss != LOSS_NONE)
+        trace->loss = shard->traced_loss;
+    shard->traced_loss = LOSS_NONE;
     shard->trace = NULL;
     d->tracing.copied_bytes = d->tracing.copied_header_bytes = 0;
     tracing_release(shard, trace);
@@ -218,6 +218,8 @@ void tracing_end(struct shard *shard)
 
 void tracing_release(struct shard *shard, struct message_trace *trace)
 {
+    if (shard->trace == nullptr) /* a feature has lent it to the shard: see note_send() */
+        shard->traced_loss = LOSS_NONE;
     if (!message_trace_unref(trace))
         return;
     publish_event(shard, trace);
@@ -245,6 +247,12 @@ void tracing_note_denial(struct client *c, const char *what, struct bytes name)
     if (c->login.permissions != NULL && !permissions_may_publish(c->login.permissions, name))
         why.rule = describe_rule(permissions_find_publish_denial(c->login.permissions, name), rule);
     message_trace_refuse(c->peer.shard->trace, &why);
+}
+
+void tracing_note_verdict(struct shard *shard, struct verdict verdict)
+{
+    if (shard->trace != nullptr && verdict.kind != VERDICT_ACCEPTED)
+        shard->trace->verdict = verdict_name(verdict);
 }
 
 bool tracing_note_node(struct shard *shard)
@@ -277,6 +285,8 @@ static struct trace_entry entry_for_subscriber(const struct shard *shard, enum t
 
     entry.pattern = subscription_pattern(sub);
     entry.queue = subscription_queue(sub);
+    if (c != nullptr && c->peer.is_end_user)
+        entry.user = bytes_of_str(login_user_name(&c->login));
     if (c != NULL && c->account != shard->trace->account)
         entry.account = account_name(c->account);
     return entry;
@@ -521,7 +531,7 @@ void tracing_send_to_importer(struct shard *shard, struct peer *to, struct bytes
     else
         delivery_lose(shard, LOSS_OUT_OF_MEMORY, 1, to);
     set_message(batch, &original, input_block);
-    shard->last_loss = LOSS_NONE;
+    shard->traced_loss = LOSS_NONE;
     free(tail);
 }
 
@@ -567,7 +577,7 @@ void tracing_send_to_server(struct shard *shard, struct peer *to, struct bytes q
         entry.hop = hop;
         shard->trace->hops++;
     }
-    shard->last_loss = LOSS_NONE; /* other messages may have made room for it */
+    shard->traced_loss = LOSS_NONE; /* other messages may have made room for it */
     if (entry.hop.len > 0 || entry.error.len > 0)
         add_entry(shard, &entry);
     free(tail);

@@ -17,7 +17,7 @@
  *         tracing_note_others()                             subscriptions that match, but may not receive it
  *     tracing_end()                                         the last shard publishes the event
  *
- * If the message is lost on the way, the trace has the reason: shard->last_loss.
+ * If the message is lost on the way, the trace has the reason: shard->traced_loss.
  *
  * A trace shows nothing of another account, unless its export or import has allow_trace.
  *
@@ -28,6 +28,7 @@
 
 #include "lib/nats/message_trace.h"
 #include "lib/nats/parser.h"
+#include "node/broker/api/verdict.h"
 #include "node/broker/shard/shard.h"
 
 /* A message with larger headers is not traced. Each server on its way would have to read them several times. */
@@ -66,10 +67,13 @@ void tracing_note_mapping(struct shard *shard, struct bytes to);
 /* The client is denied the message: "Permissions Violation for <what> "<name>"". */
 void tracing_note_denial(struct client *c, const char *what, struct bytes name);
 
+/* The verdict on a client's message. */
+void tracing_note_verdict(struct shard *shard, struct verdict verdict);
+
 /* The node itself receives the message. False if it must not, since the message is only a trace. */
 bool tracing_note_node(struct shard *shard);
 
-/* The same for the store, and only with a trace. <refusal> is the limit that has kept the message out, or NULL. */
+/* The same for the store, and only with a trace. <refusal> says why the message is not stored, or is NULL. */
 void tracing_note_store(struct shard *shard, const char *refusal);
 
 /* Lists the subscriptions to <subject> that may not receive the message, and the members of queue groups. */

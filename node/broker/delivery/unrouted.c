@@ -80,7 +80,7 @@ bool unrouted_publish(struct client *c, const struct event *e)
     /* A service import stops a message that is only a trace, although the service may well have subscribers. */
     if (tracing_is_only(shard) && service_import_matches(c->account, e->subject))
         return true;
-    mapped = subject_mapping_apply_once(shard, unrouted, e->subject, out);
+    mapped = subject_mapping_apply_once(shard, unrouted, e, out);
     if (mapped.outcome == MAPPING_CHANGED && shard->trace != NULL)
         message_trace_note_unrouted(shard->trace, mapped.subject);
     if (mapped.outcome == MAPPING_CHANGED && !tracing_is_only(shard)) {

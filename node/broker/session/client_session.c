@@ -24,76 +24,109 @@
 
 /* --- PUB -------------------------------------------------------------------------------------- */
 
-__attribute__((noinline)) bool client_session_publish_singly(struct client *c, struct event *e,
-                                                             struct block *input_block,
-                                                             unsigned flags)
+__attribute__((noinline)) struct verdict client_session_publish_singly(struct client *c,
+                                                                       struct event *e,
+                                                                       struct block *input_block,
+                                                                       unsigned flags)
 {
+    struct checked checked;
+
     delivery_flush(c->peer.shard);
-    if (!check_publish(c, e) || !check_publish_permission(c, e->subject))
-        return false;
-    delivery_publish_singly(c, e, input_block,
-                            (flags & PUBLISH_RETAINED) != 0 ? MESSAGE_RETAINED : 0);
-    return true;
+    checked = check_publish(c, e);
+    if (!checked.passes)
+        return checked.verdict;
+    if (!check_publish_permission(c, e->subject))
+        return verdict_of_loss(LOSS_PUBLISH_DENIED);
+    return delivery_publish_singly(c, e, input_block, flags);
 }
 
-/* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. False if
- * it is refused or lost. */
+/* Checks a message, and prepares the batch for it. Most take the short way: no checks, and the current batch. If it
+ * goes no further, sets *verdict and returns false. */
 static inline __attribute__((always_inline)) bool
 admit_message(struct client *c, const struct delivery *d, struct event *e,
-              struct block *input_block, bool *is_new_subject)
+              struct block *input_block, bool *is_new_subject, struct verdict *verdict)
 {
-    if ((c->checks != CHECKS_SKIPPED || is_special_message(c, e)) && !check_ordinary_publish(c, e))
-        return false;
+    if (c->checks != CHECKS_SKIPPED || is_special_message(c, e)) {
+        struct checked checked = check_ordinary_publish(c, e);
+
+        if (!checked.passes) {
+            *verdict = checked.verdict;
+            return false;
+        }
+    }
     /* A message that continues the batch has the same permission and plan as the one before it. */
     *is_new_subject = !delivery_has_batch_for(d, e->subject);
-    if (*is_new_subject && !check_publish_permission(c, e->subject))
-        return false;
-    return !*is_new_subject || delivery_begin(c, e, input_block);
+    if (!*is_new_subject)
+        return true;
+    if (!check_publish_permission(c, e->subject))
+        *verdict = verdict_of_loss(LOSS_PUBLISH_DENIED);
+    else if (!delivery_begin(c, e, input_block))
+        *verdict = verdict_of_loss(LOSS_OUT_OF_MEMORY);
+    else
+        return true;
+    return false;
 }
 
 /* The part of client_session_publish() that a plain PUB or HPUB without an answer needs. False if the step may be
- * over, or the message is refused or lost. */
+ * over, the client has to wait, or the message is refused or lost. */
 static inline __attribute__((always_inline)) bool
 on_publish(struct client *c, const struct delivery *d, struct event *e, struct block *input_block)
 {
+    struct verdict told;
     bool is_new_subject;
 
     c->peer.in_msgs++;
     c->peer.in_bytes += e->payload.len;
-    return admit_message(c, d, e, input_block, &is_new_subject) &&
+    return admit_message(c, d, e, input_block, &is_new_subject, &told) &&
            delivery_publish(c, e, input_block) && (!is_new_subject || !d->shard->step.is_over);
 }
 
-/* False if it is refused. */
-__attribute__((noinline)) static bool publish_traced(struct client *c, struct event *e,
-                                                     unsigned flags)
+/* The caller ends the trace. */
+__attribute__((noinline)) static struct verdict publish_traced(struct client *c, struct event *e,
+                                                               unsigned flags)
 {
+    struct verdict verdict;
+
     delivery_flush(c->peer.shard);
     step_count_operation(c->peer.shard);
     if (!check_trace_destination(c, e))
-        return false;
+        return verdict_of_loss(LOSS_PUBLISH_DENIED);
     if (!tracing_begin(&c->peer, c->account, e)) {
         client_send_ok(c);
-        return true;
+        return (struct verdict){};
     }
-    return client_session_publish_singly(c, e, NULL, flags);
+    verdict = client_session_publish_singly(c, e, NULL, flags);
+    tracing_note_verdict(c->peer.shard, verdict);
+    return verdict;
 }
 
-/* Returns the receivers of an admitted message: see struct published. */
-static inline uint32_t add_to_batch(struct client *c, struct delivery *d, const struct event *e,
-                                    struct block *input_block)
+/* Whether the client gets an answer for each message, and so needs its verdict before the next one. */
+static inline bool is_answered_singly(const struct client *c, unsigned flags)
 {
-    uint32_t receivers = plan_receiver_count(d->current.plan);
+    if (!client_protocol_is_module(c->port_kind))
+        return c->verbose || c->connect.publish_acks;
+    return client_protocols[c->port_kind].on_verdict == nullptr &&
+           (flags & PUBLISH_UNANSWERED) == 0;
+}
+
+/* Publishes an admitted message, and sets the results. */
+static inline void add_to_batch(struct client *c, const struct event *e, struct block *input_block,
+                                unsigned flags, struct published *result)
+{
+    struct delivery *d = c->peer.shard->delivery;
+    const struct plan *p = d->current.plan;
+    uint32_t receivers = plan_receiver_count(p);
 
     d->results.reached = d->results.asked_shards = 0;
-    if (delivery_may_refuse(d)) {
-        delivery_publish_singly(c, e, input_block, 0);
+    if (p->is_decided_singly || (p->is_stored && is_answered_singly(c, flags))) {
+        result->verdict = delivery_publish_singly(c, e, input_block, flags);
     } else {
         client_send_ok(c);
         delivery_publish(c, e, input_block);
     }
     /* It may have gone to another subject: see unrouted.h. */
-    return receivers > 0 ? receivers : d->results.reached + d->results.asked_shards > 0;
+    result->receivers =
+        receivers > 0 ? receivers : d->results.reached + d->results.asked_shards > 0;
 }
 
 /* Counts a message that has just been delivered: see traffic.h. */
@@ -123,14 +156,6 @@ __attribute__((noinline)) static bool publish_sample(struct client *c, struct de
     return goes_on;
 }
 
-/* Whether the client gets an answer for its message, but does not wait for work queues as HTTP does. */
-static inline bool is_answered_at_once(const struct client *c)
-{
-    if (client_protocol_is_module(c->port_kind))
-        return !client_protocols[c->port_kind].confirms_publishes;
-    return c->verbose && !c->is_in_acked_publish;
-}
-
 struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags)
 {
@@ -139,36 +164,26 @@ struct published client_session_publish(struct client *c, struct event *e,
     struct bytes subject = e->subject; /* before mappings */
     size_t size = e->payload.len;
     bool is_traced = e->kind == EVENT_TRACED;
-    struct published result = {.status = STATUS_OK, .loss = LOSS_NONE};
-    bool is_admitted, is_new_subject;
+    struct published result = {.status = STATUS_OK};
+    bool is_new_subject;
 
     /* The caller passes a delayed message again, so nothing may be counted or logged before this point. */
     if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
-        return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
+        return (struct published){.status = STATUS_MORE};
     if ((flags & PUBLISH_LATER) != 0)
         return result;
     if (protocol_log_is_on())
         protocol_log_event(p, e);
     p->in_msgs++;
     p->in_bytes += size;
-    /* Delivery reports through <results>, which still has the outcome of the last message. */
     d->results.had_no_subscribers = false;
-    d->results.refusal = LOSS_NONE;
-    d->results.is_answered = is_answered_at_once(c);
     /* Traces and flags apply to a whole batch, so such a message needs a batch of its own. */
     if (is_traced)
-        is_admitted = publish_traced(c, e, flags);
+        result.verdict = publish_traced(c, e, flags);
     else if ((flags & PUBLISH_RETAINED) != 0 || e->kind == EVENT_MALFORMED)
-        is_admitted = client_session_publish_singly(c, e, input_block, flags);
-    else if ((is_admitted = admit_message(c, d, e, input_block, &is_new_subject)))
-        result.receivers = add_to_batch(c, d, e, input_block);
-    d->results.is_answered = false;
-    if (is_admitted)
-        result.loss = d->results.refusal;
-    else
-        result.loss = d->shard->last_loss;
-    if (!is_admitted && result.loss == LOSS_OUT_OF_MEMORY)
-        client_answer_publish(c, subject, result.loss);
+        result.verdict = client_session_publish_singly(c, e, input_block, flags);
+    else if (admit_message(c, d, e, input_block, &is_new_subject, &result.verdict))
+        add_to_batch(c, e, input_block, flags, &result);
     if (!(is_traced && tracing_is_only(d->shard)) && traffic_is_sample(p))
         count_sample(c, subject, size);
     if (is_traced)
@@ -246,6 +261,7 @@ __attribute__((noinline)) static enum status on_operation(struct client *c, cons
         return subscribe_on_unsub(c, e);
     if (e->kind == EVENT_PING) {
         c->peer.shard->confirms = true;
+        c->has_refusal = false;
         delayed_pongs_answer(c);
     } else if (e->kind == EVENT_PONG) {
         keepalive_pong(&c->peer, c->peer.shard->now_ns);

@@ -59,9 +59,9 @@ struct published client_session_publish(struct client *c, struct event *e,
                                         struct block *input_block, unsigned flags);
 
 /* Checks a message, and delivers it as a batch of its own, as a message with a trace or with <flags> must be. It does
- * not count the message, and does not wait for a rate limit. False if the message is refused. */
-bool client_session_publish_singly(struct client *c, struct event *e, struct block *input_block,
-                                   unsigned flags);
+ * not count the message, and does not wait for a rate limit. */
+struct verdict client_session_publish_singly(struct client *c, struct event *e,
+                                             struct block *input_block, unsigned flags);
 
 /* The functions of a NATS client. Other protocols replace some of them in a copy. */
 extern const struct peer_kind client_kind;

@@ -85,12 +85,6 @@ const char *end_user_check_message(const struct client *c, const struct event *e
     return NULL;
 }
 
-bool end_user_may_request(const struct client *c, struct bytes subject)
-{
-    return !c->account->has_last_values || c->login.user == NULL || !c->login.user->is_end_user ||
-           !store_callbacks->is_presence(c->account, subject);
-}
-
 void end_user_report_denied_response(struct client *c, struct bytes subject)
 {
     const struct permissions *p = c->login.permissions;

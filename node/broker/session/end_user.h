@@ -32,10 +32,6 @@ const char *end_user_check_sid(const struct user *user, struct bytes sid);
  * permissions violation, a constant text. */
 const char *end_user_check_message(const struct client *c, const struct event *e);
 
-/* False for an end user and a presence subject. Other end users do not see reply subjects, so they would take a request
- * for a presence value, and never learn of its end. */
-bool end_user_may_request(const struct client *c, struct bytes subject);
-
 /* Call it for a denied publish. Reports a problem if it looks like the response of a backend whose allow_responses does
  * not cover it, for example after a reconnect. A late answer to a health check is harmless, and is not reported. */
 void end_user_report_denied_response(struct client *c, struct bytes subject);

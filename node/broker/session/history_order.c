@@ -83,7 +83,7 @@ static enum ways find_ways(const struct client *c, const struct event *e)
     struct bytes subject = e->subject;
 
     if (mappings != nullptr) {
-        const struct mapped *mapped = subject_mapping_apply(c->peer.shard, mappings, e->subject);
+        const struct mapped *mapped = subject_mapping_apply(c->peer.shard, mappings, e);
 
         if (mapped == nullptr || !mapped->is_steady)
             return may_reach_history(&own, subject) ? BOTH_WAYS : WAY_DIRECT;

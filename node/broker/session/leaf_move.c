@@ -123,11 +123,11 @@ static void count_copy(struct leaf_move *move, struct copies *copies, bool is_on
 
 /* Whether a mapping renames the subject. The message on the old connection then goes to all queue groups
  * (SOURCE_HUB_RENAMED), so no group needs its copy. */
-static bool is_mapped(const struct leaf *hub, struct bytes subject)
+static bool is_mapped(const struct leaf *hub, const struct event *message)
 {
     const struct mappings *mappings = atomic_load(&hub->account->mappings);
     const struct mapped *mapped =
-        mappings == NULL ? NULL : subject_mapping_apply(hub->peer.shard, mappings, subject);
+        mappings == NULL ? NULL : subject_mapping_apply(hub->peer.shard, mappings, message);
 
     return mappings != NULL && (mapped == NULL || mapped->outcome != MAPPING_UNCHANGED);
 }
@@ -159,7 +159,7 @@ bool leaf_move_admits(struct leaf *hub, const struct route_event *e, enum source
     if (move->from == NULL && copies->is_in_doubt) /* perhaps it is no copy */
         lost_count_one(&hub->peer, LOSS_ROUTE_CLOSED, hub->account, e->message.subject);
     *kind = SOURCE_LEAF_REROUTED;
-    if (queues.len > 0 && !is_mapped(hub, e->message.subject))
+    if (queues.len > 0 && !is_mapped(hub, &e->message))
         return true;
     copies->has_dropped = true;
     return false;

@@ -18,6 +18,7 @@
 #include "node/broker/session/delayed_pongs.h"
 #include "node/broker/session/history_order.h"
 #include "node/broker/session/protocol_session.h"
+#include "node/broker/session/publish_acks.h"
 #include "node/broker/session/subscribe.h"
 #include "node/broker/shard/keepalive.h"
 
@@ -304,33 +305,33 @@ void client_confirm_messages(struct client *c)
     c->peer.shard->confirms = true;
 }
 
-bool client_await_intakes(struct client *c, uint64_t due_ns, enum loss *loss)
+bool client_await_intakes(struct client *c, uint64_t due_ns)
 {
-    struct intake_results *results = waiting_intake_results(c);
-
-    c->awaits_intakes = c->has_open_results && c->peer.shard->now_ns < due_ns;
-    if (c->awaits_intakes) {
-        client_sleep(c, due_ns - c->peer.shard->now_ns);
+    c->awaits_intakes = false;
+    if (c->open_receipts == 0 || c->peer.is_closing)
+        return true;
+    if (c->peer.shard->now_ns < due_ns) {
+        client_await_receipts(c, due_ns);
         return false;
     }
-    *loss = c->has_open_results ? LOSS_UNCONFIRMED : results->loss;
-    results->loss = LOSS_NONE;
+    client_tell_verdict(c, bytes_of("", 0), verdict_of_loss(LOSS_UNCONFIRMED));
     return true;
 }
 
 void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
 {
     struct client *c = shard_find_client(shard, cid);
-    struct intake_results *results;
 
-    if (c == NULL)
+    if (c == NULL || c->peer.is_closing)
         return;
-    results = waiting_intake_results(c);
-    if (loss != LOSS_NONE)
-        results->loss = loss;
-    c->has_open_results = --results->open_count > 0;
-    if (!c->has_open_results && c->awaits_intakes)
+    if (loss != LOSS_NONE && c->connect.publish_acks)
+        publish_acks_send_nak(c, verdict_error(verdict_of_loss(loss)));
+    else if (loss != LOSS_NONE)
+        client_tell_verdict(c, bytes_of("", 0), verdict_of_loss(loss));
+    if (--c->open_receipts == 0 && c->awaits_intakes) {
+        c->awaits_intakes = false;
         client_wake(c);
+    }
 }
 
 bool client_send_stored(struct client *c, bool is_urgent)
@@ -352,7 +353,8 @@ bool client_subject_is_stored(struct client *c, struct bytes subject)
         subject_check_publish(subject) != STATUS_OK)
         return false;
     if (mappings != NULL) {
-        struct mapped mapped = subject_mapping_apply_once(c->peer.shard, mappings, subject, out);
+        struct mapped mapped = subject_mapping_apply_once(c->peer.shard, mappings,
+                                                          &(struct event){.subject = subject}, out);
 
         if (mapped.outcome == MAPPING_CHANGED)
             subject = mapped.subject;
@@ -411,8 +413,11 @@ static void copy_tail(struct protocol_input *input, struct event *e)
 static struct published refuse_message(struct client *c, enum status st, enum loss loss,
                                        struct bytes subject)
 {
+    struct verdict verdict = verdict_of_loss(loss);
+
     lost_count_one(&c->peer, loss, c->account, subject);
-    return (struct published){.status = st, .loss = loss};
+    client_tell_verdict(c, subject, verdict);
+    return (struct published){.status = st, .verdict = verdict};
 }
 
 struct published client_publish(struct client *c, struct event *e, unsigned flags)
@@ -429,7 +434,7 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
         return refuse_message(c, STATUS_OK, LOSS_PUBLISH_DENIED, e->subject);
     if (e->has_headers && (c->peer.shard->options->no_header_support ||
                            !format_gets_all_parts(protocol_of(c)->format)))
-        return (struct published){.status = STATUS_HEADERS_NOT_NEGOTIATED, .loss = LOSS_NONE};
+        return (struct published){.status = STATUS_HEADERS_NOT_NEGOTIATED};
     if (e->has_headers)
         event_check_headers(e);
     /* A traced message is delivered alone. Others can join a batch if their text is that of a PUB. */
@@ -440,6 +445,6 @@ struct published client_publish(struct client *c, struct event *e, unsigned flag
     if (input_block != d->batch.input_block) /* a batch has its messages in one block */
         delivery_flush(d->shard);
     if (history_order_applies(c) && (flags & PUBLISH_LATER) == 0 && !history_order_allows(c, e))
-        return (struct published){.status = STATUS_MORE, .loss = LOSS_NONE};
+        return (struct published){.status = STATUS_MORE};
     return client_session_publish(c, e, input_block, flags);
 }

@@ -9,15 +9,23 @@
 
 #include "node/broker/client/client.h"
 
-/* Checks a publish against quotas, mappings, permissions and reserved subjects. False if it must not
- * be delivered; the client has been answered, and the loss is counted.
+/* The result of the checks below. If the message goes no further, they have counted its loss, and have called
+ * client_tell_verdict(). It can be accepted nevertheless, as when the node itself has taken it. */
+struct checked {
+    struct verdict verdict;
+    bool passes;
+};
+
+/* Checks a publish against quotas, mappings, permissions and reserved subjects.
  *
  * Most clients skip this function: a new check needs its condition in client_set_checks(). */
-bool check_publish(struct client *c, struct event *e);
+struct checked check_publish(struct client *c, struct event *e);
 
 /* Calls check_publish() for a message that may take the fast path afterwards, unless the message is a request to the
- * store (store_requests.h). False if it must not be delivered. */
-bool check_ordinary_publish(struct client *c, struct event *e);
+ * store (store_requests.h). */
+struct checked check_ordinary_publish(struct client *c, struct event *e);
+
+/* These two return false for a denial, which they have counted and told. */
 
 /* Checks the permission when a batch begins. The result also applies to the next messages to that subject. With
  * allow_responses it can change from message to message, so check_publish() has checked it instead. */

@@ -18,7 +18,8 @@ __attribute__((noinline)) static bool
 is_mapped(struct shard *shard, const struct mappings *mappings, struct bytes subject)
 {
     char out[TRANSFORM_RESULT_MAX];
-    struct mapped mapped = subject_mapping_apply_once(shard, mappings, subject, out);
+    struct mapped mapped =
+        subject_mapping_apply_once(shard, mappings, &(struct event){.subject = subject}, out);
 
     return mapped.outcome != MAPPING_UNCHANGED || !mapped.is_steady;
 }

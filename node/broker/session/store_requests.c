@@ -19,8 +19,6 @@
 #include "node/broker/shard/shard.h"
 #include "node/config/permissions.h"
 
-#include <stdio.h>
-
 /* --- stored messages -------------------------------------------------------------------------- */
 
 /* Handles a SUB to READ_PREFIX, whose <rest> is "ALL.pattern", "LAST.count.pattern", "AFTER.id.pattern" or
@@ -91,30 +89,23 @@ bool store_requests_take_subscribe(struct client *c, const struct event *e, enum
 
 /* --- presence --------------------------------------------------------------------------------- */
 
-/* Publishes a presence value for HOLD_SET or HOLD_RENEW. Returns false if it was refused, dropped or not stored. The
- * client then usually gets an -ERR, so it does not believe that it holds the value. It gets none if a mapping drops the
- * value. */
+/* Publishes a presence value for HOLD_SET or HOLD_RENEW. Returns false if it is refused. The client then gets an -ERR
+ * with its subject in any case, so it does not believe that it holds the value. */
 static bool publish_held_value(struct client *c, struct event *e)
 {
-    struct denial denial = {.what = "Publish to", .name = e->subject};
-    const char *limit;
-    char text[100];
+    struct bytes subject = e->subject;
+    struct verdict verdict;
 
-    (void)client_take_refusal(c); /* of an earlier message */
-    if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, e->subject)) {
-        denial.more = ", which has no presence rule";
-    } else if (!client_session_publish_singly(c, e, NULL, 0)) {
-        /* A refusal has already been answered. A rate limit sends -ERR only to a verbose client, so this adds one. */
-        if (c->peer.shard->last_loss != LOSS_RATE_LIMIT || c->verbose)
-            return false;
-        denial.more = ", since a rate limit has dropped it";
-    } else if ((limit = client_take_refusal(c).limit) != NULL) {
-        snprintf(text, sizeof text, ", which was delivered, but not stored: %s", limit);
-        denial.more = text;
+    if (store_callbacks == NULL || !store_callbacks->is_presence(c->account, subject)) {
+        client_deny(c, &(struct denial){.what = "Publish to",
+                                        .name = subject,
+                                        .more = ", which has no presence rule"});
+        return false;
     }
-    if (denial.more != NULL)
-        client_deny(c, &denial);
-    return denial.more == NULL;
+    verdict = client_session_publish_singly(c, e, NULL, 0);
+    if (verdict.kind == VERDICT_REFUSED && verdict.reason != LOSS_PUBLISH_DENIED && !c->verbose)
+        client_send_refusal(c, "Publish to", subject, verdict);
+    return verdict.kind != VERDICT_REFUSED;
 }
 
 /* The value is only published if the store cannot simply add the client to the holders of an equal value. */

@@ -43,7 +43,6 @@ static void count_and_log(struct shard *shard, const struct lost *lost)
 {
     if (lost->count == 0)
         return;
-    shard->last_loss = lost->reason;
     add(&shard->broker->losses.by_reason[lost->reason], lost->count);
     add(&losses_of(shard, lost->account)->by_reason[lost->reason], lost->count);
     log_lost(lost, lost->peer);
@@ -52,12 +51,17 @@ static void count_and_log(struct shard *shard, const struct lost *lost)
         store_callbacks->delivery_failed(lost->account);
 }
 
+static void tell_trace(struct shard *shard, const struct lost *lost)
+{
+    if (shard->trace != nullptr && lost->count > 0)
+        shard->traced_loss = lost->reason;
+}
+
 void lost_count(struct shard *shard, const struct lost *lost)
 {
+    tell_trace(shard, lost);
     if (shard->trace == NULL || !shard->trace->is_only)
         count_and_log(shard, lost);
-    else if (lost->count > 0)
-        shard->last_loss = lost->reason;
 }
 
 /* --- messages in outboxes --------------------------------------------------------------------- */
@@ -164,6 +168,7 @@ static void drop_unsent(struct shard *shard, struct unsent *unsent, const struct
         lost.count = outbox_unwritten_messages(&unsent->outbox, unsent->out_msgs);
         count_and_log(shard, &lost);
     }
+    tell_trace(shard, &lost);
     if ((unsent->is_broken || unsent->outbox.pending > 0) && unsent->unconfirmed > lost.count) {
         add(&shard->broker->losses.perhaps, unsent->unconfirmed - lost.count);
         add(&losses_of(shard, unsent->account)->perhaps, unsent->unconfirmed - lost.count);

@@ -27,7 +27,8 @@ static inline void lost_count_one(const struct peer *from, enum loss reason,
 }
 
 /* The same for the messages to another node in <outbox>, each in the account that it names. Ignores <count> and
- * <account> of <lost>. Reads all lines, up to <max> messages, and returns their number. */
+ * <account> of <lost>. Reads all lines, up to <max> messages, and returns their number. These are older
+ * messages than one that is being traced, so the trace learns nothing. */
 uint64_t lost_count_routed(struct shard *shard, const struct lost *lost,
                            const struct outbox *outbox, uint64_t max);
 

@@ -154,8 +154,8 @@ struct shard {
      * account. See node/monitor/system_account/system_account.h. */
     bool has_system_changes;
     struct message_trace *trace; /* of the current message, or NULL: see delivery/tracing.h */
-    enum loss last_loss;  /* why this shard last lost a message: a message trace reports it */
-    size_t waiting_bytes; /* memory for messages that wait (waiting.h), besides blocks */
+    enum loss traced_loss; /* why that message was last lost, until the trace has an entry for it */
+    size_t waiting_bytes;  /* memory for messages that wait (waiting.h), besides blocks */
     struct waiting_entry *discarded_entries; /* see waiting_free_discarded() */
     uint64_t replayed_number;                /* the highest number of waiting_pause() so far */
     struct shard_stats stats;

@@ -366,6 +366,7 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     size_t block_bytes = travels_in_block(&m) ? m.tail_len : 0;
     bool waits;
     char *room = reserve_record(shard, to, note->account, len, block_bytes, &waits);
+    struct peer *sender;
     char *at;
 
     if (room == NULL) {
@@ -381,6 +382,8 @@ void shard_messages_send_note(struct shard *shard, unsigned to, const struct not
     at = room + len - message_room(&m);
     put_message(shard, (void *)at, at + sizeof(struct record_message), &m);
     commit_record(shard, to, len, block_bytes, waits);
+    if (waits && note->pauses_sender && (sender = shard_find(shard, note->cid)) != nullptr)
+        peer_pause(sender);
     shard->stats.forwarded++;
 }
 

@@ -80,7 +80,7 @@ enum message_flag {
     MESSAGE_NOTICE = 8,   /* a value has ended */
     MESSAGE_HISTORY = 16, /* readers get it from the store, with the next flag */
     MESSAGE_FOR_READERS = 32,
-    MESSAGE_NO_ECHO = 64, /* only with SOURCE_SHARD_INTAKE: its publisher has "echo: false" */
+    MESSAGE_RETRY = 64, /* a store has had it, so it is only for work queues that have refused it */
     MESSAGE_MARKS = MESSAGE_RETAINED | MESSAGE_ANSWER /* these cross links */
 };
 

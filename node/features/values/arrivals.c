@@ -3,7 +3,9 @@
  * The broker calls arrivals_put() on the shard where a batch enters the node, before it delivers the batch. The
  * batch comes from a client or from another server, and has one subject (struct arrival in api/store.h).
  *
- * Subscribers get each live message, even one that *loses* against the stored value because its version is lower.
+ * Where a message enters the cluster, decide() gives the store's verdict (api/verdict.h) before anything changes.
+ *
+ * Subscribers get each accepted message, even one that *loses* against the stored value because its version is lower.
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
  * broker sends the value after the message. dispatch.h has the exceptions for histories and versions. */
 #include "node/features/values/dispatch.h"
@@ -156,75 +158,133 @@ static struct publisher *get_awaiting_publisher(struct store *store, const struc
     return arrival->is_awaited ? store_client_get_publisher(arrival->client, store) : nullptr;
 }
 
-/* Leaves out message <index> of the batch, because the store has <known> in its place. The publisher is confirmed when
- * the other nodes have <known>, and gets the event id of that message. */
+/* Leaves out message <index> of the batch. If the store has <known> in its place, the publisher is confirmed when the
+ * other nodes have <known>, and gets the event id of that message. */
 static void ignore_message(struct store *store, struct shard *shard, struct arrival *arrival,
-                           uint32_t index, const struct entry *known)
+                           uint32_t index, struct verdict verdict, const struct entry *known)
 {
-    struct sequence *sequence = sequences_find(&store->sequences, known->sequence_id);
-    struct publisher *pub = get_awaiting_publisher(store, arrival);
+    struct sequence *sequence;
+    struct publisher *pub;
 
-    delivery_ignore_message(shard, index);
+    delivery_ignore_message(shard, index, verdict);
     arrival->ignored_count++;
+    if (known == nullptr || arrival->is_dry_run)
+        return;
     store->figures.ignored++;
+    pub = get_awaiting_publisher(store, arrival);
     if (pub == nullptr)
         return;
-    pub->owner->ignored_count++;
     pub->stored_ns = ++store->sequences.clock_ns;
     if (known->time_ns > pub->message_ns) {
         pub->message_ns = known->time_ns;
         pub->message_sequence_id = known->sequence_id;
     }
+    sequence = sequences_find(&store->sequences, known->sequence_id);
     if (sequence != nullptr)
         sequence->repeated_ns = pub->stored_ns;
 }
 
-/* Whether a message that enters the cluster here is new. If not, or if it lacks its version, it is left out of the
- * batch. */
+/* Returns the limit that keeps a message from a publisher who can be told, or LIMIT_NONE. */
+static enum limit find_limit(struct store *store, const struct rule *rule,
+                             const struct arrival *arrival, const struct addition *a)
+{
+    enum limit limit = arrival->may_refuse ? store_find_limit(store, rule, a) : LIMIT_NONE;
+    const struct publisher *pub;
+
+    if (!arrival->may_refuse || limit != LIMIT_NONE || !rule_has_presence(rule) ||
+        a->message.payload.len == a->message.header_len ||
+        (store->pinned->held != nullptr && !client_holds_published_values(arrival->client)))
+        return limit;
+    pub = store_client_get_publisher(arrival->client, store);
+    return presence_has_room(store, pub == nullptr ? nullptr : pub->holder, store->pinned,
+                             a->stamp.end_user)
+               ? LIMIT_NONE
+               : LIMIT_MAX_LAST_VALUE_BYTES;
+}
+
+/* Returns the verdict on a message that enters the cluster here, and changes nothing in the store. Sets *known to the
+ * entry that makes it a duplicate or outdated, or to NULL. */
+static struct verdict decide(struct store *store, const struct rule *rule, struct arrival *arrival,
+                             const struct addition *a, const struct entry **known)
+{
+    const struct subject *s = store->pinned;
+    uint64_t version = 0;
+
+    if (rule->is_versioned)
+        version = store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
+    arrival->identity = a->id_digest != 0 ? a->id_digest : version;
+    *known = nullptr;
+    if (rule->is_versioned && version == 0)
+        return verdict_of_loss(LOSS_BAD_VERSION);
+    if ((*known = message_id_find(store, s, a->id_digest)) != nullptr)
+        return (struct verdict){.kind = VERDICT_DUPLICATE};
+    if (rule->is_versioned && s != nullptr && s->value != nullptr &&
+        store_read_version(entry_headers(s->value)) >= version) {
+        *known = s->value;
+        return (struct verdict){.kind = VERDICT_OUTDATED};
+    }
+    return verdict_of_limit(find_limit(store, rule, arrival, a));
+}
+
+/* Whether a message that enters the cluster here is accepted. If not, it is left out of the batch. */
 static bool admit_message(struct store *store, struct shard *shard, const struct rule *rule,
                           struct arrival *arrival, uint32_t index, const struct addition *a)
 {
-    const struct subject *s = store->pinned;
-    const struct entry *known = message_id_find(store, s, a->id_digest);
+    const struct entry *known;
+    struct verdict verdict = decide(store, rule, arrival, a, &known);
 
-    if (rule->is_versioned) {
-        uint64_t version =
-            store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
-
-        if (version == 0) {
-            delivery_ignore_message(shard, index);
-            arrival->ignored_count++;
-            arrival->unversioned_count++;
-            return false;
-        }
-        if (s != nullptr && s->value != nullptr &&
-            store_read_version(entry_headers(s->value)) >= version)
-            known = s->value;
-    }
-    if (known != nullptr)
-        ignore_message(store, shard, arrival, index, known);
-    return known == nullptr;
+    if (verdict.limit != LIMIT_NONE && !arrival->is_dry_run)
+        store_count_refusal(store, a, verdict.limit);
+    if (verdict.kind != VERDICT_ACCEPTED)
+        ignore_message(store, shard, arrival, index, verdict, known);
+    return verdict.kind == VERDICT_ACCEPTED;
 }
 
-/* Stores the batch; without a history or versions, only its last message. Returns whether the last message that
- * subscribers get is now the value. */
+static struct addition addition_of(struct shard *shard, const struct arrival *arrival,
+                                   uint32_t index, struct stamp stamp)
+{
+    struct addition a = {.message = delivery_message(shard, index),
+                         .stamp = stamp,
+                         .publisher_cid = cid_of(arrival->client)};
+
+    if (a.message.header_len > 0)
+        a.id_digest = message_id_digest(&a.message, stamp.end_user);
+    return a;
+}
+
+/* Whether the last message of a batch stands for all: none has to be kept, remembered by its id, or refused. */
+static bool needs_only_last(struct store *store, struct shard *shard, const struct rule *rule,
+                            const struct arrival *arrival)
+{
+    struct addition largest = {
+        .message = {.subject = arrival->subject, .payload.len = arrival->size_max},
+        .stamp = arrival->stamp};
+
+    if (arrival->count == 1 || arrival->is_history || rule->is_versioned)
+        return false;
+    for (uint32_t i = 0; arrival->has_headers && i < arrival->count; i++) {
+        struct event m = delivery_message(shard, i);
+
+        if (headers_mention(bytes_of(m.payload.data, m.header_len), MESSAGE_ID_HEADER))
+            return false;
+    }
+    return find_limit(store, rule, arrival, &largest) == LIMIT_NONE;
+}
+
+/* Stores the accepted messages of a batch. Returns whether the last one that subscribers get is now the value. */
 static bool add_messages(struct store *store, struct shard *shard, const struct rule *rule,
                          struct arrival *arrival)
 {
     /* A message that is not admitted uses no stamp, so the others remain 1 ns apart. */
-    uint32_t stamped = arrival->is_history || rule->is_versioned ? 0 : arrival->count - 1;
+    uint32_t stamped = needs_only_last(store, shard, rule, arrival) ? arrival->count - 1 : 0;
     bool has_hole = false;
     bool has_won = false;
 
     for (uint32_t i = stamped; i < arrival->count; i++) {
-        struct addition a = {.message = delivery_message(shard, i),
-                             .stamp = stamp_of_message(arrival->stamp, stamped),
-                             .publisher_cid = cid_of(arrival->client)};
+        struct addition a =
+            addition_of(shard, arrival, i, stamp_of_message(arrival->stamp, stamped));
 
-        if (arrival->is_history && a.message.header_len > 0)
-            a.id_digest = message_id_digest(&a.message, a.stamp.end_user);
-        if ((a.id_digest != 0 || rule->is_versioned) && arrival->enters_cluster &&
-            !admit_message(store, shard, rule, arrival, i, &a))
+        if (arrival->enters_cluster && !admit_message(store, shard, rule, arrival, i, &a))
             continue;
         stamped++;
         if (sequence_is_history(a.stamp.sequence_id))
@@ -238,7 +298,8 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
         /* Another node has accepted a version that is outdated here. */
         if (rule->is_versioned && !a.has_won && a.refusal == nullptr &&
             store->pinned->value != nullptr)
-            ignore_message(store, shard, arrival, i, store->pinned->value);
+            ignore_message(store, shard, arrival, i, (struct verdict){.kind = VERDICT_OUTDATED},
+                           store->pinned->value);
         else
             has_won = a.has_won;
     }
@@ -252,6 +313,17 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
     return has_won;
 }
 
+/* Decides about a traced message, which comes alone. The node where it has entered the cluster decides for all. */
+static void try_message(struct store *store, struct shard *shard, const struct rule *rule,
+                        struct arrival *arrival)
+{
+    struct addition a = addition_of(
+        shard, arrival, 0, (struct stamp){.end_user = digest_end_user(store, arrival->client)});
+
+    if (rule != nullptr && arrival->enters_cluster)
+        admit_message(store, shard, rule, arrival, 0, &a);
+}
+
 /* Lets the publishing client hold a presence value, and records what confirm.c needs to answer that client. */
 static void note_publisher(struct store *store, const struct rule *rule, struct arrival *arrival)
 {
@@ -260,18 +332,17 @@ static void note_publisher(struct store *store, const struct rule *rule, struct 
     bool holds = pub != NULL && client_holds_published_values(arrival->client);
 
     if (rule_has_presence(rule) && store->pinned != NULL && arrival->refusal == NULL &&
+        arrival->ignored_count < arrival->count &&
         !presence_note_message(store, store->pinned, holds ? &pub->holder : NULL))
         arrival->refusal = "max_last_value_bytes";
-    if (pub != NULL && arrival->refusal != NULL)
-        pub->owner->refusal = (struct store_refusal){arrival->refusal, rule->is_revocation};
     if (pub == NULL || !arrival->is_awaited)
         return;
-    pub->has_history |= arrival->is_history;
-    if (arrival->ignored_count == arrival->count)
-        return;
-    pub->message_ns = arrival->stamp.time_ns + arrival->count - arrival->ignored_count - 1;
-    pub->message_sequence_id = arrival->stamp.sequence_id;
-    pub->stored_ns = max_of(pub->stored_ns, pub->message_ns);
+    if (arrival->ignored_count < arrival->count) {
+        pub->message_ns = arrival->stamp.time_ns + arrival->count - arrival->ignored_count - 1;
+        pub->message_sequence_id = arrival->stamp.sequence_id;
+        pub->stored_ns = max_of(pub->stored_ns, pub->message_ns);
+    }
+    pub->has_history |= arrival->is_history && pub->stored_ns != 0;
 }
 
 void arrivals_put(struct shard *shard, struct arrival *arrival)
@@ -281,9 +352,10 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
 
     store_write(store, shard);
     rule = store_open_subject(store, arrival->subject, arrival->is_retained);
-    if (rule != NULL && rule->is_revocation && !revocations_admit(store, arrival)) {
-        if (arrival->is_awaited && arrival->refusal != NULL)
-            note_publisher(store, rule, arrival);
+    if (rule != NULL && rule->is_revocation && !revocations_admit(store, shard, arrival))
+        rule = nullptr;
+    if (arrival->is_dry_run) {
+        try_message(store, shard, rule, arrival);
     } else if (rule != NULL && !ensure_stamp(store, rule, arrival)) {
         refuse_unstamped(store, rule, arrival);
     } else if (rule != NULL) {
@@ -329,7 +401,7 @@ bool arrivals_can_check_retry(struct client *client, const struct event *message
         return false;
     store_write(store, view.shard);
     rule = store_open_subject(store, message->subject, false);
-    can_check = rule != nullptr && rule->history_max > 0 && store->pinned != nullptr &&
+    can_check = rule != nullptr && store->pinned != nullptr &&
                 (message_id_find(store, store->pinned, digest) != nullptr ||
                  message_ids_are_complete(store, rule, end_user, age_ns));
     store_write_end(store, view.shard);

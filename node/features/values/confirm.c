@@ -5,24 +5,6 @@
 
 /* --- clients ---------------------------------------------------------------------------------- */
 
-struct store_refusal confirm_take_refusal(struct client *client)
-{
-    struct store_client *sc = store_client_of(client);
-    struct store_refusal refusal = sc->refusal;
-
-    sc->refusal = (struct store_refusal){};
-    return refusal;
-}
-
-uint32_t confirm_take_ignored(struct client *client)
-{
-    struct store_client *sc = store_client_of(client);
-    uint32_t count = sc->ignored_count;
-
-    sc->ignored_count = 0;
-    return count;
-}
-
 static bool is_confirmed(const struct publisher *pub)
 {
     return pub->stored_ns <= pub->store->confirmations.confirmed_ns;

@@ -23,10 +23,8 @@
 
 #define CONFIRM_NS CLOCK_NS_PER_SEC
 
-/* These implement client_await_stored(), client_take_refusal() and client_take_ignored() of api/history.h. */
+/* Implements client_await_stored() of api/history.h. */
 enum confirmation confirm_await(struct client *client, struct buffer *id);
-struct store_refusal confirm_take_refusal(struct client *client);
-uint32_t confirm_take_ignored(struct client *client);
 
 /* Handles CHECK and GOT, and ignores other lines. */
 enum status confirm_on_line(struct exchange *x, struct bytes words);

@@ -1,4 +1,4 @@
-/* message_ids: remembers the ids of recent history messages, so that a publisher can retry without doubling one.
+/* message_ids: remembers the ids of recent stored messages, so that a publisher can retry without doubling one.
  * store.h declares the functions.
  *
  * An id is an entry without a payload, which has the stamp of its message but outlives it. So the limits, expiry and
@@ -17,7 +17,7 @@
 uint64_t message_id_digest(const struct event *message, uint64_t end_user)
 {
     struct bytes id =
-        store_read_header(bytes_of(message->payload.data, message->header_len), MESSAGE_ID_HEADER);
+        headers_read(bytes_of(message->payload.data, message->header_len), MESSAGE_ID_HEADER);
     uint64_t owner = htole64(end_user);
     crypto_generichash_state state;
     uint64_t digest[2];
@@ -54,11 +54,12 @@ void message_id_add(struct store *store, const struct addition *a)
         s->rule->lacks_ids_until_ns = store->now_ns + MESSAGE_ID_NS;
         return;
     }
+    /* Without a history, the ids of one busy subject would push their end user's other values out of its share. */
     *e = (struct entry){.subject = s,
                         .time_ns = a->stamp.time_ns,
                         .id_digest = a->id_digest,
                         .created_ns = store->now_ns - a->age_ns,
-                        .end_user = a->stamp.end_user,
+                        .end_user = s->rule->history_max > 0 ? a->stamp.end_user : 0,
                         .sequence_id = a->stamp.sequence_id,
                         .is_id = true};
     entry_add(store, e, false);

@@ -105,13 +105,15 @@ static bool has_room(const struct store *store, const struct entry_set *share)
            (share == NULL || share->used.bytes < room_of(store) / SHARE_PART);
 }
 
-bool presence_has_room(const struct store *store, const struct subject *s)
+bool presence_has_room(const struct store *store, const struct holder *holder,
+                       const struct subject *s, uint64_t end_user)
 {
-    uint64_t end_user = s->value == NULL ? 0 : s->value->end_user;
     const struct presence *p = store->presence;
 
-    return p == NULL ||
-           has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, end_user));
+    if (p == NULL || (holder != nullptr && s->held != nullptr &&
+                      table_contains(&holder->holds, bytes_hash(subject_name(s)), s->held)))
+        return true;
+    return has_room(store, s->held != NULL ? s->held->share : share_find(&p->shares, end_user));
 }
 
 /* Finds or adds the presence state of <s>. A new one begins its grace time. Returns NULL if there is no room. */
@@ -196,6 +198,7 @@ bool presence_hold(struct store *store, struct holder **holder, enum holder_kind
                    struct subject *s)
 {
     uint32_t hash = bytes_hash(subject_name(s));
+    bool is_first = s->held == nullptr; /* then get_held() checks the limits */
     struct held *h = get_held(store, s);
 
     if (h != NULL && *holder == NULL)
@@ -204,7 +207,7 @@ bool presence_hold(struct store *store, struct holder **holder, enum holder_kind
         (*holder)->kind = kind;
         if (table_contains(&(*holder)->holds, hash, h))
             return true;
-        if (has_room(store, kind == HOLDER_CLIENT ? h->share : NULL) &&
+        if ((is_first || has_room(store, kind == HOLDER_CLIENT ? h->share : NULL)) &&
             table_add(&(*holder)->holds, hash, h)) {
             count_hold(store, *holder, h, true);
             return true;

@@ -21,8 +21,10 @@ enum holder_kind { HOLDER_CLIENT, HOLDER_LINK };
 /* The holds of one connection in one store. Its pointer begins as NULL. */
 struct holder;
 
-/* Whether the limits allow another hold of <s>. A hold then fails only for an allocation. */
-bool presence_has_room(const struct store *store, const struct subject *s);
+/* Whether the limits allow a hold of <s> by <holder>, which may be NULL. A hold then fails only for an allocation.
+ * <end_user> is that of the subject's value. */
+bool presence_has_room(const struct store *store, const struct holder *holder,
+                       const struct subject *s, uint64_t end_user);
 
 /* Lets *holder hold <s>, and creates the holder if it is NULL. Holding twice counts once.
  * False at a limit, or when out of memory. */

@@ -36,7 +36,7 @@ static bool has_room(const struct store *store)
            min_of(REVOCATIONS_BYTES_MAX, memory / REVOCATIONS_PART);
 }
 
-bool revocations_admit(struct store *store, struct arrival *arrival)
+bool revocations_admit(struct store *store, struct shard *shard, struct arrival *arrival)
 {
     if (!arrival->enters_cluster)
         return stamp_is_valid(&arrival->stamp);
@@ -44,7 +44,10 @@ bool revocations_admit(struct store *store, struct arrival *arrival)
     if (arrival->client == NULL)
         return false;
     if (store->pinned == NULL || (store->pinned->value == NULL && !has_room(store))) {
-        arrival->refusal = "too_many_revocations";
+        for (; arrival->ignored_count < arrival->count; arrival->ignored_count++) {
+            delivery_ignore_message(shard, arrival->ignored_count,
+                                    verdict_of_limit(LIMIT_TOO_MANY_REVOCATIONS));
+        }
         store->figures.refused += arrival->count;
         log_ratelimited(LOG_WARN, "token.not_revoked", "account=\"%s\" subject=\"%.*s\"",
                         store->name, BYTES_ARG(arrival->subject));

@@ -4,7 +4,8 @@
  * budget that all stores of the node have in common. store_add() handles a message in three steps:
  *
  *  1. It compares the message with the subject's value, and ignores duplicates and outdated values.
- *  2. It refuses the message if no eviction could make it fit (find_refusal()).
+ *  2. It refuses the message if no eviction could make it fit (find_refusal()). For a publisher that can be told,
+ *     store_find_limit() has asked that before the message got its stamp.
  *  3. It adds the message, and then evicts the oldest entries until the limits hold again (make_room()).
  *
  * Maintenance calls store_clean() for expiry, and for the evictions that step 3 has left over.
@@ -297,32 +298,6 @@ static struct amount sum_of(struct amount a, struct amount b)
 {
     return (struct amount){a.count + b.count, a.bytes + b.bytes};
 }
-
-/* Why a message is evicted or refused. */
-enum limit {
-    LIMIT_NONE,
-    LIMIT_MAX_LAST_VALUES,
-    LIMIT_MAX_LAST_VALUE_BYTES,
-    LIMIT_MAX_MESSAGES,
-    LIMIT_MAX_BYTES,
-    LIMIT_MAX_RETAINED_BYTES,
-    LIMIT_MAX_BYTES_PER_END_USER,
-    LIMIT_MAX_MEMORY,
-    LIMIT_SUBJECT_TOO_LONG,
-    LIMIT_OUT_OF_MEMORY,
-};
-
-static const char *const limit_names[] = {
-    [LIMIT_MAX_LAST_VALUES] = "max_last_values",
-    [LIMIT_MAX_LAST_VALUE_BYTES] = "max_last_value_bytes",
-    [LIMIT_MAX_MESSAGES] = "max_messages",
-    [LIMIT_MAX_BYTES] = "max_bytes",
-    [LIMIT_MAX_RETAINED_BYTES] = "max_retained_bytes",
-    [LIMIT_MAX_BYTES_PER_END_USER] = "max_bytes_per_end_user",
-    [LIMIT_MAX_MEMORY] = "max_memory",
-    [LIMIT_SUBJECT_TOO_LONG] = "subject_too_long",
-    [LIMIT_OUT_OF_MEMORY] = "out_of_memory",
-};
 
 /* Each returns the option that <used> exceeds, or LIMIT_NONE. */
 static enum limit exceeded_in_account(const struct store *store, struct amount used)
@@ -672,9 +647,8 @@ uint64_t store_read_version(struct bytes headers)
 {
     uint64_t version;
 
-    return bytes_to_u64(store_read_header(headers, VERSION_HEADER), INT64_MAX, &version)
-               ? version + 1
-               : 0;
+    return bytes_to_u64(headers_read(headers, VERSION_HEADER), INT64_MAX, &version) ? version + 1
+                                                                                    : 0;
 }
 
 /* Compares a message with the value of <s>, which may be NULL. Positive if the message wins. Bodies break a tie, so
@@ -702,24 +676,9 @@ static int compare_with_value(const struct subject *s, const struct addition *a)
     return memcmp(body.data, entry_body(value).data, body.len);
 }
 
-struct bytes store_read_header(struct bytes headers, const char *name)
-{
-    struct bytes line;
-    struct bytes key;
-    struct bytes value;
-
-    if (headers.len == 0 || !headers_mention(headers, name))
-        return bytes_of("", 0);
-    while (headers_take_line(&headers, &line)) {
-        if (headers_split(line, &key, &value) && bytes_equal_nocase(key, name))
-            return value;
-    }
-    return bytes_of("", 0);
-}
-
 static bool asks_for_rollup(struct bytes headers)
 {
-    return headers.len > 0 && bytes_equal_str(store_read_header(headers, ROLLUP_HEADER), "sub");
+    return headers.len > 0 && bytes_equal_str(headers_read(headers, ROLLUP_HEADER), "sub");
 }
 
 static uint32_t read_expiry_s(struct bytes headers)
@@ -793,9 +752,47 @@ static bool stands_in_for(const struct store *store, const struct entry *e,
     return expiry_s == 0 || entry_age_ns(e, store->now_ns) < expiry_s * CLOCK_NS_PER_SEC;
 }
 
-/* Counts and reports a refused message. If the message would have become the value, the old value is dropped: a new
- * subscriber should get no price rather than an outdated one. The old value stays if it is a presence value or a
- * revocation, or if only the publisher's own share is full. */
+/* Why store_open_subject() could not add a subject. */
+static enum limit limit_without_subject(struct bytes name)
+{
+    return name.len > LAST_VALUE_SUBJECT_MAX ? LIMIT_SUBJECT_TOO_LONG : LIMIT_OUT_OF_MEMORY;
+}
+
+enum limit store_find_limit(const struct store *store, const struct rule *rule,
+                            const struct addition *a)
+{
+    const struct event *m = &a->message;
+    bool is_history = rule->history_max > 0;
+    bool is_bare = m->payload.len == m->header_len && !is_history && !rule->is_versioned;
+    /* new_entry() never makes the headers longer. */
+    struct entry e = {.subject = store->pinned,
+                      .end_user = is_bare ? 0 : a->stamp.end_user,
+                      .size = is_bare ? 0 : m->payload.len & INT32_MAX,
+                      .header_len = is_bare ? 0 : m->header_len & (UINT32_MAX >> 3),
+                      .is_history = is_history};
+
+    if (store->pinned == nullptr)
+        return limit_without_subject(m->subject);
+    return find_refusal(store, &e, false);
+}
+
+void store_count_refusal(struct store *store, const struct addition *a, enum limit limit)
+{
+    struct bytes name = a->message.subject;
+
+    store->figures.refused++;
+    log_ratelimited(LOG_WARN, "last_value.refused",
+                    "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
+                    (int)min_of(name.len, 200), name.data, a->message.payload.len,
+                    limit_names[limit]);
+    if (limit != LIMIT_MAX_BYTES_PER_END_USER && (store->pinned != NULL || a->stamp.end_user == 0))
+        store_report(store, "Messages were not stored. Raise the limit that last_value.refused in "
+                            "the log names.");
+}
+
+/* Handles a message that subscribers get although it does not fit. If it would have become the value, the old value is
+ * dropped: a new subscriber should get no price rather than an outdated one. The old value stays if it is a presence
+ * value or a revocation, or if only the publisher's own share is full. */
 static void refuse_addition(struct store *store, const struct rule *rule, struct addition *a,
                             enum limit limit)
 {
@@ -808,13 +805,7 @@ static void refuse_addition(struct store *store, const struct rule *rule, struct
     /* A message of another node that only lacks memory here can be fetched again. */
     a->is_missing = limit == LIMIT_OUT_OF_MEMORY &&
                     (a->stamp.sequence_id & SEQUENCE_NODE_MASK) != store->sequences.node_id;
-    store->figures.refused++;
-    log_ratelimited(LOG_WARN, "last_value.refused",
-                    "account=\"%s\" subject=\"%.*s\" bytes=%zu reason=%s", store->name,
-                    (int)min_of(name.len, 200), name.data, a->message.payload.len, a->refusal);
-    if (limit != LIMIT_MAX_BYTES_PER_END_USER && (s != NULL || a->stamp.end_user == 0))
-        store_report(store, "Messages were delivered, but not stored. Raise the limit that "
-                            "last_value.refused in the log names.");
+    store_count_refusal(store, a, limit);
 
     /* Readers will never get this history message, so they need a gap. */
     if (sequence_is_history(a->stamp.sequence_id) && name.len <= LAST_VALUE_SUBJECT_MAX &&
@@ -876,10 +867,8 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
         a->message.header_len = 0;
     }
     order = compare_with_value(s, a);
-    if (s == NULL) { /* store_open_subject() could not add the subject */
-        refuse_addition(store, rule, a,
-                        a->message.subject.len > LAST_VALUE_SUBJECT_MAX ? LIMIT_SUBJECT_TOO_LONG
-                                                                        : LIMIT_OUT_OF_MEMORY);
+    if (s == NULL) {
+        refuse_addition(store, rule, a, limit_without_subject(a->message.subject));
         return;
     }
 
@@ -896,8 +885,13 @@ void store_add(struct store *store, const struct rule *rule, struct addition *a)
     a->has_won = e != NULL ? e == s->value
                            : order > 0 || (order == 0 && s->value != NULL &&
                                            entry_key_compare(key, entry_key_of(s->value)) > 0);
-    if (e != NULL || (!a->has_won && !is_history))
+    if (e != NULL)
         return;
+    if (!a->has_won && !is_history) {
+        if (a->id_digest != 0)
+            store_add_id(store, rule, a);
+        return;
+    }
 
     /* Step 2: refuse it if memory runs out, or if it cannot fit. */
     e = sequences_reserve(store, key.sequence_id, key.time_ns) ? new_entry(store, a, is_history)

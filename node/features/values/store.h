@@ -37,7 +37,6 @@
 #define SUBJECT_BYTES 104
 /* How long a deletion is stored. Meanwhile a server that has missed it cannot bring the old value back. */
 #define DELETION_NS (3600 * CLOCK_NS_PER_SEC)
-#define MESSAGE_ID_NS (120 * CLOCK_NS_PER_SEC) /* how long the id of a message is stored */
 #define TICK_NS (100 * CLOCK_NS_PER_MS) /* the interval of maintenance while a store changes */
 #define NEVER UINT64_MAX
 
@@ -520,15 +519,20 @@ struct addition {
  * retain flag is not stored there. Even with a rule, store->pinned is NULL if subject_add() has failed. */
 struct rule *store_open_subject(struct store *store, struct bytes name, bool is_retained);
 
+/* Returns the limit for which store_add() would refuse a new message of this node, or LIMIT_NONE. It reads only the
+ * message's subject and sizes, and its end user. A smaller message fits if a larger one does. */
+enum limit store_find_limit(const struct store *store, const struct rule *rule,
+                            const struct addition *addition);
+
+/* Counts and logs a message that <limit> keeps out, and reports a problem unless an end user alone has caused it. */
+void store_count_refusal(struct store *store, const struct addition *addition, enum limit limit);
+
 /* Adds a message to the pinned subject and makes room for it, or refuses it. Nodes get messages in different orders,
  * and some twice, so neither may change the result. */
 void store_add(struct store *store, const struct rule *rule, struct addition *addition);
 
 /* The same for only the id of a message, which another node has sent. The subject must exist. */
 void store_add_id(struct store *store, const struct rule *rule, const struct addition *addition);
-
-/* Returns the value of the first header with this name in any case, or an empty text. It needs no lock. */
-struct bytes store_read_header(struct bytes headers, const char *name);
 
 /* Returns 1 more than the number in VERSION_HEADER, or 0 if there is no valid one. Under a versioned rule, this counts
  * before the version of the stamp. Stamps stay the same under all rules, so nodes with other rules still understand
@@ -611,8 +615,8 @@ void rules_free(struct rule *first);
 /* Sets the limits of the rule for REVOCATIONS_PATTERN. */
 void revocations_set_limits(struct rule *rule);
 
-/* put() for the pinned subject of that rule, up to its stamp: false if the messages must be ignored. */
-bool revocations_admit(struct store *store, struct arrival *arrival);
+/* put() for the pinned subject of that rule, up to its stamp: false if the messages must not be stored. */
+bool revocations_admit(struct store *store, struct shard *shard, struct arrival *arrival);
 
 /* Has all shards close the clients that <subject> revokes. It needs no lock, and must be called without it. */
 void revocations_announce(struct store *store, struct shard *shard, struct bytes subject);

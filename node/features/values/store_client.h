@@ -55,10 +55,8 @@ struct store_client {
     } reader_queue; /* the readers that are not live, in the order in which they are served */
 
     /* confirm.c */
-    struct store_client *next;    /* in the node's <waiters> */
-    struct store_client **back;   /* NULL: the client awaits no confirmation */
-    struct store_refusal refusal; /* of its last refused message */
-    uint32_t ignored_count;       /* see client_take_ignored() */
+    struct store_client *next;  /* in the node's <waiters> */
+    struct store_client **back; /* NULL: the client awaits no confirmation */
 };
 
 /* Returns NULL if the module has no state for this client. */

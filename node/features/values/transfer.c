@@ -340,7 +340,9 @@ void transfer_on_hold(struct exchange *x, struct bytes words)
     } else if (rule != NULL && rule_has_presence(rule) && subject.len <= LAST_VALUE_SUBJECT_MAX) {
         if (store->pinned == NULL ||
             (!presence_hold(store, &x->holder, HOLDER_LINK, store->pinned) &&
-             presence_has_room(store, store->pinned)))
+             presence_has_room(store, nullptr, store->pinned,
+                               store->pinned->value == nullptr ? 0
+                                                               : store->pinned->value->end_user)))
             x->partner->has_missed_line = true;
     }
     store_write_end(store, x->partner->home);
@@ -393,8 +395,7 @@ static bool take_entry(struct exchange *x, const struct rule *rule, struct addit
         tombstone_add(store, s, a->stamp.sequence_id, a->stamp.time_ns);
         return false;
     }
-    if (rule->history_max > 0 && sequence_is_history(a->stamp.sequence_id))
-        a->id_digest = message_id_digest(&a->message, a->stamp.end_user);
+    a->id_digest = message_id_digest(&a->message, a->stamp.end_user);
     store_add(store, rule, a);
     if (a->is_new && rule_has_presence(rule))
         presence_note_message(store, s, NULL);
@@ -460,7 +461,7 @@ enum status transfer_on_entry(struct exchange *x, const struct event *entry)
     if (rule != NULL && arrivals_accept_time(store, x->partner->link, a.stamp.time_ns)) {
         if (a.id_digest == 0)
             must_publish = take_entry(x, rule, &a, kind);
-        else if (rule->history_max > 0 && store->pinned != nullptr)
+        else if (store->pinned != nullptr)
             store_add_id(store, rule, &a);
     }
     store_write_end(store, home);

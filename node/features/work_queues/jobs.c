@@ -1,5 +1,5 @@
 /* jobs: the waiting jobs of a queue. This file creates jobs, keeps them sorted by age, applies the limits, and reports
- * lost jobs. New jobs come from the broker through jobs_take(), and workers.c takes them out. queue.h describes the
+ * lost jobs. New jobs come from admission.c or through jobs_take(), and workers.c takes them out. queue.h describes the
  * functions, which run on the home shard.
  *
  * Service imports need care in operator mode, where the importing and the exporting account have the same rules. If
@@ -19,11 +19,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SMALL_JOB_BYTES ((size_t)256) /* a smaller job counts as this much */
-
-/* Confirmed jobs that were on their way when the queue became full may exceed max_pending by so much. */
-#define CONFIRMED_EXCESS_BYTES (UINT64_C(32) << 20)
-
 /* A queue may hold this much even if the node's memory is full. */
 #define FULL_NODE_BYTES (UINT64_C(1) << 20)
 
@@ -34,9 +29,17 @@
 /* A request is dropped once its inbox has had no subscriber for this long. The delay lets a requester reconnect. */
 #define UNWANTED_NS (5 * CLOCK_NS_PER_SEC)
 
+size_t job_bytes_of(const struct event *e)
+{
+    return max_of(sizeof(struct job) + e->subject.len + e->reply.len + e->payload.len,
+                  SMALL_JOB_BYTES);
+}
+
 static size_t bytes_of_job(const struct job *job)
 {
-    return max_of(sizeof *job + job->subject_len + job->reply_len + job->size, SMALL_JOB_BYTES);
+    struct event e = job_event(job);
+
+    return job_bytes_of(&e);
 }
 
 struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes subject)
@@ -218,6 +221,11 @@ static const char *describe_wait(const struct work_queue *q)
     return q->has_workers ? "until a worker has room" : "but has no worker";
 }
 
+void jobs_trace_dry_run(const struct work_queue *q, struct message_trace *trace, enum loss refusal)
+{
+    add_to_trace(q, trace, refusal, "would keep the job ", describe_wait(q));
+}
+
 void jobs_end_traces(struct work_queue *q)
 {
     for (struct job *job = q->waiting.newest; job != NULL && q->traced_count > 0; job = job->older)
@@ -273,14 +281,14 @@ bool job_leave_to_exporter(struct work_queue *q, struct job *job)
 }
 
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
-               bool is_rerouted, uint64_t no_echo_cid)
+               bool is_rerouted)
 {
     struct work_queue *q = (struct work_queue *)intake;
     struct job *job;
 
     if (trace != NULL && trace->is_only) {
-        add_to_trace(q, trace, LOSS_NONE, "would keep the job ", describe_wait(q));
-    } else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0, no_echo_cid)) != NULL) {
+        jobs_trace_dry_run(q, trace, q->refusal);
+    } else if ((job = job_add(q, e, is_rerouted ? JOB_REROUTED : 0, 0)) != NULL) {
         if (!job_leave_to_exporter(q, job))
             job_attach_trace(q, job, trace);
     }
@@ -301,9 +309,8 @@ void jobs_limit(struct work_queue *q)
         q->bytes_max = min_of(q->bytes_max, max_of(q->kept_bytes, FULL_NODE_BYTES));
         queue_wake_at(q, queue_now_ns(q) + REVIEW_NS); /* to accept jobs again */
     }
-    while ((job = q->waiting.newest) != NULL &&
-           q->stats.bytes >
-               q->bytes_max + ((job->flags & JOB_CONFIRMED) != 0 ? CONFIRMED_EXCESS_BYTES : 0)) {
+    while ((job = q->waiting.newest) != NULL && q->stats.bytes > q->bytes_max &&
+           (job->flags & JOB_CONFIRMED) == 0) {
         job_unlink(q, job);
         job_lose(q, job, LOSS_WORK_QUEUE_FULL);
     }

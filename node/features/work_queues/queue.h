@@ -13,7 +13,7 @@
 
 /* The flags of a job. They cross routes. */
 enum {
-    /* Its publisher gets a confirmation, or a former owner has accepted it, so the job may exceed max_pending. */
+    /* Its publisher's node or a former owner has accepted it, so the job may exceed max_pending. */
     JOB_CONFIRMED = 1,
     JOB_REROUTED = 2,  /* a member without credit did not take it; only a worker gets it now */
     JOB_HAS_INBOX = 4, /* the node that has sent it knows a subscriber of its reply subject */
@@ -24,7 +24,9 @@ enum {
 struct job_sender {
     uint64_t id;       /* the client's cid, or the node's number for the receipt; 0: nobody waits */
     uint64_t link_cid; /* 0: it is a client */
-    unsigned shard;    /* of the client */
+    uint64_t retry_key; /* of a client's job, or 0 */
+    unsigned shard;     /* of the client */
+    bool only_waits;    /* the client has had its verdict, and learns no other */
 };
 
 struct job {
@@ -148,10 +150,11 @@ struct queue_node {
     uint64_t last_stamp;      /* <arrived_ns> of the last job from that node, on its clock */
     uint64_t last_arrived_ns; /* the same time on this node's clock */
     uint64_t unconfirmed; /* jobs sent to that node, which it has not yet acknowledged with GOT */
-    uint64_t got;         /* jobs received from that node, which we have not yet acknowledged */
-    uint64_t report_ns;   /* when to send GOT for these */
-    uint64_t peers;       /* from its last PEERS line */
-    uint64_t told_peers;  /* what it knows of ours */
+    uint64_t unconfirmed_bytes; /* of these; an estimate if they differ in size */
+    uint64_t got;        /* jobs received from that node, which we have not yet acknowledged */
+    uint64_t report_ns;  /* when to send GOT for these */
+    uint64_t peers;      /* from its last PEERS line */
+    uint64_t told_peers; /* what it knows of ours */
 };
 
 struct work_queue {
@@ -187,11 +190,15 @@ struct work_queue {
     uint64_t usual_work_ns;
     uint64_t bytes_max;  /* max_pending, or less while the node's memory is full */
     uint64_t kept_bytes; /* after the last jobs_limit() */
-    bool slows_publishers;
+    /* Running totals of the jobs of this node's clients: see admission.c. */
+    _Atomic uint64_t admitted_bytes;
+    uint64_t arrived_bytes; /* at the home shard */
+    _Atomic uint64_t granted_bytes;
+    _Atomic bool slows_publishers;
     int pressure; /* at the owner: NODE_SLOWS and NODE_IS_FULL, for the other nodes */
-    /* Why new jobs are refused, or LOSS_NONE. Only publishers that get an answer learn it. */
+    /* Why the jobs of this node's clients are refused, or LOSS_NONE. */
     _Atomic enum loss refusal;
-    _Atomic bool is_owned_elsewhere; /* so such a publisher needs a receipt */
+    _Atomic bool is_owned_elsewhere; /* so a confirmation needs a receipt */
     uint32_t awaited_count;          /* waiting jobs with a sender */
     uint32_t traced_count;           /* jobs with a trace */
     bool has_marks;                  /* a worker may have a cursor */
@@ -257,8 +264,13 @@ struct work_account {
     } receipts;
     struct table receipts_by_id;
     bool has_link_changed; /* since receipts_expire() */
-    _Atomic uint32_t
-        refusing_count; /* queues with a <refusal>; while it is 0, publishers take no lock to ask */
+    struct {
+        struct retry *oldest;
+        struct retry *newest;
+    } retries; /* locked, like the next two: see retries.c */
+    struct table retries_by_key;
+    uint64_t lacks_retries_until_ns;
+    _Atomic uint64_t retries_due_ns; /* when the oldest expires; 0: there is none */
     /* A counting filter: the number of jobs in flight for each digest modulo REPLY_FILTER_SIZE. If the counter for a
      * subject is 0, any shard knows that a message to it is no response, and need not ask the home shard. */
     _Atomic uint32_t reply_filter[REPLY_FILTER_SIZE];
@@ -276,14 +288,6 @@ struct work_account {
 static inline struct work_account *work_account_of(struct account *account)
 {
     return account_view(account).states[work_queues_slot];
-}
-
-static inline void queue_set_refusal(struct work_queue *q, enum loss refusal)
-{
-    if (q->refusal == refusal)
-        return;
-    q->owned_by->refusing_count += (refusal != LOSS_NONE) - (q->refusal != LOSS_NONE);
-    q->refusal = refusal;
 }
 
 static inline uint64_t queue_now_ns(const struct work_queue *q)
@@ -314,6 +318,11 @@ struct work_queue *queue_find(struct account *account, struct bytes subject, str
                               bool (*fits)(struct bytes pattern, struct bytes subject));
 
 /* --- jobs.c ----------------------------------------------------------------------------------- */
+
+#define SMALL_JOB_BYTES ((size_t)256) /* a smaller job counts as this much */
+
+/* Returns the bytes with which a message counts towards max_pending. */
+size_t job_bytes_of(const struct event *e);
 
 /* Returns a copy of the message, which is in no list. When out of memory, counts the loss and returns NULL. */
 struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns);
@@ -365,13 +374,17 @@ void job_end_trace(struct work_queue *q, struct job *job, enum loss loss, const 
 /* Ends the traces of the jobs that have to wait. */
 void jobs_end_traces(struct work_queue *q);
 
-/* Returns a new job that waits, or NULL when out of memory. See on_intake() for <no_echo_cid>. */
+/* Adds to the trace of a dry run that the queue would keep the job, or else its <refusal>. */
+void jobs_trace_dry_run(const struct work_queue *q, struct message_trace *trace, enum loss refusal);
+
+/* Returns a new job that waits, or NULL when out of memory. <no_echo_cid> is its publisher if that is a client of this
+ * node with "echo: false", and otherwise 0. */
 struct job *job_add(struct work_queue *q, const struct event *e, uint8_t flags,
                     uint64_t no_echo_cid);
 
 /* See on_intake() in struct intake_callbacks. */
 bool jobs_take(struct intake *intake, const struct event *e, struct message_trace *trace,
-               bool is_rerouted, uint64_t no_echo_cid);
+               bool is_rerouted);
 
 /* If the queue has no worker, gives a waiting job to a member without credit, if there is one. */
 void job_offer(struct work_queue *q, struct job *job);
@@ -385,7 +398,7 @@ bool job_leave_to_exporter(struct work_queue *q, struct job *job);
  * ended or whose requester has left, and calls job_offer() for the others. */
 void jobs_review(struct work_queue *q);
 
-/* Applies max_pending, and stops the queue's growth while the node's memory is full. Call it when the workers with room
+/* Sets <bytes_max>, and drops the newest jobs above it that nobody has accepted. Call it when the workers with room
  * have got their jobs. */
 void jobs_limit(struct work_queue *q);
 
@@ -394,6 +407,43 @@ void jobs_confirm(struct work_queue *q);
 
 /* Whether no further job fits into the limit of the last jobs_limit(). */
 bool jobs_are_at_limit(const struct work_queue *q);
+
+/* --- admission.c ------------------------------------------------------------------------------ */
+
+/* See admit() in struct intake_callbacks. */
+struct intake_answer admission_decide(struct shard *shard, const struct intake_offer *offer);
+
+/* Queues a job that admission_decide() has accepted, or reports one that it has refused. */
+void admission_on_note(struct shard *home, const struct note *note);
+
+/* Tells the shards how much they may still accept. Call it after <refusal> is set. */
+void admission_grant(struct work_queue *q);
+
+/* --- retries.c -------------------------------------------------------------------------------- */
+
+enum retry_state {
+    RETRY_NOT_EXPECTED,
+    RETRY_EXPECTED, /* the queue has refused this job, or its publisher was told that it is perhaps lost */
+    RETRY_UNKNOWN /* the table has overflowed */
+};
+
+/* Returns a number that names a message and its queue at all nodes, or 0 if no retry could be recognized. Any shard. */
+uint64_t retry_key(const struct intake_offer *offer);
+
+/* Any shard may call these three while the account is locked; the last two need the lock for writing. */
+enum retry_state retries_find(const struct work_account *all, uint64_t key, uint64_t now_ns);
+void retries_add(struct work_account *all, uint64_t key, uint64_t now_ns, uint64_t lifetime_ns);
+void retries_remove(struct work_account *all, uint64_t key);
+
+/* Tells the other nodes of an entry, or with <lifetime_ns> 0 of its removal. */
+void retries_announce(struct shard *home, struct account *account, uint64_t key,
+                      uint64_t lifetime_ns);
+void retries_send_all(struct work_account *all, struct link *link);
+void retries_on_line(struct work_account *all, uint64_t key, uint64_t lifetime_ms);
+
+/* Removes the entries whose ids the store has forgotten. Returns when the next is due, or UINT64_MAX. */
+uint64_t retries_expire(struct work_account *all, uint64_t now_ns);
+void retries_free(struct work_account *all);
 
 /* --- receipts.c ------------------------------------------------------------------------------- */
 
@@ -464,14 +514,15 @@ void workers_take_changes(struct work_queue *q);
 void workers_tell_publisher(struct shard *home, struct account *account, struct job_sender sender,
                             enum loss loss);
 
+/* Sends <note> to admission_on_note(). Any shard. */
+void workers_send_new_job(struct shard *shard, const struct note *note);
+
 /* See struct module and struct intake_callbacks. */
 bool workers_on_member(void *state, struct subscription *sub, bool is_added);
 void workers_on_note(struct shard *shard, const struct note *note);
 void workers_client_freed(struct client *c);
 void workers_finish_client(struct client *c, bool (*close)(struct client *c));
 void workers_on_pong(struct client *c);
-enum loss workers_on_confirmed_job(struct shard *shard, struct note *note);
-bool workers_refuse_job(struct account *account, struct bytes subject, struct bytes group);
 
 /* Watches a client's messages for responses. A job ends with a message to its reply subject, or when its worker
  * delegates it by publishing a message with the same reply subject.
@@ -502,7 +553,8 @@ bool queue_owner_is_sought(struct work_queue *q);
 /* Chooses the owner, announces or withdraws the group, and tells the other nodes of changes. */
 void queue_owner_update(struct work_queue *q);
 
-/* Sets <slows_publishers> and <refusal>, from the state of the queue here or at its owner. */
+/* Sets <slows_publishers> and <refusal>, from the state of the queue here or at its owner. Acknowledges the jobs of
+ * other nodes once they know that state. */
 void queue_owner_set_pressure(struct work_queue *q);
 
 /* Gives the arriving jobs to their workers or to the queue, in order. A job that passes a third node can overtake the

@@ -10,8 +10,9 @@
  *     PEERS count       it has routes to so many nodes with the rule
  *     CREDIT id total   the owner may send so many jobs in all to this worker
  *     LEFT id           this worker has left
- *     GOT count         so many more jobs have arrived; it only serves to count jobs that are perhaps lost
+ *     GOT count         so many more jobs have arrived, and the last NODE line includes them: see admission.c
  *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
+ *     RETRY key ms      see retries.c
  *
  * The ranks are, from lowest to highest: stopping, draining, unready (joining, or lacking a route), and ready.
  *
@@ -173,6 +174,7 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
                       struct job *job)
 {
     struct link *link = link_to(q, to);
+    struct event e = job_event(job);
     uint64_t receipt = w == NULL && job->sender.id != 0 ? ++q->owned_by->last_id : 0;
     enum status st = link == NULL ? STATUS_MORE : send_job(q, link, w, job, receipt);
 
@@ -187,6 +189,7 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
     }
     q->owned_by->node->has_sent_jobs = true;
     to->unconfirmed++;
+    to->unconfirmed_bytes += job_bytes_of(&e);
     if (receipt != 0)
         receipts_expect(q, job, to->cid, receipt);
     else
@@ -201,8 +204,8 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
     return true;
 }
 
-/* Acknowledges received jobs with GOT, once in REPORT_NS. A node that stops does so at once, or the sender would count
- * these jobs as perhaps lost when the route closes. */
+/* Acknowledges received jobs with GOT, once in REPORT_NS, or at once if a publisher waits. A node that stops does so at
+ * once too, or the sender would count these jobs as perhaps lost when the route closes. */
 static void report_jobs(struct work_queue *q, struct queue_node *from)
 {
     if (from->got == 0)
@@ -441,11 +444,15 @@ void queue_owner_set_pressure(struct work_queue *q)
         queue_wake_at(q, q->advancing_until_ns);
     q->slows_publishers = slows || (of_owner & NODE_SLOWS) != 0;
     if (q->owner == NULL && q->owned_by->node->is_stopping)
-        queue_set_refusal(q, LOSS_SHUTDOWN);
+        q->refusal = LOSS_SHUTDOWN;
     else
-        queue_set_refusal(q, is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE);
-    if (pressure != q->pressure)
+        q->refusal = is_full ? LOSS_WORK_QUEUE_FULL : LOSS_NONE;
+    if (pressure != q->pressure) {
         queue_mark_dirty(q); /* to tell the other nodes */
+    } else {
+        for (struct queue_node *node = q->nodes; node != NULL; node = node->next)
+            report_jobs(q, node);
+    }
     q->pressure = pressure;
 }
 
@@ -485,8 +492,6 @@ void queue_owner_update(struct work_queue *q)
     if (has_broken_link(q) && rank == RANK_READY)
         rank = RANK_UNREADY;
     choose_owner(q, (uint64_t)rank);
-    for (struct queue_node *node = q->nodes; node != NULL; node = node->next)
-        report_jobs(q, node);
     announces = !q->is_removed && must_announce(q, (uint64_t)rank, q->announces);
     has_workers =
         q->workers != NULL || (q->owner != NULL && (q->owner->flags & NODE_HAS_WORKERS) != 0);
@@ -515,6 +520,7 @@ void queue_owner_link_changed(struct link *link)
 
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
         all->has_link_changed = true;
+        retries_send_all(all, link);
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             if (q->told >= 0)
                 send_state(q, link);
@@ -624,6 +630,16 @@ static enum status on_credit(struct work_queue *q, struct queue_node *node,
     return STATUS_OK;
 }
 
+static void on_got(struct queue_node *node, uint64_t count)
+{
+    if (count >= node->unconfirmed) {
+        node->unconfirmed = node->unconfirmed_bytes = 0;
+        return;
+    }
+    node->unconfirmed_bytes -= node->unconfirmed_bytes / node->unconfirmed * count;
+    node->unconfirmed -= count;
+}
+
 enum status queue_owner_on_line(struct link *link, struct bytes words)
 {
     struct bytes name, pattern, group, verb;
@@ -651,6 +667,8 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         return STATUS_OK;
     if (bytes_equal_str(verb, "TAKEN") && work_account_of(account) != NULL)
         receipts_on_taken(work_account_of(account), numbers[0], words);
+    if (bytes_equal_str(verb, "RETRY") && work_account_of(account) != NULL)
+        retries_on_line(work_account_of(account), numbers[0], numbers[1]);
     q = queue_find(account, pattern, group, bytes_equal);
     if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",
@@ -676,7 +694,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
     else if (bytes_equal_str(verb, "GOT"))
-        (*at)->unconfirmed -= min_of((*at)->unconfirmed, numbers[0]);
+        on_got(*at, numbers[0]);
     else if (bytes_equal_str(verb, "LEFT") && (w = find_worker(q, *at, numbers[0])) != NULL)
         worker_dismiss(w);
     return STATUS_OK;
@@ -775,6 +793,8 @@ static void receive_job(struct work_queue *q, struct link *link, struct job *job
 
     if (from != NULL && from->got++ == 0)
         from->report_ns = queue_now_ns(q) + REPORT_NS;
+    if (from != NULL && job->sender.id != 0)
+        from->report_ns = 0;
     job->worker_id = numbers[FIELD_WORKER];
     job->worker_bit = numbers[FIELD_BIT] % 64;
     job->flags = (uint8_t)numbers[FIELD_FLAGS];

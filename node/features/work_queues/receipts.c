@@ -1,4 +1,5 @@
-/* receipts: tell a publisher that the owner of the queue has its job. An HTTP POST is answered only then.
+/* receipts: tell a publisher that the owner of the queue has its job. An HTTP POST is answered only then, and any
+ * publisher waits for that if it may have filled the queue (admission.c).
  *
  *     publisher --POST--> node A --job with the receipt number 7--> owner
  *               <--204---        <------------ TAKEN 7 -----------
@@ -35,6 +36,16 @@ void receipts_answer(struct shard *home, struct account *account, struct job_sen
 
     if (sender.id == 0)
         return;
+    if (sender.only_waits)
+        loss = LOSS_NONE;
+    if (loss != LOSS_NONE && sender.retry_key != 0) {
+        struct work_account *all = work_account_of(account);
+
+        account_lock_write(all->lock);
+        retries_add(all, sender.retry_key, shard_view(home).now_ns, MESSAGE_ID_NS);
+        account_lock_write_end(all->lock);
+        retries_announce(home, account, sender.retry_key, MESSAGE_ID_NS);
+    }
     if (sender.link_cid == 0) {
         workers_tell_publisher(home, account, sender, loss);
     } else if ((link = shard_find_link(home, sender.link_cid)) != NULL) {

@@ -97,7 +97,6 @@ static void free_queue(struct work_queue *q)
     }
     table_fini(&q->by_sub);
     table_fini(&q->by_id);
-    queue_set_refusal(q, LOSS_NONE);
     free(q);
 }
 
@@ -115,6 +114,7 @@ static void free_account(void *state)
     LIST_REMOVE(all);
     workers_move_clients(all, UINT64_MAX);
     receipts_free(all);
+    retries_free(all);
     table_fini(&all->clients);
     table_fini(&all->flying);
     free(all);
@@ -304,7 +304,7 @@ static void end_old_jobs(struct work_queue *q)
     uint64_t now_ns = queue_now_ns(q);
     struct job *job;
 
-    while ((job = q->failed.oldest) != NULL && queue_has_time(q)) {
+    while ((job = q->failed.oldest) != NULL) {
         QUEUE_REMOVE(&q->failed, job);
         job_lose(q, job, job->loss);
     }
@@ -389,11 +389,12 @@ static void serve_queue(struct work_queue *q)
     if (q->stats.depth < depth)
         q->advancing_until_ns = queue_now_ns(q) + ADVANCING_NS;
     jobs_limit(q);
+    jobs_review(q);
+    queue_owner_set_pressure(q);
+    admission_grant(q);
     if (q->owner == NULL && !q->owned_by->node->is_stopping)
         jobs_confirm(q);
     jobs_end_traces(q);
-    jobs_review(q);
-    queue_owner_set_pressure(q);
     if (q->waiting.oldest == NULL || q->has_workers)
         q->unserved_since_ns = UINT64_MAX;
     else if (q->unserved_since_ns == UINT64_MAX)
@@ -429,6 +430,7 @@ static void serve_account(struct work_account *all, uint64_t now_ns, bool is_for
     }
     all->node->due_ns = min_of(all->node->due_ns, workers_move_clients(all, now_ns));
     all->node->due_ns = min_of(all->node->due_ns, receipts_expire(all, now_ns));
+    all->node->due_ns = min_of(all->node->due_ns, retries_expire(all, now_ns));
     if (all->bytes != all->charged) {
         shard_count_waiting_bytes(home, (int64_t)(all->bytes - all->charged));
         all->charged = all->bytes;
@@ -635,8 +637,7 @@ static const struct intake_callbacks intake_callbacks = {
     .on_member = workers_on_member,
     .stands_in_for = stands_in_for,
     .on_intake = jobs_take,
-    .on_confirmed_intake = workers_on_confirmed_job,
-    .refuses_intake = workers_refuse_job,
+    .admit = admission_decide,
     .on_publish = workers_on_publish,
     .on_pong = workers_on_pong,
 };

@@ -257,8 +257,8 @@ enum note_kind {
     NOTE_RESPONSE, /* from a client that has had a job */
     /* From any other client. <cid> is set only if it has permissions, and <detail> is its client_user_hash(). */
     NOTE_OTHER_RESPONSE,
-    NOTE_CONFIRMED, /* a new job; <detail> is the loss that its publisher was told */
-    NOTE_RECEIPT,   /* the answer to that, if it has a <cid>; <detail> is the loss */
+    NOTE_NEW_JOB, /* see admission.c */
+    NOTE_RECEIPT, /* for the publisher of that job; <detail> is the loss */
     NOTE_PING,
     NOTE_PONG,
     NOTE_RETURNED, /* the job was not delivered: the subscription has ended, moved or changed */
@@ -337,37 +337,9 @@ bool workers_on_publish(struct client *c, const struct event *e)
     return bytes_start_with(e->subject, bytes_of_str(JOB_REPLY_PREFIX));
 }
 
-/* Takes the job of a publisher that waits for the result, on that publisher's shard. Only if another node owns the
- * queue must the publisher wait for a receipt. Otherwise note->cid is cleared, and the returned value is final. */
-enum loss workers_on_confirmed_job(struct shard *shard, struct note *note)
+void workers_send_new_job(struct shard *shard, const struct note *note)
 {
-    struct account_lock *lock = account_view(note->account).lock;
-    const struct work_queue *q;
-
-    account_lock_read(lock);
-    q = queue_find(note->account, note->message.subject, note->group, subject_matches);
-    note->detail = q == NULL ? LOSS_NONE : q->refusal;
-    if (q == NULL || note->detail != LOSS_NONE || !q->is_owned_elsewhere)
-        note->cid = 0;
-    account_lock_read_end(lock);
-    answer_note(shard, SHARD_HOME, note, NOTE_CONFIRMED);
-    return note->detail;
-}
-
-bool workers_refuse_job(struct account *account, struct bytes subject, struct bytes group)
-{
-    struct account_lock *lock = account_view(account).lock;
-    const struct work_account *all = work_account_of(account);
-    const struct work_queue *q;
-    bool refuses;
-
-    if (all == nullptr || all->refusing_count == 0)
-        return false;
-    account_lock_read(lock);
-    q = queue_find(account, subject, group, subject_matches);
-    refuses = q != nullptr && q->refusal != LOSS_NONE;
-    account_lock_read_end(lock);
-    return refuses;
+    answer_note(shard, SHARD_HOME, note, NOTE_NEW_JOB);
 }
 
 /* False if a second login has taken the client to an account without queues. */
@@ -675,33 +647,17 @@ static void finish_job(struct job *job)
     worker_end_flight(job);
 }
 
-/* Queues the job of NOTE_CONFIRMED, or an undelivered job that has timed out before it came back. With a <loss>, the
- * job was refused already, and only waits in <failed> until the loss can be published. */
-static void add_job(struct shard *home, const struct note *note, enum loss loss)
+/* Queues an undelivered job that has timed out before it came back. */
+static void add_job_again(struct shard *home, const struct note *note)
 {
     struct work_queue *q =
         queue_find(note->account, note->message.subject, note->group, subject_matches);
-    uint64_t no_echo_cid = note->kind == NOTE_CONFIRMED ? note->id : 0;
-    struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED, no_echo_cid);
-    struct job_sender sender = {.id = note->kind == NOTE_CONFIRMED ? note->cid : 0,
-                                .shard = note->from};
+    struct job *job = q == NULL ? NULL : job_add(q, &note->message, JOB_CONFIRMED, 0);
 
-    if (q == NULL && loss == LOSS_NONE)
-        loss = job_release(home, note->account, note->group, &note->message);
-    if (job == NULL) {
-        receipts_answer(home, note->account, sender, q == NULL ? loss : LOSS_OUT_OF_MEMORY);
-        return;
-    }
-    job->sender = sender;
-    q->awaited_count += sender.id != 0;
-    if (loss == LOSS_NONE && sender.id == 0 && job_leave_to_exporter(q, job))
-        return;
-    job_attach_trace(q, job, note->trace);
-    if (loss != LOSS_NONE) {
-        job_unlink(q, job);
-        job->loss = (uint8_t)loss;
-        QUEUE_ADD(&q->failed, job);
-    }
+    if (q == NULL)
+        job_release(home, note->account, note->group, &note->message);
+    else if (job != NULL && !job_leave_to_exporter(q, job))
+        job_attach_trace(q, job, note->trace);
 }
 
 /* Returns an undelivered job to its place in the queue. The payload comes from the note: see KEPT_PAYLOAD_MAX. */
@@ -784,10 +740,10 @@ void workers_on_note(struct shard *shard, const struct note *note)
     } else if (note->kind == NOTE_RESPONSE || note->kind == NOTE_OTHER_RESPONSE) {
         if ((job = find_flying(shard, note)) != NULL)
             finish_job(job);
-    } else if (note->kind == NOTE_CONFIRMED) {
-        add_job(shard, note, note->detail);
+    } else if (note->kind == NOTE_NEW_JOB) {
+        admission_on_note(shard, note);
     } else if (note->kind == NOTE_RECEIPT) {
-        intake_confirm(shard, note->cid, note->detail);
+        intake_confirm(shard, note->cid, (enum loss)note->detail);
     } else if (note->kind == NOTE_LEFT) {
         answer_note(shard, note->from, note, NOTE_FENCE);
     } else if (note->kind == NOTE_FENCE) {
@@ -802,6 +758,6 @@ void workers_on_note(struct shard *shard, const struct note *note)
     } else if ((job = find_flying(shard, note)) != NULL) {
         take_back(job, note);
     } else {
-        add_job(shard, note, LOSS_NONE);
+        add_job_again(shard, note);
     }
 }

@@ -87,21 +87,21 @@ struct http_exchange {
     struct http_stream_options stream;
     enum http_phase phase;
     enum http_action action;
-    int status;          /* of the response; 0: not known yet */
-    unsigned waits;      /* how often await_output() has slept */
-    uint64_t lines;      /* of the body so far */
-    uint64_t timeout_ms; /* for a reply */
-    uint64_t due_ns;     /* when the phase ends at the latest */
-    bool has_body;       /* the whole body has arrived */
-    bool has_expired;    /* the client's token has expired */
-    bool has_origin;     /* the request comes from a browser, so CORS applies */
+    int status;             /* of the response; 0: not known yet */
+    unsigned waits;         /* how often await_output() has slept */
+    uint64_t lines;         /* of the body so far */
+    uint64_t ignored_count; /* of its messages: duplicates, and outdated versions */
+    uint64_t timeout_ms;    /* for a reply */
+    uint64_t due_ns;        /* when the phase ends at the latest */
+    bool has_body;          /* the whole body has arrived */
+    bool has_expired;       /* the client's token has expired */
+    bool has_origin;        /* the request comes from a browser, so CORS applies */
     bool has_no_responders;
     bool is_last; /* the connection closes after the response */
 };
 
 struct http_client {
-    struct intake_results results; /* first */
-    struct client *client;         /* NULL before its first input */
+    struct client *client; /* NULL before its first input */
     struct http_exchange *exchange;
     struct http_lifetime *lifetime; /* of its stream, or NULL */
     char *reason;                   /* for the first error of this request or stream; or NULL */
@@ -136,8 +136,8 @@ bool http_header_mentions(const struct http_request *request, const char *name, 
 /* At an error, it sets the status and the reason of the response. */
 void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request);
 
-/* Calls http_fail() if there is an error. */
-void http_fail_publish(struct http_client *h, struct publish_error error);
+/* See on_verdict() in struct protocol. The first refusal decides the status. */
+void http_on_verdict(struct client *c, struct verdict verdict);
 
 /* --- http_stream.c --- */
 

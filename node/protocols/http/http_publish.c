@@ -85,8 +85,6 @@ bool http_publish(struct http_client *h)
         return false;
     if (result.status != STATUS_OK)
         client_close(h->client, result.status);
-    else if (result.loss != LOSS_NONE)
-        http_fail_publish(h, publish_error_of_refusal(result.loss));
     if (x->action != HTTP_PUBLISHES_LINES) /* the next line uses the same memory */
         http_forget_message(x);
     return x->phase != HTTP_IS_OVER;

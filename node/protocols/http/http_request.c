@@ -310,7 +310,7 @@ static bool read_head(struct http_client *h, struct bytes *in, size_t head_len)
         return false;
     client_begin_operation(h->client);
     x->phase = HTTP_IN_LOGIN;
-    x->lines = x->waits = 0;
+    x->lines = x->ignored_count = x->waits = 0;
     x->has_body = x->has_no_responders = false;
     x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
     if (result != HTTP_PARSE_WHOLE)
@@ -340,10 +340,24 @@ void http_subscribe(struct http_client *h, unsigned sid, struct subscribing requ
         http_set_reason(h, "a subject exceeds max_control_line or max_sub_tokens");
 }
 
-void http_fail_publish(struct http_client *h, struct publish_error error)
+void http_on_verdict(struct client *c, struct verdict verdict)
 {
-    if (error.status != 0)
-        http_fail(h, error.status, error.text);
+    struct http_client *h = client_state(c);
+    struct http_exchange *x = h->exchange;
+    struct publish_error error;
+
+    if (x == nullptr)
+        return;
+    if (verdict.kind != VERDICT_REFUSED) {
+        x->ignored_count++;
+        return;
+    }
+    error = verdict_error(verdict);
+    x->is_last |= verdict.reason == LOSS_UNCONFIRMED;
+    /* For a stream, a presence value that does not fit is like any other limit of its user. */
+    if (x->action == HTTP_SUBSCRIBES && verdict.reason == LOSS_STORE_FULL)
+        error.status = 429;
+    http_fail(h, error.status, error.text);
 }
 
 /* The body is read only after the login. */
@@ -387,12 +401,9 @@ static bool finish_body(struct http_client *h)
 static bool await_work_queues(struct http_client *h)
 {
     struct http_exchange *x = h->exchange;
-    enum loss loss;
 
-    if (!client_await_intakes(h->client, x->due_ns, &loss))
+    if (!client_await_intakes(h->client, x->due_ns))
         return false;
-    x->is_last |= loss == LOSS_UNCONFIRMED;
-    http_fail_publish(h, client_take_publish_error(h->client, loss));
     if (x->action != HTTP_REQUESTS && x->action != HTTP_COUNTS && x->status == 0)
         x->status = 204;
     return true;
@@ -405,17 +416,15 @@ static bool await_other_nodes(struct http_client *h)
     char text[EVENT_ID_MAX];
     struct buffer id = buffer_over(text, sizeof text);
     enum confirmation confirmation = client_await_stored(h->client, &id);
-    uint32_t ignored_count;
 
     if (confirmation == CONFIRMATION_PENDING)
         return false;
     if (confirmation == CONFIRMATION_ALONE && h->exchange->status == 204)
         h->exchange->status = 202;
-    ignored_count = client_take_ignored(h->client);
-    if (ignored_count > 0) {
+    if (h->exchange->ignored_count > 0) {
         buffer_printf(&h->exchange->fields,
-                      "Nats-Ignored: %u\r\nAccess-Control-Expose-Headers: Nats-Ignored\r\n",
-                      ignored_count);
+                      "Nats-Ignored: %llu\r\nAccess-Control-Expose-Headers: Nats-Ignored\r\n",
+                      (unsigned long long)h->exchange->ignored_count);
     }
     if (id.len > 0) {
         http_put_header(&h->exchange->fields, "", bytes_of_str("Nats-Event-Id"), buffer_bytes(&id));

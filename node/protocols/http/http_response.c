@@ -171,8 +171,10 @@ static void take_reply(struct http_client *h, const struct outgoing *m)
     if (x == NULL || x->status != 0 || !x->has_body)
         return;
     if (m->payload.len == 0 && bytes_start_with(headers, bytes_of_str(HEADERS_VERSION " 503"))) {
-        http_fail_publish(h, publish_error_of_lost_job(loss_find(
-                                 headers_value(headers, bytes_of_str("\n" JOB_LOST_HEADER ":")))));
+        enum loss loss = loss_find(headers_value(headers, bytes_of_str("\n" JOB_LOST_HEADER ":")));
+
+        if (loss != LOSS_NONE)
+            http_fail(h, 503, verdict_error(verdict_of_loss(loss)).text);
         http_notify(h->client, NOTICE_NO_RESPONDERS, bytes_of("", 0)); /* at another server */
         return;
     }

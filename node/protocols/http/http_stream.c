@@ -256,7 +256,6 @@ static bool hold_presence(struct http_client *h, enum hold_request request, cons
                           const char *value)
 {
     struct http_exchange *x = h->exchange;
-    struct publish_error error;
 
     if (request == HOLD_SET && client_is_abandoned(h->client)) {
         client_lose(h->client, LOSS_ABANDONED);
@@ -269,9 +268,6 @@ static bool hold_presence(struct http_client *h, enum hold_request request, cons
         !http_publish(h))
         return false;
     client_begin_operation(h->client);
-    error = client_take_publish_error(h->client, LOSS_NONE);
-    if (error.status != 0)
-        http_fail(h, 429, error.text);
     return x->status == 0 || http_refuse(h, x->status, NULL);
 }
 

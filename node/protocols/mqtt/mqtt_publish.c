@@ -26,7 +26,7 @@
 
 /* --- messages --------------------------------------------------------------------------------- */
 
-static const struct published closed = {.status = STATUS_PEER_CLOSED, .loss = LOSS_NONE};
+static const struct published closed = {.status = STATUS_PEER_CLOSED};
 
 /* Converts <topic> into the subject of <e>, whose other fields are set, and publishes the message. */
 static inline struct published publish_event(struct mqtt_client *m, struct bytes topic,
@@ -53,7 +53,8 @@ publish_with_properties(struct mqtt_client *m, const struct mqtt_publish *messag
     char *room = size <= sizeof small ? small : malloc(size);
     struct buffer text = buffer_over(room, size);
     struct event e = {.kind = EVENT_PUBLISH, .reply = bytes_of("", 0)};
-    struct published result = {.status = STATUS_OK, .loss = LOSS_PUBLISH_DENIED};
+    struct published result = {.status = STATUS_OK,
+                               .verdict = verdict_of_loss(LOSS_PUBLISH_DENIED)};
     struct bytes response_topic;
 
     if (room == NULL) {
@@ -69,13 +70,14 @@ publish_with_properties(struct mqtt_client *m, const struct mqtt_publish *messag
     buffer_put(&text, message->payload);
     e.payload = buffer_bytes(&text);
     if (e.header_len > MQTT_HEADERS_LIMIT)
-        result = (struct published){.status = STATUS_PAYLOAD_TOO_LARGE, .loss = LOSS_TOO_LARGE};
+        result = (struct published){.status = STATUS_PAYLOAD_TOO_LARGE,
+                                    .verdict = verdict_of_loss(LOSS_TOO_LARGE)};
     if (result.status == STATUS_OK &&
         (response_topic.len == 0 ||
          mqtt_topic_to_subject(response_topic, room + text.len, &e.reply)))
         result = publish_event(m, message->topic, &e, flags);
     else if ((flags & PUBLISH_LATER) == 0)
-        client_lose(m->client, result.loss);
+        client_lose(m->client, result.verdict.reason);
     if (room != small)
         free(room);
     return result;
@@ -87,7 +89,8 @@ static inline struct published publish_message(struct mqtt_client *m,
 {
     struct event e = {.kind = EVENT_PUBLISH, .reply = bytes_of("", 0), .payload = message->payload};
 
-    flags |= message->is_retained ? PUBLISH_RETAINED : 0;
+    flags |= (message->is_retained ? PUBLISH_RETAINED : 0) |
+             (message->qos == 0 ? PUBLISH_UNANSWERED : 0);
     return message->properties.len > 0 ? publish_with_properties(m, message, flags)
                                        : publish_event(m, message->topic, &e, flags);
 }
@@ -204,19 +207,16 @@ void mqtt_release(struct mqtt_client *m, uint16_t id)
 /* PUBACK must not have MQTT_TOO_LARGE, and some libraries fail if it does. */
 static enum mqtt_code code_of_result(struct published result)
 {
-    if (result.status == STATUS_NODE_FULL) /* it was delivered, but the store has no room */
-        return MQTT_QUOTA_EXCEEDED;
-    if (result.loss == LOSS_NONE)
+    if (result.verdict.kind != VERDICT_REFUSED)
         return MQTT_OK;
     if (result.status == STATUS_LINE_TOO_LONG)
         return MQTT_BAD_TOPIC;
-    switch (publish_error_of_refusal(result.loss).status) {
-    case 0:
-        return MQTT_OK;
+    switch (verdict_error(result.verdict).status) {
     case 403:
         return MQTT_NOT_AUTHORIZED;
     case 413:
     case 429:
+    case 507:
         return MQTT_QUOTA_EXCEEDED;
     default:
         return MQTT_IMPLEMENTATION_ERROR;
@@ -224,20 +224,20 @@ static enum mqtt_code code_of_result(struct published result)
 }
 
 /* Acknowledges a message. At QoS 2, the id is remembered only after success, because a device sends no PUBREL after an
- * error. QoS 0 has no acknowledgement, so an MQTT 5 device learns by DISCONNECT that its message is too large. That
+ * error. QoS 0 has no acknowledgement, so a device is disconnected if its message is too large. That
  * causes no loop, since it never sends such a message again. */
 static inline void answer_message(struct mqtt_client *m, uint8_t qos, uint16_t id,
                                   struct published result)
 {
     enum mqtt_code code = m->is_v5 ? code_of_result(result) : MQTT_OK;
 
-    if (qos > 0 && !m->is_v5 && loss_fails_publish(result.loss))
-        close_for_loss(m, result.loss);
+    if (qos > 0 && !m->is_v5 && result.verdict.kind == VERDICT_REFUSED)
+        close_for_loss(m, result.verdict.reason);
     else if (qos == 2 && code == MQTT_OK && !is_unreleased(m, id) && !await_release(m, id))
         client_close(m->client, STATUS_OUT_OF_MEMORY);
     else if (qos > 0)
         acknowledge(m, qos == 1 ? MQTT_PUBACK : MQTT_PUBREC, id, code);
-    else if (m->is_v5 && result.loss == LOSS_TOO_LARGE)
+    else if (result.verdict.reason == LOSS_TOO_LARGE)
         close_for_size(m, result);
 }
 
@@ -263,8 +263,9 @@ size_t mqtt_skip(struct mqtt_client *m, size_t len)
     len = min_of(len, m->skipped_bytes);
     m->skipped_bytes -= (uint32_t)len;
     if (m->skipped_bytes == 0)
-        answer_message(m, m->skipped_qos, m->skipped_id,
-                       (struct published){.status = STATUS_OK, .loss = LOSS_TOO_LARGE});
+        answer_message(
+            m, m->skipped_qos, m->skipped_id,
+            (struct published){.status = STATUS_OK, .verdict = verdict_of_loss(LOSS_TOO_LARGE)});
     return len;
 }
 
@@ -274,13 +275,10 @@ publish_retained(struct mqtt_client *m, const struct mqtt_publish *message)
     struct published result;
 
     client_begin_operation(m->client);
-    (void)client_take_refusal(m->client); /* discard the store's refusal of an earlier message */
     mqtt_will_note_retained(m, message->topic);
     result = publish_message(m, message, 0);
     client_backdate(m->client, 0);
-    if (client_take_refusal(m->client).limit != NULL)
-        result.status = STATUS_NODE_FULL;
-    else if (result.status == STATUS_OK && message->qos > 0)
+    if (result.status == STATUS_OK && result.verdict.kind != VERDICT_REFUSED && message->qos > 0)
         delay_acks(m);
     return result;
 }
@@ -326,9 +324,9 @@ bool mqtt_publish(struct mqtt_client *m, const struct mqtt_packet *packet)
 
 bool mqtt_publish_will(struct mqtt_client *m, const struct mqtt_publish *will, unsigned flags)
 {
-    struct published result = publish_message(m, will, flags);
+    struct published result = publish_message(m, will, flags | PUBLISH_UNANSWERED);
 
-    if (result.loss == LOSS_TOO_LARGE)
+    if (result.verdict.reason == LOSS_TOO_LARGE)
         close_for_size(m, result);
     return result.status == STATUS_OK;
 }

@@ -79,9 +79,9 @@ void redis_set_charge(struct redis_client *r, uint64_t *charge, uint64_t bytes)
  * therefore answered with 0 receivers. */
 static void put_refusal(const struct input *in, struct published result, struct buffer *out)
 {
-    struct publish_error error = publish_error_of_refusal(result.loss);
+    struct publish_error error = verdict_error(result.verdict);
 
-    if (error.status == 0 || result.status == STATUS_LINE_TOO_LONG) {
+    if (result.status == STATUS_LINE_TOO_LONG) {
         resp_put_integer(out, 0);
     } else if (error.status == 403) {
         resp_put_error(out, "NOPERM No permissions to access a channel");
@@ -91,7 +91,7 @@ static void put_refusal(const struct input *in, struct published result, struct 
     } else if (error.status == 429) {
         resp_put_error(out, "ERR rate limit exceeded");
     } else {
-        resp_put_error(out, "ERR message is lost (%s)", loss_name(result.loss));
+        resp_put_error(out, "ERR message is lost (%s)", loss_name(result.verdict.reason));
     }
 }
 
@@ -119,7 +119,7 @@ static bool publish(struct redis_client *r, const struct input *in,
     result = client_publish(r->client, &e, 0);
     if (result.status == STATUS_MORE)
         return false;
-    if (result.loss == LOSS_NONE)
+    if (result.verdict.kind != VERDICT_REFUSED)
         resp_put_integer(&out, result.receivers);
     else
         put_refusal(in, result, &out);
@@ -327,7 +327,7 @@ static void refuse_large(struct redis_client *r, struct input *in, const struct 
 {
     struct published refusal = {.status = command->count == 0 ? STATUS_LINE_TOO_LONG
                                                               : STATUS_PAYLOAD_TOO_LARGE,
-                                .loss = LOSS_TOO_LARGE};
+                                .verdict = verdict_of_loss(LOSS_TOO_LARGE)};
 
     if (!in->session.is_admitted) {
         resp_put_error(&in->out, "NOAUTH Authentication required.");

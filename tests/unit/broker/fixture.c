@@ -595,6 +595,13 @@ void sayf(struct client *c, const char *format, ...)
     va_end(args);
 }
 
+const char *refusal_of(const char *subject, enum loss reason)
+{
+    return text_of(
+        "-ERR 'Permissions Violation for Publish to subject \"%s\", dropped (%s): %s'\r\n", subject,
+        loss_name(reason), loss_text(reason));
+}
+
 void say_large(struct client *c, const char *subject, char fill, size_t size)
 {
     sayf(c, "PUB %s %zu\r\n%s\r\n", subject, size, large(fill, size));

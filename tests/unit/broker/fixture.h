@@ -105,6 +105,9 @@ void say(struct client *c, const char *text);
 void say_bytes(struct client *c, struct bytes text);
 __attribute__((format(printf, 2, 3))) void sayf(struct client *c, const char *format, ...);
 
+/* Returns what a client that is not verbose hears for its first refused message. */
+const char *refusal_of(const char *subject, enum loss reason);
+
 /* Publishes a payload of <size> times <fill>. */
 void say_large(struct client *c, const char *subject, char fill, size_t size);
 

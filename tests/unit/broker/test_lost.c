@@ -301,6 +301,28 @@ static struct expected bad_version(void)
     return (struct expected){"$G", 2};
 }
 
+static struct expected store_full(void)
+{
+    configure("last_value: [ {subject: foo, max_bytes: 1000} ]");
+    publish(2, 2000);
+    return (struct expected){"$G", 2};
+}
+
+/* Another node reports that its table of refused jobs has overflowed. */
+static struct expected unconfirmed(void)
+{
+    const char *job = "HPUB foo 28 29\r\nNATS/1.0\r\nNats-Msg-Id: a\r\n\r\n1\r\n";
+
+    configure("last_value: [ foo ], work_queues: {subject: foo, group: w, max_wait: 30s}");
+    b = fake_route_connects("c");
+    b->version = NATTER_VERSION;
+    fake_route_introduces_itself(b);
+    fake_route_say(b, "MOD work_queues $G - - RETRY 0 60000\r\n");
+    say(join(0), text_of("%s%s", job, job));
+    fixture_carry();
+    return (struct expected){"$G", 1};
+}
+
 /* One message finds no plan, and two wait for a client that is closed. */
 static struct expected out_of_memory(void)
 {
@@ -392,6 +414,8 @@ static struct expected (*const causes[LOSS_COUNT])(void) = {
     [LOSS_SYSTEM_BUSY] = system_busy,
     [LOSS_ABANDONED] = abandoned,
     [LOSS_BAD_VERSION] = bad_version,
+    [LOSS_STORE_FULL] = store_full,
+    [LOSS_UNCONFIRMED] = unconfirmed,
     [LOSS_OUT_OF_MEMORY] = out_of_memory,
     [LOSS_SHUTDOWN] = node_stops,
 };
@@ -408,7 +432,6 @@ static void check_reason(enum loss reason)
     cr_expect(count == expected.count && count > 0, "%s: %u", name, (unsigned)count);
     cr_expect_eq(fixture.broker.losses.by_reason[reason], count);
     cr_expect_eq(usage_lost_total(&fixture.broker.losses), count, "no other reason");
-    cr_expect(fixture.shards[0]->last_loss == reason || fixture.shards[1]->last_loss == reason);
     cr_expect(file_has(log_path, text_of("message.lost reason=%s count=", name)));
     cr_expect(file_has(log_path, text_of("account=\"%s\" subject=", expected.account)));
     cr_expect(file_has(log_path, loss_text(reason)));
@@ -428,8 +451,8 @@ LOSS_TABLE(TEST_OF_REASON)
 Test(lost, publisher_gets_an_error_for_every_refusal_except_a_mapping)
 {
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
-        cr_expect_eq(publish_error_of_refusal(reason).status >= 400, reason != LOSS_MAPPING, "%s",
-                     loss_name(reason));
+        cr_expect_eq(verdict_error(verdict_of_loss(reason)).status >= 400, reason != LOSS_MAPPING,
+                     "%s", loss_name(reason));
     }
 }
 
@@ -540,6 +563,7 @@ Test(lost, account_that_must_make_room_on_a_route_has_the_loss)
 {
     struct client *ann;
     struct client *bob;
+    const char *trace;
     unsigned got;
 
     configure("accounts { " SHOP("") "WEB { users: [ {user: bob, password: x} ] } }");
@@ -549,9 +573,12 @@ Test(lost, account_that_must_make_room_on_a_route_has_the_loss)
     fake_route_say(b, "RS+ SHOP foo\r\nRS+ WEB foo\r\n");
     for (int i = 0; i < 40; i++)
         say_large(ann, "foo", 'x', 10000);
-    fixture.shards[0]->last_loss = LOSS_NONE;
-    say_large(bob, "foo", 'x', 30000);
-    cr_expect_eq(fixture.shards[0]->last_loss, LOSS_NONE, "a trace of bob's message shows no loss");
+    say(bob, "SUB t 1\r\n");
+    sayf(bob, "HPUB foo 32 30032\r\nNATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n%s\r\n",
+         large('x', 30000));
+    trace = heard(bob);
+    cr_expect(strstr(trace, "\"events\"") != nullptr && strstr(trace, "route_full") == nullptr,
+              "a trace of bob's message shows no loss: %s", trace);
     got = count_of(fake_route_heard(b), "RMSG SHOP foo ");
     cr_expect_eq(losses_in("SHOP")->by_reason[LOSS_ROUTE_FULL], 40 - got);
     cr_expect_eq(usage_lost_total(losses_in("WEB")), 0);

@@ -142,7 +142,7 @@ groups:
       - alert: NatterMessagesLost
         # Slow consumers have their own alert. The other reasons that are left out are configured, or caused by clients.
         expr: |
-          increase(natter_messages_lost_total{reason!~"slow_consumer|publish_denied|rate_limit|mapping|replaced|dropped_oldest|connection_closed|late_response|route_denied|jetstream_domain"}[5m]) > 0
+          increase(natter_messages_lost_total{reason!~"slow_consumer|publish_denied|rate_limit|mapping|replaced|dropped_oldest|connection_closed|late_response|route_denied|jetstream_domain|store_full"}[5m]) > 0
         for: 5m
         labels:
           severity: warning

@@ -128,7 +128,8 @@ Test(jetstream_streams, request_without_a_description_is_refused)
     fake_route_say(b, "RS+ $SYS $JS.API.>\r\n");
     fake_route_heard(b);
     say(c, "SUB in 1\r\nPUB $JS.API.INFO in 0\r\n\r\n");
-    cr_expect_str_eq(heard(c), NOBODY);
+    cr_expect_str_eq(heard(c),
+                     text_of("%s" NOBODY, refusal_of("$JS.API.INFO", LOSS_IMPORT_FAILED)));
     cr_expect_null(strstr(fake_route_heard(b), "$JS.API.INFO"));
     fixture_close();
 }

@@ -290,7 +290,7 @@ Test(service_import, mappings_of_the_exporter_apply_without_endless_loops)
     configure("accounts { " CIRCLE("ONE", "TWO") CIRCLE("TWO", "ONE") "}");
     one = join_as(0, "ONE");
     say(one, "SUB in 1\r\nPUB b in 2\r\nhi\r\n");
-    cr_expect_str_eq(heard(one), NOBODY);
+    cr_expect_str_eq(heard(one), text_of("%s" NOBODY, refusal_of("b", LOSS_IMPORT_FAILED)));
     fixture_close();
 }
 

@@ -163,13 +163,16 @@ Test(subject_mapping_in_cluster, uses_the_current_name_of_the_cluster)
 
 Test(subject_mapping, message_is_dropped_if_its_new_subject_is_too_long)
 {
+    const char *subject;
     struct client *c;
 
     fixture.options.max_control_line = TRANSFORM_RESULT_MAX;
     c = join(0);
     map_to("w.*", "x.$1.$1.$1.$1.$1.$1.$1.$1");
     say(c, "SUB > 1\r\n");
-    sayf(c, "PUB w.%s 0\r\n\r\nPUB a 0\r\n\r\n", large('y', TRANSFORM_RESULT_MAX / 8));
-    cr_expect_str_eq(heard(c), "MSG a 1 0\r\n\r\n");
+    subject = text_of("w.%s", large('y', TRANSFORM_RESULT_MAX / 8));
+    sayf(c, "PUB %s 0\r\n\r\nPUB a 0\r\n\r\n", subject);
+    cr_expect_str_eq(heard(c),
+                     text_of("%sMSG a 1 0\r\n\r\n", refusal_of(subject, LOSS_MAPPING_FAILED)));
     cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_MAPPING_FAILED], 1);
 }

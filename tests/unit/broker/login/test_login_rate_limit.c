@@ -100,6 +100,22 @@ Test(login_rate_limit, is_shared_fairly_and_does_not_affect_other_accounts)
     cr_expect_eq(count_messages(other), 100);
 }
 
+Test(login_rate_limit, each_flush_reports_a_drop_except_to_the_ruby_client)
+{
+    const char *error = refusal_of("foo", LOSS_RATE_LIMIT);
+    struct client *from;
+
+    limit_shop(&(struct rate_limit_limits){.messages_per_second = 10, .drops = true});
+    from = join_shop(0);
+    say(from, "PING\r\n");
+    heard(from);
+    publish(from, 25);
+    say(from, "PING\r\nPING\r\nPUB foo 0\r\n\r\nPING\r\n");
+    cr_expect_str_eq(heard(from), text_of("%sPONG\r\nPONG\r\n%sPONG\r\n", error, error));
+    say(from, "CONNECT {\"verbose\":false,\"lang\":\"ruby3.1.2\"}\r\nPUB foo 0\r\n\r\n");
+    cr_expect_str_eq(heard(from), "");
+}
+
 Test(login_rate_limit, drops_messages_above_the_limit_if_configured)
 {
     struct client *to;
@@ -113,7 +129,7 @@ Test(login_rate_limit, drops_messages_above_the_limit_if_configured)
     publish(from, 25);
     cr_expect_eq(count_messages(to), 10);
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_RATE_LIMIT], 15);
-    cr_expect_str_eq(heard(from), "");
+    cr_expect_str_eq(heard(from), refusal_of("foo", LOSS_RATE_LIMIT));
     say(from, "PUB foo in 0\r\n\r\n");
     cr_expect_str_eq(heard(from), "", "no_responders is off");
     say(from, "CONNECT {\"verbose\":true,\"headers\":true,\"no_responders\":true}\r\n"

@@ -637,23 +637,44 @@ Test(catch_up, rollup_removes_the_earlier_messages_of_its_subject)
     probe_check(feed->account);
 }
 
-Test(catch_up, refused_message_reaches_live_readers_and_gives_the_others_a_gap)
+/* Publishes as an MQTT device does at QoS 0. */
+static void publish_unanswered(const char *subject, size_t size)
+{
+    struct event e = {.kind = EVENT_PUBLISH,
+                      .subject = bytes_of_str(subject),
+                      .reply = bytes_of("", 0),
+                      .payload = bytes_of_str(large('x', size))};
+
+    delivery_publish_singly(feed, &e, nullptr, PUBLISH_UNANSWERED);
+    fixture_carry();
+}
+
+Test(catch_up, refused_message_leaves_no_gap_and_keeps_the_value)
+{
+    begin("last_value: { subject: \"c.>\", history: 3, max_bytes: 1000 }");
+    publish("c.a", "ab");
+    say_large(feed, "c.a", 'x', 1000);
+    cr_expect_str_eq(probe_value(feed->account, "c.a"), "b");
+    cr_expect_str_eq(visit("c.*"), "a b live ");
+}
+
+Test(catch_up, unstored_message_reaches_live_readers_and_gives_the_others_a_gap)
 {
     struct client *c;
 
     begin("last_value: { subject: \"c.>\", history: 3, max_bytes: 1000 }");
     c = resume("c.*");
     events(c);
-    say_large(feed, "c.a", 'x', 1000);
+    publish_unanswered("c.a", 1000);
     cr_expect_str_eq(visit("c.*"), "gap live ");
     cr_expect_eq(strlen(events(c)), 1001);
 }
 
-Test(catch_up, refused_message_ends_the_value_but_leaves_the_history)
+Test(catch_up, unstored_message_ends_the_value_but_leaves_the_history)
 {
     begin("last_value: { subject: \"c.>\", history: 3, max_bytes: 1000 }");
     publish("c.a", "ab");
-    say_large(feed, "c.a", 'x', 1000);
+    publish_unanswered("c.a", 1000);
     probe_check(feed->account);
     cr_expect_str_eq(probe_value(feed->account, "c.a"), "");
     cr_expect_str_eq(visit("c.*"), "a b incomplete live ");

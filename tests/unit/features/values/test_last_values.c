@@ -198,7 +198,7 @@ Test(last_values, large_values_make_room_and_too_large_ones_are_refused)
     cr_expect(put("p.a", large('x', 40000)) && put("p.b", large('x', 50000)));
     cr_expect_leq(stats().bytes, 100000);
     cr_expect_not(put("p.a", large('x', 100000)));
-    cr_expect_str_eq(values("p.a"), "");
+    cr_expect_str_eq(values("p.a"), text_of("p.a=%s ", large('x', 40000)));
     cr_expect_not(put(text_of("p.%s", large('x', LAST_VALUE_SUBJECT_MAX - 1)), "1"));
     cr_expect_eq(stats().refused, 2);
 }
@@ -243,14 +243,14 @@ Test(last_values, held_values_are_never_evicted_and_new_holds_are_refused)
     cr_expect(put("d", "1"));
 }
 
-Test(last_values, subscribers_learn_that_a_hold_was_refused)
+Test(last_values, subscribers_never_see_a_hold_that_was_refused)
 {
     begin("last_value: { subject: \"*\", presence: true, max_messages: 1 }");
     say(feed, "SUB b 1\r\n");
     cr_expect(put("a", "1"));
     cr_expect_not(put("b", "1"));
     pass(0.1);
-    cr_expect_eq(count_of(heard(feed), "Nats-Last-Value-Deleted: evicted"), 1);
+    cr_expect_eq(count_of(heard(feed), "MSG b "), 0);
     cr_expect_str_eq(values(">"), "a=1 ");
 }
 

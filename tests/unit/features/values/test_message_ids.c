@@ -1,4 +1,4 @@
-/* Safe retries: a history ignores a message whose id it has seen. tests/integration/history/retries.test.js has end
+/* Safe retries: the store ignores a message whose id it has seen. tests/integration/history/retries.test.js has end
  * users and whole clusters. */
 #include "tests/unit/features/values/value_lines.h"
 
@@ -62,7 +62,7 @@ Test(message_ids, duplicate_reaches_nobody_on_any_shard_even_after_a_trim)
     cr_expect_eq(probe_figures(&fixture.broker.global).ignored, 2);
 }
 
-Test(message_ids, id_counts_for_one_subject_with_history_and_for_two_minutes)
+Test(message_ids, id_counts_for_one_stored_subject_and_for_two_minutes)
 {
     struct client *c;
 
@@ -71,7 +71,7 @@ Test(message_ids, id_counts_for_one_subject_with_history_and_for_two_minutes)
     sayf(c, "%s%s%s%s", hpub("c.a", "x", "1"), hpub("c.b", "x", "2"), hpub("p.a", "x", "3"),
          hpub("p.a", "x", "4"));
     cr_expect_str_eq(history_of("c.b"), "2 ");
-    cr_expect_str_eq(value_of("p.a"), "4");
+    cr_expect_str_eq(value_of("p.a"), "3");
     pass(119);
     say(join(0), hpub("c.a", "x", "5"));
     pass(2);
@@ -204,14 +204,15 @@ Test(message_ids, id_of_a_trimmed_message_is_handed_on_from_node_to_node)
 
 Test(message_ids, marked_retry_is_published_once_or_refused)
 {
-    static const char *const unchecked[] = {"0.plain", "0.p.a", "120000.c.b", "0.sampled"};
+    static const char *const unchecked[] = {"0.plain", "120000.c.b"};
     struct client *all, *c;
 
-    begin(1, ROOMS "mappings { old: c.a, sampled: [ {destination: c.a, weight: 50} ] }");
+    begin(1, ROOMS "mappings { old: c.a }");
     all = subscriber(0, "SUB > 1\r\n");
     c = join_with_acks();
     sayf(c, "%s%s", hpub("$SYS.RETRY.5.c.a", "x", "1"), hpub("$SYS.RETRY.5.old", "x", "1"));
-    cr_expect_str_eq(heard(c), "+ACK 2\r\n");
+    sayf(c, "%s%s", hpub("$SYS.RETRY.5.p.a", "x", "p"), hpub("$SYS.RETRY.5.p.a", "x", "p"));
+    cr_expect_str_eq(heard(c), "+ACK 2\r\n+ACK 4\r\n");
     for (size_t i = 0; i < sizeof unchecked / sizeof unchecked[0]; i++) {
         say(c, hpub(text_of("$SYS.RETRY.%s", unchecked[i]), "y", "2"));
         cr_expect_eq(count_of(heard(c), " 412 "), 1, "%s", unchecked[i]);
@@ -221,7 +222,7 @@ Test(message_ids, marked_retry_is_published_once_or_refused)
     cr_expect_str_eq(heard(c), "-NAK 7 412 the node cannot tell whether it has this message\r\n"
                                "-NAK 8 400 expected $SYS.RETRY.milliseconds.subject\r\n"
                                "-NAK 9 400 expected $SYS.RETRY.milliseconds.subject\r\n");
-    cr_expect_str_eq(bodies(all), "(1) ");
+    cr_expect_str_eq(bodies(all), "(1) (p) ");
 }
 
 Test(message_ids, full_rule_evicts_the_oldest_ids_and_refuses_the_retries_that_they_cover)

@@ -162,8 +162,8 @@ Test(pages, refused_hold_gets_its_reason_and_ends_an_earlier_one)
 {
     publish(page, "$SYS.HOLD.SET.on.a", "on");
     publish(page, "$SYS.HOLD.SET.on.b", "on");
-    cr_expect_not_null(
-        strstr(heard(page), "\"on.b\", which was delivered, but not stored: max_messages"));
+    cr_expect_not_null(strstr(heard(page), "to \"on.b\", dropped (store_full): it exceeds a limit "
+                                           "of the store, so it is not stored: max_messages"));
     publish(page, "$SYS.HOLD.SET.plain", "on");
     cr_expect_not_null(strstr(heard(page), "\"plain\", which has no presence rule"));
     configure_with("on.a");

@@ -74,7 +74,7 @@ Test(receipts, publish_acks_report_jobs_one_at_a_time)
     fake_route_say(owner, TAKEN "1 0\r\n");
     cr_expect_str_eq(answer(), "+ACK 1\r\n");
     fake_route_say(owner, TAKEN "2 0 shutdown\r\n");
-    expect_part(answer(), "-NAK 2 503 a job is lost (shutdown)");
+    expect_part(answer(), "-NAK 2 503 a message is lost (shutdown)");
     stall(10);
     expect_part(answer(), "-NAK 3 504 ");
     cr_expect_not(peer_is_ending(&backend->peer));
@@ -105,7 +105,7 @@ Test(receipts, post_learns_of_a_loss_at_the_owner)
 {
     say(backend, POST(""));
     fake_route_say(owner, TAKEN "1 0 shutdown\r\n");
-    expect_part(answer(), "a job is lost (shutdown)");
+    expect_part(answer(), "a message is lost (shutdown)");
 }
 
 Test(receipts, post_outlasts_the_rule)
@@ -145,9 +145,7 @@ Test(receipts, unconfirmed_jobs_of_any_publisher_are_perhaps_lost_with_the_owner
 Test(receipts, owner_confirms_a_job)
 {
     fake_route_say(owner, WQ "NODE 0 0\r\n" JOB_WITH_RECEIPT);
-    expect_part(fake_route_heard(owner), TAKEN "77 0 \r\n");
-    wait_for(0.2);
-    expect_part(fake_route_heard(owner), WQ "GOT 1 0\r\n");
+    expect_part(fake_route_heard(owner), WQ "GOT 1 0\r\n" TAKEN "77 0 \r\n");
 }
 
 Test(receipts, former_owner_stays_until_it_has_passed_the_receipt_back)

@@ -347,6 +347,7 @@ Test(work_queue, requester_and_dead_letters_learn_of_full_and_expired)
     begin_with(RULE_WITH_WAIT("2s", "max_pending: 300, dead_letter: dead"));
     say(dead, "SUB dead 1\r\n");
     say(publisher, REQUEST("1") REQUEST("2"));
+    wait_for(0.01);
     expect_part(heard(publisher), "503\r\nNats-Job-Lost: work_queue_full\r\n");
     expect_part(heard(dead),
                 "Subject: jobs.a\r\nNats-Unrouted-Reason: work_queue_full\r\n\r\n2\r\n");
@@ -362,10 +363,12 @@ Test(work_queue, queue_stops_growing_while_the_memory_is_full)
     for (int i = 0; i < 20; i++)
         say_large(publisher, "jobs.a", 'x', 60000);
     fixture.shards[SHARD_HOME]->memory.is_full = true;
+    wait_for(0.6);
     say(publisher, REQUEST("1"));
     expect_part(heard(publisher), "503\r\nNats-Job-Lost: work_queue_full\r\n");
     cr_expect_eq(lost(LOSS_WORK_QUEUE_FULL), 1, "the earlier jobs stay");
     fixture.shards[SHARD_HOME]->memory.is_full = false;
+    wait_for(0.6);
     say(publisher, REQUEST("2"));
     cr_expect_str_eq(heard(publisher), "");
 }
@@ -550,6 +553,7 @@ Test(work_queue, full_queue_slows_down_publishers_only_while_it_advances)
     worker_on(2, "jobs.>");
     begin_with(RULE("max_pending: 1000"));
     say(publisher, JOB("a", "1") JOB("a", "2") JOB("a", "3") JOB("a", "4"));
+    wait_for(0.01);
     fixture.keeps_holds = true;
     say_large(publisher, "jobs.a", 'x', 130000);
     cr_expect_eq(held_ms(&publisher->peer), 11);

@@ -321,10 +321,13 @@ Test(http, lost_job_gets_503_with_the_reason)
 
     configure("work_queues: {subject: a, group: w, max_pending: 300, max_wait: 1s}");
     c = page(POST("/request/a", ""));
-    expect_in(heard(page(POST("/publish/a", ""))), "a job is lost (work_queue_full)");
+    pass(0.01);
+    expect_in(heard(page(POST("/publish/a", ""))), "is lost (work_queue_full)");
     pass(1.1);
-    expect_in(heard(c), "a job is lost (job_expired)");
-    expect_in(heard(page(POST("/publish/a", ""))), "HTTP/1.1 204 ");
+    expect_in(heard(c), "is lost (job_expired)");
+    c = page(POST("/publish/a", ""));
+    pass(0.01);
+    expect_in(heard(c), "HTTP/1.1 204 ");
 }
 
 Test(http, reply_cannot_set_headers_of_the_response)

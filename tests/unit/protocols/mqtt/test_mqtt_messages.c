@@ -256,7 +256,7 @@ Test(mqtt_messages, large_message_is_skipped_counted_and_not_confirmed)
         device_publishes(p, 0, 0, "t", payload);
         fixture_carry();
         cr_expect_str_eq(device_hears(p), is_v5 ? "DISCONNECT 149\r\n" : "");
-        cr_expect_eq(peer_is_closing(p), is_v5);
+        cr_expect(peer_is_closing(p));
     }
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_LARGE], 8);
 }

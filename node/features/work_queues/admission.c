@@ -1,0 +1,142 @@
+/* admission: decides about a client's job, on that client's shard. queue.h describes the functions.
+ *
+ * The decision is final. An accepted job has JOB_CONFIRMED, so no node drops it for lack of room. A job is refused only
+ * while the queue is full, here or at its owner, whatever its size.
+ *
+ * A shard learns that a little late, so publishers could fill the queue far beyond max_pending. To prevent that, the
+ * home shard grants them the room that is left, less the jobs that the owner has not acknowledged yet. The publisher of
+ * a job that uses up the grant waits for its receipt (receipts.c), and by then the queue's state is known. So each node
+ * can add at most max_pending to a queue that is nearly full, and each publisher one more job.
+ *
+ *     the client's shard                          home shard
+ *     admission_decide()  ----- note ----->       admission_on_note()
+ *                         <---- receipt ---       admission_grant(), after each serving */
+#include "lib/base/list.h"
+#include "lib/base/minmax.h"
+#include "lib/nats/subject.h"
+#include "node/features/work_queues/queue.h"
+
+/* The <detail> of a note is the job's refusal, with these flags. Its <id> is the job's retry_key(), or 0. */
+enum {
+    DETAIL_REFUSAL = 0xffff,
+    DETAIL_NO_ECHO = 1 << 16,
+    DETAIL_RECEIPT = 1 << 17,       /* the publisher gets one */
+    DETAIL_WANTS_RECEIPT = 1 << 18, /* and learns from it whether the job has arrived */
+    DETAIL_ENDS_RETRY = 1 << 19     /* the job was refused before */
+};
+
+/* Counts a job against the grant, and says whether its publisher needs a receipt. */
+static enum intake_receipt use_grant(struct work_queue *q, const struct intake_offer *offer)
+{
+    uint64_t bytes = job_bytes_of(&offer->message);
+
+    if (atomic_fetch_add(&q->admitted_bytes, bytes) + bytes + SMALL_JOB_BYTES > q->granted_bytes)
+        return RECEIPT_AWAITED;
+    return offer->wants_receipt && q->is_owned_elsewhere ? RECEIPT_FOLLOWS : RECEIPT_NONE;
+}
+
+struct intake_answer admission_decide(struct shard *shard, const struct intake_offer *offer)
+{
+    struct work_account *all = work_account_of(offer->account);
+    struct note note = {.account = offer->account,
+                        .id = retry_key(offer),
+                        .cid = client_view(offer->client).cid,
+                        .group = offer->group,
+                        .message = offer->message,
+                        .pauses_sender = true};
+    struct intake_answer answer = {};
+    enum retry_state earlier;
+    struct work_queue *q;
+
+    /* A job that a retry can follow changes the table of retries, and two retries must not both find it there. */
+    if (note.id != 0)
+        account_lock_write(all->lock);
+    else
+        account_lock_read(all->lock);
+    q = queue_find(offer->account, offer->message.subject, offer->group, subject_matches);
+    earlier = retries_find(all, note.id, shard_view(shard).now_ns);
+    if (offer->is_retry && earlier == RETRY_UNKNOWN)
+        answer.refusal = LOSS_UNCONFIRMED;
+    else if (!offer->is_retry || earlier == RETRY_EXPECTED)
+        answer.refusal = q == nullptr ? LOSS_NONE : q->refusal;
+    answer.is_taken =
+        answer.refusal == LOSS_NONE && (!offer->is_retry || earlier == RETRY_EXPECTED);
+    answer.slows_publisher = q != nullptr && q->slows_publishers;
+    if (answer.is_taken && !offer->is_dry_run) {
+        answer.receipt = q == nullptr ? RECEIPT_NONE : use_grant(q, offer);
+        if (earlier == RETRY_EXPECTED)
+            retries_remove(all, note.id);
+    } else if (!offer->is_retry && !offer->is_dry_run && note.id != 0) {
+        retries_add(all, note.id, shard_view(shard).now_ns, MESSAGE_ID_NS);
+    }
+    if (note.id != 0)
+        account_lock_write_end(all->lock);
+    else
+        account_lock_read_end(all->lock);
+
+    if (offer->is_retry && !answer.is_taken)
+        note.id = 0; /* the other nodes know as much as this one */
+    note.detail = answer.refusal | (offer->has_no_echo ? DETAIL_NO_ECHO : 0) |
+                  (answer.receipt != RECEIPT_NONE ? DETAIL_RECEIPT : 0) |
+                  (offer->wants_receipt ? DETAIL_WANTS_RECEIPT : 0) |
+                  (earlier == RETRY_EXPECTED ? DETAIL_ENDS_RETRY : 0);
+    if (answer.is_taken || answer.refusal != LOSS_NONE)
+        workers_send_new_job(shard, &note);
+    return answer;
+}
+
+void admission_on_note(struct shard *home, const struct note *note)
+{
+    struct work_queue *q =
+        queue_find(note->account, note->message.subject, note->group, subject_matches);
+    enum loss refusal = (enum loss)(note->detail & DETAIL_REFUSAL);
+    struct job_sender sender = {.id = (note->detail & DETAIL_RECEIPT) != 0 ? note->cid : 0,
+                                .retry_key = note->id,
+                                .shard = note->from,
+                                .only_waits = (note->detail & DETAIL_WANTS_RECEIPT) == 0};
+    struct job *job;
+
+    if (note->trace != nullptr && note->trace->is_only) {
+        if (q != nullptr)
+            jobs_trace_dry_run(q, note->trace, refusal);
+        return;
+    }
+    if (note->id != 0 && (refusal != LOSS_NONE || (note->detail & DETAIL_ENDS_RETRY) != 0))
+        retries_announce(home, note->account, note->id, refusal != LOSS_NONE ? MESSAGE_ID_NS : 0);
+    if (q == nullptr) { /* a reload has just removed it */
+        if (refusal == LOSS_NONE)
+            receipts_answer(home, note->account, sender,
+                            job_release(home, note->account, note->group, &note->message));
+        else
+            job_refuse(home, note->account, &note->message, refusal);
+        return;
+    }
+    if (refusal == LOSS_NONE)
+        q->arrived_bytes += job_bytes_of(&note->message);
+    job = job_add(q, &note->message, JOB_CONFIRMED,
+                  (note->detail & DETAIL_NO_ECHO) != 0 ? note->cid : 0);
+    if (job == nullptr) {
+        receipts_answer(home, note->account, sender, LOSS_OUT_OF_MEMORY);
+        return;
+    }
+    job->sender = sender;
+    q->awaited_count += sender.id != 0;
+    if (refusal == LOSS_NONE && job_leave_to_exporter(q, job))
+        return;
+    job_attach_trace(q, job, note->trace);
+    /* Its dead letter cannot be published within a delivery. */
+    if (refusal != LOSS_NONE) {
+        job_unlink(q, job);
+        job->loss = (uint8_t)refusal;
+        QUEUE_ADD(&q->failed, job);
+    }
+}
+
+void admission_grant(struct work_queue *q)
+{
+    uint64_t used = q->stats.bytes + (q->owner == nullptr ? 0 : q->owner->unconfirmed_bytes);
+
+    /* Jobs can arrive that an earlier queue has admitted, before a reload. */
+    q->arrived_bytes = min_of(q->arrived_bytes, atomic_load(&q->admitted_bytes));
+    q->granted_bytes = q->arrived_bytes + q->bytes_max - min_of(used, q->bytes_max);
+}
