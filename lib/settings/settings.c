@@ -259,10 +259,19 @@ static void read_block(struct reading *r, struct bytes block, const struct conf_
         return;
     }
     read_entries(r, block, value);
-    if (value->first == NULL && option_by_key(r->program, block, "cert_file") != NULL) {
-        reading_report(r, false, value->place,
-                       "%.*s: the block is empty, so it does not turn on TLS", BYTES_ARG(block));
+}
+
+/* The empty tls block of a port seems to turn on TLS, and is often the result of a template with missing values. */
+static void read_inner_block(struct reading *r, struct bytes block, const struct conf_value *value)
+{
+    if (value->kind == CONF_MAP && value->first == nullptr &&
+        option_by_key(r->program, block, "verify") != nullptr) {
+        reading_report(r, true, value->place,
+                       "%.*s: the block is empty, so it does not turn on TLS; set cert_file and "
+                       "key_file, or remove the block",
+                       BYTES_ARG(block));
     }
+    read_block(r, block, value);
 }
 
 static void report_unknown_key(struct reading *r, struct bytes block,
@@ -294,7 +303,7 @@ static void read_entry(struct reading *r, struct bytes block, const struct conf_
     if (option != NULL)
         read_option(r, option, value);
     else if (block_by_key(r->program, block, value->key, &inner))
-        read_block(r, inner, value);
+        read_inner_block(r, inner, value);
     else if (value->used_as_variable && (unsupported == NULL || !unsupported->is_strict))
         return;
     else if (unsupported != NULL)

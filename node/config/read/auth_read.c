@@ -228,9 +228,18 @@ static void refuse_proxy(struct auth_reading *r, const struct conf_value *value,
     auth_error_missing(r, value, "remove it, and let a firewall admit only the proxy to the port");
 }
 
+/* A template with a missing value leaves a password empty, and the user's name would then be enough. */
+static void read_password(struct auth_reading *r, const struct conf_value *value, void *field)
+{
+    if (conf_is_text(value) && value->text[0] == '\0')
+        auth_report(r, value->place, "%s: the value is empty; set one, or remove the option",
+                    value->key);
+    auth_read_text(r, value, field);
+}
+
 static const struct block_key user_keys[] = {
     {"user username", auth_read_text, BLOCK_FIELD(user, name)},
-    {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
+    {"password pass", read_password, BLOCK_FIELD(user, password)},
     {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
     {"permissions permission authorization", auth_read_permissions, BLOCK_FIELD(user, permissions),
      .is_restriction = true},
@@ -320,7 +329,7 @@ static void read_client_users(struct auth_reading *r, const struct conf_value *l
 
 static const struct block_key leaf_user_keys[] = {
     {"user username", auth_read_text, BLOCK_FIELD(user, name)},
-    {"password pass", auth_read_text, BLOCK_FIELD(user, password)},
+    {"password pass", read_password, BLOCK_FIELD(user, password)},
     {"nkey", auth_read_text, BLOCK_FIELD(user, nkey)},
     {"account", auth_read_text, BLOCK_FIELD(user, account)},
     {"permissions permission", auth_read_permissions, BLOCK_FIELD(user, permissions),
@@ -397,7 +406,10 @@ static void read_single_user(struct auth_reading *r, const struct conf_value *va
 
 static void read_single_password(struct auth_reading *r, const struct conf_value *value, void *)
 {
-    read_secret(r, value, &r->password);
+    const char *ignored;
+
+    r->place = value->place;
+    read_password(r, value, r->has_flags ? &ignored : &r->password);
 }
 
 static void find_callout(struct auth_reading *r, const struct conf_value *value, void *)

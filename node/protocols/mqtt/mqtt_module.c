@@ -39,7 +39,7 @@ static const struct option option_rows[] = {
      .help =
          "Require MQTT clients to authenticate as this user, in place of the global user or token"},
     {"mqtt.authorization.password", "pass", NULL, NULL, 0, OPTION_TEXT, FIELD(password),
-     .is_secret = true, .default_label = "none", .is_reloadable = true,
+     .is_secret = true, .default_label = "none", .is_never_empty = true, .is_reloadable = true,
      .help = "Password of the MQTT user, in plain text or as a bcrypt hash"},
     {"mqtt.authorization.token", NULL, NULL, NULL, 0, OPTION_TEXT, FIELD(token), .is_secret = true,
      .default_label = "none", .is_never_empty = true, .is_reloadable = true,

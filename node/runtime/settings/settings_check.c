@@ -216,9 +216,9 @@ static struct non_tls_options non_tls_options_of(const struct options *options)
 void settings_check(struct reading *r, const struct options *o)
 {
     if (o->cluster_permissions != NULL && o->cluster_auth_permissions != NULL) {
-        reading_warn(
-            r, reading_place(r, "cluster.authorization.permissions", NULL),
-            "cluster.authorization.permissions is ignored, since cluster.permissions is set");
+        reading_report(r, true, reading_place(r, "cluster.authorization.permissions", NULL),
+                       "cluster.permissions and cluster.authorization.permissions cannot both be "
+                       "set; combine them in cluster.permissions");
     }
     if (o->no_system_account && o->system_account[0] != '\0') {
         reading_report(r, true, reading_place(r, "no_system_account", "system_account"),

@@ -63,6 +63,24 @@ it("opens every port of a node on its host, unless the port has its own", async 
     }
 });
 
+it("refuses a protection that is written, but would not apply", async () => {
+    const empty = 'user: a, password: ""';
+    for (const config of [
+        `authorization { ${empty} }`,
+        `authorization { users: [ { ${empty} } ] }`,
+        `accounts { A { users: [ { ${empty} } ] } }`,
+        `leafnodes { port: 7422, authorization { users: [ { ${empty} } ] } }`,
+        ...["leafnodes", "cluster", "mqtt"].map((block) => `${block} { port: 7000, authorization { ${empty} } }`),
+    ])
+        await assertCheck(programs.node, config, 1, /password: the value is empty/);
+    await assertCheck(programs.daemon, `cluster { authorization { ${empty} } }`, 1, /password: the value is empty/);
+    for (const program of [programs.node, programs.daemon])
+        await assertCheck(program, "host: 127.0.0.1, tls {}", 1, /tls: the block is empty/);
+    const rules = 'permissions { export { deny: "secret.>" } }';
+    const twice = `cluster { port: 6222, permissions { export: ">" }, authorization { user: a, password: b, ${rules} } }`;
+    await assertCheck(programs.node, twice, 1, /cannot both be set/);
+});
+
 it("says in the summary of -t which ports only this machine can reach", async () => {
     const summary = async (config) => (await run(programs.node, ["-t", "-c", writeFile("sum.conf", config)])).stdout;
     assert.match(await summary("host: 127.0.0.1, http_port: 8222"), /monitoring +anybody \(only from this machine\)/);

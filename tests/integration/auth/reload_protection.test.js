@@ -53,7 +53,7 @@ describe("a node", () => {
         ["the users", () => LOGIN, () => ""],
         ["all but the system users", () => `${LOGIN} accounts { $SYS {} }`, () => `accounts { $SYS { ${USERS} } }`],
         ["the need for credentials", () => LOGIN, () => `${LOGIN} no_auth_user: app`],
-        ["a user's password", () => LOGIN, () => LOGIN.replace("password: x", 'password: ""')],
+        ["a user's password", () => LOGIN, () => LOGIN.replace(", password: x", "")],
         ["the password of the only user", () => ROUTE_LOGIN, () => "authorization { user: route }"],
         ["TLS", tlsBlock, () => ""],
         ["the need for TLS", tlsBlock, () => `${tlsBlock()} allow_non_tls: true`],

@@ -224,7 +224,7 @@ Test(auth, empty_token_or_user_is_rejected)
     cr_expect(is_refused("authorization { token: \"\" }",
                          "1:24: authorization: the token is empty; set one, or remove it to allow "
                          "all clients"));
-    cr_expect(is_refused("authorization { user: \"\", password: \"\" }",
+    cr_expect(is_refused("authorization { user: \"\", password: x }",
                          "1:37: authorization: the user is empty; set one, or remove it to allow "
                          "all clients"));
     cr_expect_null(build_auth("T: \"\"\nauthorization { token: $T }"));
@@ -255,7 +255,7 @@ Test(auth, configuration_that_lets_everybody_in_causes_a_warning)
         cr_expect_not_null(strstr(warnings, "there are no users, so anyone can connect"), "%s",
                            open[i]);
     }
-    cr_assert_not_null(build_auth("authorization { user: a, password: \"\" }"));
+    cr_assert_not_null(build_auth("authorization { user: a }"));
     cr_expect_not_null(strstr(warnings, "this user has no password"), "%s", warnings);
     cr_assert_not_null(build_auth("accounts { A { } }"));
     cr_expect_str_empty(warnings);

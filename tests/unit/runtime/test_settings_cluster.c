@@ -350,13 +350,13 @@ Test(settings_cluster, password_needs_a_user_and_plain_text)
                          "natter-node needs the password in plain text"));
 }
 
-Test(settings_cluster, empty_user_is_an_error_and_an_empty_password_a_warning)
+Test(settings_cluster, empty_user_is_an_error_and_a_missing_password_a_warning)
 {
-    cr_expect(is_refused("cluster { authorization { user: \"\", password: \"\" } }",
+    cr_expect(is_refused("cluster { authorization { user: \"\", password: x } }",
                          "n.conf:1:33: cluster.authorization.user: the value is empty; set one, or "
                          "remove the option"));
-    cr_expect_not_null(config("cluster { authorization { user: u, password: \"\" } }"));
-    cr_expect_not_null(strstr(err_text, "warning: n.conf:1:46: cluster.authorization: this user "
+    cr_expect_not_null(config("cluster { authorization { user: u } }"));
+    cr_expect_not_null(strstr(err_text, "warning: n.conf:1:33: cluster.authorization: this user "
                                         "has no password"),
                        "%s", err_text);
 }
@@ -422,14 +422,10 @@ Test(settings_cluster, permissions_can_be_set_in_authorization)
     cr_assert_not_null(options, "%s", err_text);
     cr_expect_eq(options->auth->of_nodes->publish_allow.count, 1);
     cr_expect_str_eq(err_text, "");
-    options = config("cluster { permissions { export: [a, b] }\nauthorization { "
-                     "default_permissions { import: \"a.>\" } } }");
-    cr_assert_not_null(options, "%s", err_text);
-    cr_expect_eq(options->auth->of_nodes->publish_allow.count, 0);
-    cr_expect_eq(options->auth->of_nodes->subscribe_allow.count, 2);
-    cr_expect_not_null(strstr(err_text, "n.conf:2:37: cluster.authorization.permissions is "
-                                        "ignored, since cluster.permissions is set"),
-                       "%s", err_text);
+    cr_expect(is_refused("cluster { permissions { export: [a, b] }\nauthorization { "
+                         "default_permissions { import: \"a.>\" } } }",
+                         "n.conf:2:37: cluster.permissions and cluster.authorization.permissions "
+                         "cannot both be set; combine them in cluster.permissions"));
 }
 
 Test(settings_cluster, unsupported_options_are_reported_by_name)

@@ -67,11 +67,15 @@ Test(settings_tls, tls_block_without_certificate_is_an_error)
     cr_expect_null(config("tls { cert_file: \"\" }"));
 }
 
-Test(settings_tls, empty_tls_block_causes_a_warning)
+Test(settings_tls, empty_tls_block_is_an_error_except_in_a_remote)
 {
-    cr_expect_not_null(config("cluster { tls {} }"));
-    cr_expect_str_eq(err_text, "natter-node: warning: n.conf:1:15: cluster.tls: the block is "
-                               "empty, so it does not turn on TLS\n");
+    cr_expect(
+        is_refused("cluster { tls {} }",
+                   "n.conf:1:15: cluster.tls: the block is empty, so it does not turn on TLS; "
+                   "set cert_file and key_file, or remove the block"));
+    cr_expect_null(config("tls {}"));
+    cr_expect_not_null(config("leafnodes { remotes: [ { url: \"nats://hub\", tls {} } ] }"));
+    cr_expect_str_empty(err_text);
 }
 
 Test(settings_tls, misspelled_field_error_suggests_the_right_name)
