@@ -12,9 +12,13 @@
  * So the client's own reading drives the loop. If no write is to come, one of two other things continues it: the
  * shard's queue if the allowance was used up (stored_serve_queue()), or else a timer (refill_in()).
  *
- * Clients that have stopped reading could hold the whole allowance. So even then a shard *overcommits* one more chunk.
- * The next may follow as soon as that one has been written, or otherwise after a delay in proportion to its size. One
- * end user must not be able to impose that delay on everybody, so a shard has a second place for an end user's chunk.
+ * Clients that have stopped reading could hold the whole allowance. So a shard also has a *reserve*, in which each end
+ * user, and each other connection, can have one chunk. A client that reads therefore does not wait for those that do
+ * not, unless they are so many that they fill the reserve, too.
+ *
+ * Even then a shard *overcommits* one more chunk. The next may follow as soon as that one has been written, or
+ * otherwise after a delay in proportion to its size. One end user must not be able to impose that delay on everybody,
+ * so a shard has a second place for an end user's chunk.
  *
  * The sections "subscriptions", "interests" and "readers" are not part of this loop. They pass calls between the broker
  * and the store, and write the notices for readers. */
@@ -76,7 +80,34 @@ static void overcommit(struct client *c, size_t bytes)
         .due_ns = now_ns + min_of(bytes * OVERCOMMIT_NS_PER_BYTE, OVERCOMMIT_NS_MAX)};
 }
 
-/* Sets how much of the allowance the client uses. */
+static bool is_reserved_for(const void *chunk, const void *owner)
+{
+    return ((const struct stored_chunk *)chunk)->reserved_for == owner;
+}
+
+static uint32_t hash_of_owner(const void *owner)
+{
+    return bytes_hash_number((uintptr_t)owner);
+}
+
+/* Gives the client's next chunk a place in the reserve, if it needs one and may have it. */
+static bool enter_reserve(struct client *c)
+{
+    struct refill_allowance *refills = &c->waiting->shard->refills;
+    struct stored_chunk *chunk = &c->waiting->chunk;
+    const void *user = tokens_single_end_user(c->login.user);
+    const void *owner = user != nullptr ? user : c;
+
+    if (refills->bytes < refills->bytes_max || chunk->charged_bytes > 0 ||
+        refills->reserve_bytes >= refills->reserve_bytes_max ||
+        table_find(&refills->reserve, hash_of_owner(owner), is_reserved_for, owner) != nullptr ||
+        !table_add(&refills->reserve, hash_of_owner(owner), chunk))
+        return false;
+    chunk->reserved_for = owner;
+    return true;
+}
+
+/* Sets how much of the allowance or the reserve the client uses. With 0, it leaves the reserve. */
 static void set_charged_bytes(struct waiting *w, size_t bytes)
 {
     struct refill_allowance *refills = &w->shard->refills;
@@ -86,8 +117,13 @@ static void set_charged_bytes(struct waiting *w, size_t bytes)
         refills->of_user = (struct overcommit){0};
     if (bytes == 0 && refills->shared.chunk == &w->chunk)
         refills->shared = (struct overcommit){0};
-    refills->bytes += bytes - w->chunk.charged_bytes;
+    *(w->chunk.reserved_for != nullptr ? &refills->reserve_bytes : &refills->bytes) +=
+        bytes - w->chunk.charged_bytes;
     w->chunk.charged_bytes = bytes;
+    if (bytes == 0 && w->chunk.reserved_for != nullptr) {
+        table_remove(&refills->reserve, hash_of_owner(w->chunk.reserved_for), &w->chunk);
+        w->chunk.reserved_for = nullptr;
+    }
 }
 
 static bool reads_slowly(const struct client *c)
@@ -301,7 +337,7 @@ static uint64_t send_chunk(struct client *c)
         size_t bytes = c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending;
 
         c->waiting->chunk.end_mark = waiting_mark_outbox(c);
-        if (refills->bytes >= refills->bytes_max)
+        if (refills->bytes >= refills->bytes_max && c->waiting->chunk.reserved_for == nullptr)
             overcommit(c, bytes);
         set_charged_bytes(c->waiting, bytes);
     }
@@ -320,6 +356,7 @@ bool stored_refill(struct client *c, bool is_urgent)
     const struct stored_chunk *first_queued = shard->refills.oldest;
     uint64_t throttled_ns;
     uint64_t wait_ns;
+    bool uses_reserve;
     bool must_queue;
 
     /* Return the written bytes to the allowance. Until the whole chunk is written, the size of the outbox is an upper
@@ -331,9 +368,10 @@ bool stored_refill(struct client *c, bool is_urgent)
     }
 
     /* The client has to queue while the allowance is used up. A slow reader also yields to those that queue already. */
-    must_queue =
-        !is_urgent && (shard->now_ns < stored_queue_due_ns(shard) ||
-                       (reads_slowly(c) && first_queued != NULL && first_queued->client != c));
+    uses_reserve = stored_knows(c) && !c->peer.is_closing && enter_reserve(c);
+    must_queue = !is_urgent && !uses_reserve &&
+                 (shard->now_ns < stored_queue_due_ns(shard) ||
+                  (reads_slowly(c) && first_queued != NULL && first_queued->client != c));
     if (!must_queue)
         leave_refill_queue(c->waiting);
     if (!stored_knows(c) || c->peer.is_closing)
@@ -341,7 +379,8 @@ bool stored_refill(struct client *c, bool is_urgent)
 
     /* A client that has to queue, or is over its limits as an end user, gets no room. The store is called anyway,
      * because only the store knows whether there is anything to wait for. */
-    throttled_ns = max_of(end_user_wait_ns(&c->peer, shard->now_ns), own_overcommit_wait_ns(c));
+    throttled_ns = max_of(end_user_wait_ns(&c->peer, shard->now_ns),
+                          uses_reserve ? 0 : own_overcommit_wait_ns(c));
     chunk->pending_max = throttled_ns > 0 || must_queue ? 0 : find_outbox_limit(c);
 
     /* The store stops early for a subscription at or near its maximum. Handle that here, where the store is unlocked,
@@ -352,6 +391,8 @@ bool stored_refill(struct client *c, bool is_urgent)
         if (chunk->ending_sub != NULL)
             subscriber_note_delivered(chunk->ending_sub, false);
     } while (chunk->ending_sub != NULL && stored_knows(c) && !shard->step.is_over);
+    if (uses_reserve && chunk->charged_bytes == 0) /* the store has sent nothing */
+        set_charged_bytes(c->waiting, 0);
 
     /* If the store has more, make sure that something asks for it: the queue, a timer, or the next write. */
     if (chunk->has_failed) {

@@ -7,7 +7,8 @@
  *
  * Each client gets its own copy of a chunk, and after a partition thousands of clients catch up at once. The
  * unwritten chunks of a shard therefore share an *allowance*, which the runtime derives from the free memory. Clients
- * queue while it is used up. Fast readers go to the front, so a new subscriber does not wait for all slow readers. One
+ * queue while it is used up. Fast readers go to the front, so a new subscriber does not wait for all slow readers. A
+ * *reserve* with one chunk for each user keeps stalled clients from delaying the others. When that is full too, one
  * chunk at a time may exceed the allowance. This *overcommit* keeps stalled clients from stopping the others.
  *
  * A *reader* is a client that catches up with history messages. It also gets *notices* from the node, for example "gap"

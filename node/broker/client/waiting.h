@@ -63,7 +63,8 @@ struct stored_chunk {
     struct subscription *ending_sub; /* has reached its maximum of messages, or has come near it */
     struct stored_chunk *older;      /* in the shard's struct refill_allowance, if <is_queued> */
     struct stored_chunk *newer;
-    size_t charged_bytes; /* its part of that allowance */
+    size_t charged_bytes;     /* its part of that allowance */
+    const void *reserved_for; /* whose place in the allowance's reserve it takes, or NULL */
     bool is_queued;
     bool has_failed; /* a message could not be sent, so stored_refill() closes the client */
 };

@@ -29,6 +29,7 @@ void shard_fini(struct shard *shard)
     flows_fini(&shard->ready);
     table_fini(&shard->by_cid);
     table_fini(&shard->order_waits);
+    table_fini(&shard->refills.reserve);
     table_fini(&shard->delayed_pongs_by_cid);
     timers_fini(&shard->timers);
     free(shard->renderer.prefix);

@@ -83,6 +83,9 @@ struct refill_allowance {
     size_t bytes_max;            /* set by the runtime in each turn; SIZE_MAX: no limit */
     struct stored_chunk *oldest; /* the clients that wait for the allowance */
     struct stored_chunk *newest;
+    size_t reserve_bytes;      /* of the chunks in <reserve>, which do not count in <bytes> */
+    size_t reserve_bytes_max;  /* set by the runtime in each turn */
+    struct table reserve;      /* struct stored_chunk, by its <reserved_for> */
     struct overcommit of_user; /* delays only the other connections of its end user */
     struct overcommit shared;  /* delays all clients */
 };

@@ -30,6 +30,7 @@
  * chunks can take twice that size, which must not take the node to its limit. */
 #define REFILL_PERCENT 75
 #define REFILL_PART_MIN 128
+#define REFILL_RESERVE_PART 32 /* beyond that, for one chunk of each user */
 
 /* --- the budget --------------------------------------------------------------------------------- */
 
@@ -473,6 +474,8 @@ static void set_refill_allowance(const struct pressure_end *end, struct shard *s
 
     shard->refills.bytes_max = max_of(end->budget.bytes / REFILL_PART_MIN / shards,
                                       room == 0 ? 0 : shard->refills.bytes + room / 4 / shards);
+    shard->refills.reserve_bytes_max =
+        shard->memory.is_under_pressure ? 0 : end->budget.bytes / REFILL_RESERVE_PART / shards;
 }
 
 static void log_pressure(struct pressure_end *end, const struct shard *shard)

@@ -852,6 +852,33 @@ Test(tokens, stalled_readers_of_one_end_user_do_not_delay_another)
     }
 }
 
+Test(tokens, stalled_readers_of_many_end_users_delay_nobody_until_they_fill_the_reserve)
+{
+    struct client *last = nullptr;
+
+    trust("permissions { publish: c.kept, subscribe: c.kept }");
+    say_large(end_user("cy", ""), "c.kept", 'x', 60000);
+    for (int i = 0; i < 2; i++) {
+        fixture.shards[i]->refills.bytes_max = 1000;
+        fixture.shards[i]->refills.reserve_bytes_max = 12 * 60000;
+    }
+    for (int i = 0; i < 60; i++) {
+        struct client *bob;
+
+        for (int shard = 0; shard < 2; shard++)
+            say(end_user(text_of("stalled%d", i % 10), ""), "SUB c.kept 1\r\n");
+        bob = end_user("bob", "");
+        say(bob, "SUB c.kept 1\r\n");
+        cr_assert_gt(heard_bytes(bob).len, 60000, "in round %d", i);
+        leave(bob);
+    }
+    for (int i = 10; i < 60; i++)
+        say(last = end_user(text_of("stalled%d", i), ""), "SUB c.kept 1\r\n");
+    cr_expect_eq(last->peer.outbox.pending, 0);
+    for (int i = 0; i < 2; i++)
+        cr_expect_lt(fixture.shards[i]->refills.reserve_bytes, 13 * 60000);
+}
+
 static struct peer *device_of_ann(const char *id)
 {
     struct peer *p;
