@@ -30,7 +30,7 @@
 #define ROUNDS_MAX 20    /* of a phase that repeats until it has had its effect */
 
 /* The limit at which stores are full. */
-enum limit { NODE_BYTES, ACCOUNT_COUNT, ACCOUNT_BYTES, RULE_COUNT, RULE_BYTES, NO_LIMIT };
+enum full_limit { NODE_BYTES, ACCOUNT_COUNT, ACCOUNT_BYTES, RULE_COUNT, RULE_BYTES, NO_LIMIT };
 
 /* The users of users.h. Without them, a reload would move all clients to the global account. */
 #define CONFIGURATION(option, limits)                                                              \
@@ -53,7 +53,7 @@ struct run {
     struct configuration with;
     struct configuration without;
     struct configuration limited;
-    enum limit limit;
+    enum full_limit limit;
     struct sim_node *plain; /* never has the option; NULL: none */
     bool has_wrong_clocks;
     bool has_reloaded;
@@ -90,12 +90,12 @@ static bool keeps_values(const struct sim *sim)
     return sim->options.seed % 4 == 0;
 }
 
-static unsigned bound_of(enum limit limit)
+static unsigned bound_of(enum full_limit limit)
 {
     return limit == ACCOUNT_COUNT || limit == RULE_COUNT ? FULL_COUNT : FULL_BYTES;
 }
 
-static struct configuration read_rules(const struct sim *sim, enum limit limit)
+static struct configuration read_rules(const struct sim *sim, enum full_limit limit)
 {
     char of_account[64] = "";
     char of_rule[32] = "";
@@ -778,7 +778,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                                                       run_burst,  run_crash,     run_pause,
                                                       run_calm,   run_rolling};
     struct sim *sim = sim_new_from_seed(workload);
-    enum limit limit = (enum limit)(workload->seed % NO_LIMIT);
+    enum full_limit limit = (enum limit)(workload->seed % NO_LIMIT);
     struct run run = {.sim = sim,
                       .with = read_rules(sim, NO_LIMIT),
                       .without = read_configuration(CONFIGURATION("", "")),
