@@ -104,15 +104,6 @@ static bool wants_whole_sequence(const struct exchange *x, uint32_t id)
            (!sequence_is_history(id) || x->wants_lost_history);
 }
 
-static bool stores_history(const struct store *store)
-{
-    const struct rule *rule = store->rules;
-
-    while (rule != nullptr && rule->history_max == 0)
-        rule = rule->next;
-    return rule != nullptr;
-}
-
 /* Writes WANT. A node answers with all of each sequence that the line leaves out. */
 static void write_want(struct exchange *x, struct buffer *out)
 {
@@ -135,7 +126,7 @@ static void write_want(struct exchange *x, struct buffer *out)
         if (sequence->change > 0 && !wants_whole_sequence(x, sequence->id))
             progress_write(progress_of(sequence), out);
     }
-    buffer_put_str(out, stores_history(store) ? " " MESSAGE_IDS_WORD : "");
+    buffer_put_str(out, " " MESSAGE_IDS_WORD);
     buffer_put_str(out, store->retains ? " retained" : "");
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
     buffer_put_str(out, revocations_are_stored(store) ? " " REVOCATIONS_WORD : "");

@@ -202,9 +202,9 @@ void rules_review(struct store *store, struct subject *s)
     if (rule == NULL || (rule->is_retained && rule != s->rule)) {
         while ((e = s->value) != NULL || (e = entry_first(s->history, IN_HISTORY)) != NULL)
             entry_remove(store, e);
+        while (s->ids != nullptr)
+            entry_remove(store, entry_first(s->ids, IN_HISTORY));
     }
-    while (s->ids != nullptr && (rule == nullptr || rule->history_max == 0))
-        entry_remove(store, entry_first(s->ids, IN_HISTORY));
     if (rule != s->rule)
         subject_move(store, s, rule);
     if (rule == NULL)

@@ -244,7 +244,7 @@ Test(message_ids, full_rule_evicts_the_oldest_ids_and_refuses_the_retries_that_t
     cr_expect_str_eq(history_of("c.a"), "99 new ");
 }
 
-Test(message_ids, ids_follow_a_reload_and_end_with_the_history)
+Test(message_ids, ids_follow_a_reload_and_end_with_the_rule)
 {
     begin(1, ROOMS);
     say(join(0), hpub("c.a", "x", "1"));
@@ -252,6 +252,10 @@ Test(message_ids, ids_follow_a_reload_and_end_with_the_history)
     settle();
     say(join(0), hpub("c.a", "x", "2"));
     cr_expect_str_eq(history_of("c.a"), "1 ");
+    configure("last_value: [ \"c.>\" ]");
+    settle();
+    say(join(0), hpub("c.a", "x", "3"));
+    cr_expect_eq(probe_figures(&fixture.broker.global).ignored, 2, "also without a history");
     configure(PRICES);
     settle();
     cr_expect_eq(probe_figures(&fixture.broker.global).bytes, 0);

@@ -331,7 +331,7 @@ Test(value_exchange, values_come_from_one_node_after_another_and_known_ones_are_
     fake_route_say(b, entry("p.a", in(0), "1"));
     cr_expect_not(is_asked(c));
     done(b, vector);
-    cr_expect_eq(count_of(fake_route_heard(c), text_of("WANT all 0%s\r\n", vector)), 1);
+    cr_expect_eq(count_of(fake_route_heard(c), text_of("WANT all 0%s message_ids\r\n", vector)), 1);
     cr_expect_eq(count_of(fetch(c, vector), "LVAL"), 0);
     cr_expect_eq(count_of(fetch(c, ""), "LVAL"), 1);
 }
@@ -509,7 +509,7 @@ Test(value_exchange, new_route_permissions_begin_the_exchange_again)
     test_cluster.dial_targets.options = &before;
     configure(PRICES);
     answer_greeting(b, progress(sequence_of("b", SEQUENCE_VALUES), in(0)));
-    cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0\r\n"), 1);
+    cr_expect_eq(count_of(fake_route_heard(b), "WANT all 0 message_ids\r\n"), 1);
 }
 
 /* --- existing subscriptions ------------------------------------------------------------------- */
