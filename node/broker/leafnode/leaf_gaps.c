@@ -26,10 +26,11 @@ void leaf_gaps_report(const struct leaf *leaf)
         const struct import *import = &imports->of[IMPORT_SERVICE].items[i];
 
         if (publisher == nullptr ||
-            permissions_may_publish_some(publisher, subject_transform_source(import->outward)))
+            permissions_may_publish_some(publisher, subject_transform_source(import->outward))) {
             store_callbacks->missed(
                 home, accounts_find(&home->broker->accounts, bytes_of_str(import->account)),
                 subject_transform_source(import->inward), nullptr);
+        }
     }
 }
 
