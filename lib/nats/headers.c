@@ -6,6 +6,9 @@
 
 #include <assert.h>
 #include <endian.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 bool headers_take_line(struct bytes *block, struct bytes *line)
 {
@@ -33,58 +36,38 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
 
 /* --- the grammar ------------------------------------------------------------------------------ */
 
-#define EACH_BYTE UINT64_C(0x0101010101010101)
+typedef int8_t chunk [[gnu::vector_size(16)]];
 
-/* Returns a word with the highest bit of each of the eight bytes at <text> that is below <limit> after an exclusive or
- * with <flipped>. The first byte is the lowest. */
-static uint64_t mark_below(const char *text, unsigned char flipped, unsigned char limit)
+enum field { FIELD_NAME, FIELD_TEXT };
+
+/* Returns a bit for each byte of the chunk at <at> that ends the field. The first byte has the lowest. */
+static inline unsigned mark_ends(const char *at, enum field field)
 {
-    uint64_t word;
+    unsigned marks = 0;
+    chunk c;
 
-    memcpy(&word, text, sizeof word);
-    word = le64toh(word) ^ EACH_BYTE * flipped;
-    return ~(((word & EACH_BYTE * 0x7f) + EACH_BYTE * (0x80U - limit)) | word) & EACH_BYTE * 0x80;
+    memcpy(&c, at, sizeof c);
+    /* The bytes above 127 are negative. */
+    c = field == FIELD_NAME ? (c <= ' ') | (c == 0x7f) | (c == ':') : (c == '\r') | (c == '\n');
+#ifdef __SSE2__
+    marks = (unsigned)_mm_movemask_epi8((__m128i)c);
+#else
+    for (unsigned i = 0; i < sizeof c; i++)
+        marks |= (unsigned)(c[i] & 1) << i;
+#endif
+    return marks;
 }
 
-static uint64_t mark_equal(const char *text, unsigned char c)
+/* Returns the first byte from <at> on that ends the field. There must be one in the block's <last> chunk. */
+static inline const char *skip_field(const char *at, const char *last, enum field field)
 {
-    return mark_below(text, c, 1);
-}
+    for (; at < last; at += sizeof(chunk)) {
+        unsigned marks = mark_ends(at, field);
 
-/* Returns the first byte from <at> on that cannot be part of a name. There must be one before <end>. */
-static inline const char *skip_name(const char *at, const char *end)
-{
-    for (; end - at >= 8; at += 8) {
-        uint64_t others =
-            (mark_below(at, 0, 0x7f) ^ mark_below(at, 0, ' ' + 1) ^ mark_equal(at, ':')) ^
-            EACH_BYTE * 0x80;
-
-        if (others != 0)
-            return at + __builtin_ctzll(others) / 8;
+        if (marks != 0)
+            return at + __builtin_ctz(marks);
     }
-    while (*at > ' ' && *at <= '~' && *at != ':')
-        at++;
-    return at;
-}
-
-/* Returns the first CR or LF from <at> on. There must be one before <end>. */
-static inline const char *skip_text(const char *at, const char *end)
-{
-    while (end - at >= 8) {
-        uint64_t controls = mark_below(at, 0, '\r' + 1);
-
-        if (controls == 0) {
-            at += 8;
-            continue;
-        }
-        at += __builtin_ctzll(controls) / 8;
-        if (*at == '\r' || *at == '\n')
-            return at;
-        at++;
-    }
-    while (*at != '\r' && *at != '\n')
-        at++;
-    return at;
+    return at + __builtin_ctz(mark_ends(last, field) >> (at - last));
 }
 
 enum headers_verdict headers_check(struct bytes block)
@@ -92,17 +75,22 @@ enum headers_verdict headers_check(struct bytes block)
     enum headers_verdict verdict = HEADERS_VALID;
     const char *at;
     const char *end;
+    const char *last;
 
+    if (block.len < sizeof(chunk)) /* too short for a status or a header */
+        return bytes_equal_str(block, HEADERS_VERSION "\r\n\r\n") ? HEADERS_VALID
+                                                                  : HEADERS_MALFORMED;
     /* The line ends at the end of the block stop every search below. */
     if (!bytes_skip(&block, HEADERS_VERSION) || !bytes_end_with(block, "\r\n\r\n"))
         return HEADERS_MALFORMED;
     at = block.data;
     end = block.data + block.len;
+    last = end - sizeof(chunk);
     if (*at == ' ') {
         if (!bytes_to_u64(bytes_of(at + 1, 3), 999, &(uint64_t){}) ||
             (at[4] != ' ' && at[4] != '\r'))
             return HEADERS_MALFORMED;
-        at = skip_text(at, end);
+        at = skip_field(at, last, FIELD_TEXT);
     }
     /* In each round, <at> is at the end of the previous line. */
     while (at != end - 4) {
@@ -110,12 +98,12 @@ enum headers_verdict headers_check(struct bytes block)
 
         if (memcmp(at, "\r\n", 2) != 0)
             return HEADERS_MALFORMED;
-        at = skip_name(name, end);
+        at = skip_field(name, last, FIELD_NAME);
         if (at == name || *at != ':')
             return HEADERS_MALFORMED;
         if (bytes_equal_str(bytes_of(name, (size_t)(at - name)), TRACE_HEADER_DEST))
             verdict = HEADERS_TRACED;
-        at = skip_text(at, end);
+        at = skip_field(at, last, FIELD_TEXT);
     }
     return verdict;
 }
@@ -185,6 +173,24 @@ bool headers_may_be_named(struct bytes line, const char *name)
 }
 
 /* --- changing a block ------------------------------------------------------------------------- */
+
+#define EACH_BYTE UINT64_C(0x0101010101010101)
+
+/* Returns a word with the highest bit of each of the eight bytes at <text> that is below <limit> after an exclusive or
+ * with <flipped>. The first byte is the lowest. */
+static uint64_t mark_below(const char *text, unsigned char flipped, unsigned char limit)
+{
+    uint64_t word;
+
+    memcpy(&word, text, sizeof word);
+    word = le64toh(word) ^ EACH_BYTE * flipped;
+    return ~(((word & EACH_BYTE * 0x7f) + EACH_BYTE * (0x80U - limit)) | word) & EACH_BYTE * 0x80;
+}
+
+static uint64_t mark_equal(const char *text, unsigned char c)
+{
+    return mark_below(text, c, 1);
+}
 
 /* Returns the length of the lines at the front of <text> that need no repair: each begins with a visible character, has
  * a colon, and ends with CR LF. It looks at eight bytes at once, so it may stop some lines early. The byte before
