@@ -93,17 +93,21 @@ static void check_global_account(struct reading *r, const struct options *o,
 }
 
 /* The messages of other accounts can arrive through its exports. An auth callout can put a client into any account. */
+static bool has_entrance(const struct options *o, const struct conf_value *account)
+{
+    return conf_find(account, "users") != nullptr || conf_find(account, "exports") != nullptr ||
+           o->auth->authority != nullptr || auth_is_system_account(o->auth, account->key) ||
+           has_issuer(o->auth, account->key) || has_leaf_connection(o, account->key);
+}
+
 static void check_account(struct reading *r, const struct options *o,
                           const struct conf_value *block)
 {
-    if (conf_find(block, "users") != nullptr || conf_find(block, "exports") != nullptr ||
-        o->auth->authority != nullptr || auth_is_system_account(o->auth, block->key) ||
-        has_issuer(o->auth, block->key) || has_leaf_connection(o, block->key))
-        return;
     for (const struct conf_value *member = block->first; member != nullptr; member = member->next) {
         if (has_effect(member) &&
             text_has_word_nocase("mappings maps unrouted last_value queue_groups work_queues",
-                                 member->key)) {
+                                 member->key) &&
+            !has_entrance(o, block)) {
             reading_report(r, true, member->key_place,
                            "%s: no client can enter the account %s; give it users or tokens, or "
                            "write users: [] if it is to have none at this node",

@@ -265,7 +265,8 @@ test("a server without routes says why, and an account shows its terms", async (
         ["nats://127.0.0.1:1"],
         `Accounts { # in this spelling, the block extends the cluster's
         SHOP { users: [{ user: ann, password: pw }], exports: [{ stream: "us.>", accounts: [WEB] }] }
-        WEB { imports: [{ stream: { account: SHOP, subject: "us.>" }, prefix: shop }], mappings: { a: b }, limits: { max_payload: 1KB } } }`,
+        WEB { users: [], imports: [{ stream: { account: SHOP, subject: "us.>" }, prefix: shop }]
+              mappings: { a: b }, limits: { max_payload: 1KB } } }`,
     );
     const alone = await cluster.addServer(natterNode, "alone", [], "");
     cluster.servers.push(lost, alone);

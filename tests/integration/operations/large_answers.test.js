@@ -31,7 +31,10 @@ function countSamples(text) {
 describe("the monitoring port", () => {
     it("sends all metrics and queues of many accounts, also beside a scraper that does not read", async (t) => {
         const queues = times(5, (i) => `{ subject: "${long(`jobs.${i}`)}", group: ${long("g")}, max_wait: "1m" }`);
-        const accounts = times(1200, (i) => `A${i} { work_queues: [ ${queues} ], last_value: [ "price.*" ] }`);
+        const accounts = times(
+            1200,
+            (i) => `A${i} { users: [], work_queues: [ ${queues} ], last_value: [ "price.*" ] }`,
+        );
         const node = await startServer({
             stopAfter: t,
             config: ({ httpPort }) => `http: "127.0.0.1:${httpPort}"\naccounts { ${accounts.join("\n")} }`,

@@ -362,7 +362,7 @@ test("a user who is limited to an account gets its services, work queues, subjec
         const node = await small.node({
             config: `accounts { STORE { users: [ { user: store, password: sesame } ],
             work_queues: [ { subject: "jobs.>", group: workers, max_wait: 10m, max_work: 10m } ] }
-            OTHER { work_queues: [ { subject: secret, group: workers, max_wait: 30s } ] } }`,
+            OTHER { users: [], work_queues: [ { subject: secret, group: workers, max_wait: 30s } ] } }`,
         });
         const client = await connect({
             servers: node.url,

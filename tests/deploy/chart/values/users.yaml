@@ -13,10 +13,10 @@ config:
   no_auth_user: guest
   system_account: OPS
   log_format: json
-  mappings: {"orders.*": "o.$1"}
   cluster: {permissions: {import: ["orders.>", "_INBOX.>"], export: ["orders.>", "_INBOX.>"]}}
   accounts:
     SHOP:
+      mappings: {"orders.*": "o.$1"}
       users:
         - {user: seller, password: "hunter2 & <co>", permissions: {publish: "orders.>"}}
         - {user: guest, password: hunter2}
