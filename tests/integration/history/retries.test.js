@@ -12,10 +12,10 @@ const CONFIG = `
     drain_timeout: 1s
     accounts { WEB { users: [ { user: web, password: x } ]
                      last_value: [ { subject: "room.*", history: 20000, max_bytes_per_end_user: 16mb }
-                                   { subject: order, versioned: true }
+                                   { subject: order, versioned: true }, price
                                    { subject: short, history: 2, max_bytes_per_end_user: 2kb } ] } }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, limits { max_messages_per_second: 100000 }
-        permissions { subscribe: [ "room.*", short, plain, order ], publish: [ "room.*", short, plain, order ] }`)} ] }`;
+        permissions { subscribe: [ "room.*", short, plain, order, price ], publish: [ "room.*", short, plain, order, price ] }`)} ] }`;
 const BACKEND = { authorization: `Basic ${btoa("web:x")}` };
 const bearer = (name) => ({ authorization: `Bearer ${tokenOf(name)}` });
 const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
@@ -161,6 +161,21 @@ it("natter.js retries history messages in order, and fails plain ones", async (t
     await ann.publish("plain", "last");
     await until(() => plain.got.includes("last"));
     assert.deepEqual(plain.got, ["once", "last"]);
+});
+
+it("natter.js retries a last value without a history, which subscribers get once", async (t) => {
+    const site = await Site.start(t, 1);
+    const direct = `http://127.0.0.1:${site.nodes[0].websocketPort}`;
+    const [ann, bob] = [await site.browser("ann", "room.a"), await site.browser("bob", "price", direct)];
+    for (const { client, node } of site.pipes) node.unpipe(client); // the answer is lost
+    const retried = ann.publish("price", "old");
+    await until(() => bob.got.length === 1);
+    await site.post("publish/price", "new", BACKEND);
+    site.cut();
+    await retried;
+    await ann.publish("price", "last");
+    await until(() => bob.got.includes("last"));
+    assert.deepEqual(bob.got, ["old", "new", "last"]);
 });
 
 it("natter.js shows a message once that two partitioned nodes have accepted", async (t) => {
