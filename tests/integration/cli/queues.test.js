@@ -110,7 +110,7 @@ test("pub --confirm knows delivered and waiting jobs at each node, and those of 
     }
     await shows({ in_flight: 2, depth: 2 });
     await worker.signalled("SIGTERM");
-    await shows({ workers: 0, in_flight: 0, depth: 2 });
+    await shows({ workers: 0, in_flight: 0, abandoned: 2, depth: 2, unfinished: 4 });
 
     await cluster.servers[(await depthAt(cluster.servers[0])) > 0 ? 0 : 1].kill();
     await until(async () => (await shows({ depth: 0 })).lost_by_reason.node_lost === 2, "the last known depth");
