@@ -1,49 +1,26 @@
 #include "lib/settings/settings_url.h"
 
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "lib/base/utf8.h"
-#include "lib/net/http/message.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 /* --- parsing --- */
 
-/* Returns the length of "scheme://" at the beginning, or 0. */
-static size_t scheme_length(struct bytes text)
+static const char *read_user(const struct url *url, struct settings_url *out)
 {
-    size_t len = 0;
-
-    while (len < text.len && (isalnum((unsigned char)text.data[len]) ||
-                              (text.data[len] != '\0' && strchr("+-.", text.data[len]) != NULL)))
-        len++;
-    return bytes_start_with(bytes_after(text, len), bytes_of_str("://")) ? len + 3 : 0;
-}
-
-/* Returns "user:password@host:port", without a path, query or fragment. */
-static struct bytes authority_of(struct bytes text)
-{
-    size_t len = 0;
-
-    while (len < text.len && strchr("/?#", text.data[len]) == NULL)
-        len++;
-    return bytes_of(text.data, len);
-}
-
-static const char *read_user(struct bytes text, struct settings_url *out)
-{
-    struct bytes password = text;
-    struct bytes user = bytes_take_until(&password, ':');
-
+    static_assert(sizeof out->user > SETTINGS_URL_BYTES_MAX &&
+                  sizeof out->password > SETTINGS_URL_BYTES_MAX);
     out->has_user = true;
-    out->has_password = user.len < text.len;
-    if (user.len == 0)
+    out->has_password = url->has_password;
+    if (url->user.len == 0)
         return "there is no user before '@'";
-    if (!http_decode_path(user, out->user, sizeof out->user))
+    if (!url_decode(url->user, out->user))
         return "the user contains an invalid '%'; write it as %25";
-    if (!http_decode_path(password, out->password, sizeof out->password))
+    if (!url_decode(url->password, out->password))
         return "the password contains an invalid '%'; write it as %25";
     if (!utf8_is_valid(bytes_of_str(out->user)) || !utf8_is_valid(bytes_of_str(out->password)))
         return "user and password must be valid UTF-8";
@@ -64,32 +41,28 @@ static const char *read_address(struct bytes text, struct settings_url *out)
 
 const char *settings_url_read(struct bytes text, struct settings_url *out)
 {
-    struct bytes scheme = bytes_of(text.data, scheme_length(text));
-    struct bytes rest = bytes_after(text, scheme.len);
-    struct bytes authority = authority_of(rest);
-    struct bytes path = bytes_after(rest, authority.len);
-    const char *at = memrchr(authority.data, '@', authority.len);
+    struct url url;
     const char *problem = NULL;
 
     *out = (struct settings_url){.address.port = SETTINGS_URL_PORT_NONE};
     static_assert(SETTINGS_URL_BYTES_MAX == 1023, "the message below says so");
     if (text.len > SETTINGS_URL_BYTES_MAX)
         return "the URL is longer than 1023 bytes";
-    if (bytes_equal_nocase(scheme, "http://") || bytes_equal_nocase(scheme, "https://"))
+    url_parse(text, URL_WITH_PATH,
+              &url); /* an address to listen at may also be a port, or have port 0 */
+    if (bytes_equal_nocase(url.scheme, "http") || bytes_equal_nocase(url.scheme, "https"))
         return "the URL must start with nats-route:// or nats://, and name the port for nodes "
                "(4160 for a lookup daemon), not the HTTP port";
-    if (scheme.len > 0 && !bytes_equal_nocase(scheme, "nats-route://") &&
-        !bytes_equal_nocase(scheme, "nats://"))
+    if ((url.scheme.len > 0 || bytes_start_with(text, bytes_of_str("://"))) &&
+        !bytes_equal_nocase(url.scheme, "nats-route") && !bytes_equal_nocase(url.scheme, "nats"))
         return "the URL must start with nats-route:// or nats://";
-    if (memchr(path.data, '@', path.len) != NULL)
+    if (memchr(url.path.data, '@', url.path.len) != NULL)
         return "in a user or password, write '/' as %2F, '?' as %3F and '#' as %23";
-    if (path.len > 0 && !bytes_equal_str(path, "/"))
+    if (url.path.len > 0 && !bytes_equal_str(url.path, "/"))
         return "remove the text after the port";
-    if (at != NULL) {
-        problem = read_user(bytes_of(authority.data, (size_t)(at - authority.data)), out);
-        authority = bytes_after(authority, (size_t)(at + 1 - authority.data));
-    }
-    return problem != NULL ? problem : read_address(authority, out);
+    if (url.has_user)
+        problem = read_user(&url, out);
+    return problem != NULL ? problem : read_address(url.address, out);
 }
 
 /* --- servers to connect to --- */

@@ -2,8 +2,6 @@
 
 #include "lib/base/minmax.h"
 #include "lib/json/put.h"
-#include "lib/json/read.h"
-#include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 
 #include <inttypes.h>
@@ -69,27 +67,28 @@ void relay_fail(struct relay *relay, const char *text)
 
 /* --- the node's text -------------------------------------------------------------------------- */
 
-/* This INFO is not encrypted, so anybody on the way can change it: it can switch TLS on, but not off. With TLS,
- * anything after INFO would be plain text from somebody else. */
-static void take_info(struct relay *relay, struct bytes line, bool is_last)
+/* With TLS, anything after INFO would be plain text from somebody else. */
+static void take_info(struct relay *relay, const struct nats_line *line, bool is_last)
 {
-    json_t *info = bytes_skip(&line, "INFO ") ? json_read(line) : NULL;
-    bool is_required = json_is_true(json_object_get(info, "tls_required"));
+    struct server_info info = {};
+    bool is_valid =
+        line->kind == NATS_LINE_INFO && server_info_read(line->args, &info) == STATUS_OK;
+    enum nats_tls_choice choice = nats_client_choose_tls(&info, relay->needs_tls);
 
     begin_line(relay, "node", bytes_of_str(relay->node_id));
-    json_put_number(&relay->out, "cid", json_read_number(info, "client_id"));
+    json_put_number(&relay->out, "cid", info.client_id);
     end_line(relay);
-    if (!json_is_object(info))
+    if (!is_valid)
         relay_fail(relay, "the peer is not a NATS server");
-    else if (!is_required && !relay->needs_tls)
+    else if (choice == NATS_TLS_OFF)
         relay->phase = RELAY_TALKS;
-    else if (!is_required && !json_is_true(json_object_get(info, "tls_available")))
+    else if (choice == NATS_TLS_NOT_OFFERED)
         relay_fail(relay, "the node offers no TLS, but this daemon expects it");
     else if (is_last)
         relay->phase = RELAY_ENCRYPTS;
     else
         relay_fail(relay, "unexpected text before TLS");
-    json_decref(info);
+    server_info_fini(&info);
 }
 
 /* <kept> is the beginning of a message's headers and payload; empty for other operations. */
@@ -104,28 +103,22 @@ static void show_operation(struct relay *relay, struct bytes line, struct bytes 
     end_line(relay);
 }
 
-/* <line> is that of MSG or HMSG, and ends with the size. False if more input than <in> is needed. */
-static bool take_message(struct relay *relay, struct bytes line, struct bytes in)
+/* Long messages are skipped as they arrive, not collected. False if more input than <in> is needed. */
+static bool take_message(struct relay *relay, const struct nats_line *line, struct bytes in)
 {
-    const char *blank = memrchr(line.data, ' ', line.len);
-    uint64_t len;
-    size_t kept;
+    size_t len = line->total_len;
+    size_t kept = min_of(len, RELAY_KEPT_MAX);
 
-    if (!bytes_to_u64(bytes_after(line, (size_t)(blank + 1 - line.data)), UINT32_MAX, &len)) {
-        relay_fail(relay, "the node sent an invalid message");
-        return true;
-    }
-    kept = len < RELAY_KEPT_MAX ? (size_t)len : RELAY_KEPT_MAX;
     if (in.len < kept)
         return false;
-    relay->skipped = (size_t)len + 2; /* with CR LF */
+    relay->skipped = len + 2; /* with CR LF */
     relay->received++;
     relay->bytes += len;
     if (relay->shown >= RELAY_SHOWN_PER_SEC || relay->is_behind) {
         relay->hidden++;
     } else {
         relay->shown++;
-        show_operation(relay, line, bytes_of(in.data, kept));
+        show_operation(relay, line->text, bytes_of(in.data, kept));
     }
     if (relay->hidden > 4 * RELAY_READ_PER_SEC) /* from a SUB in the body, which has no maximum */
         relay_fail(relay, "too many messages");
@@ -136,22 +129,24 @@ static bool take_message(struct relay *relay, struct bytes line, struct bytes in
 static bool take_operation(struct relay *relay, struct bytes *in)
 {
     struct bytes rest = *in;
-    struct bytes line;
+    struct nats_line line;
+    enum status st = nats_client_read_line(&rest, &line);
 
-    if (rest.len == 0 || memchr(rest.data, '\n', rest.len) == NULL) {
-        if (rest.len > RELAY_LINE_MAX)
+    if (st != STATUS_OK) {
+        if (st == STATUS_LINE_TOO_LONG)
             relay_fail(relay, "the node sent a line that is too long");
+        else if (st != STATUS_MORE)
+            relay_fail(relay, relay->phase == RELAY_NEW ? "the peer is not a NATS server"
+                                                        : "the node sent an invalid message");
         return false;
     }
-    headers_take_line(&rest, &line);
     if (relay->phase == RELAY_NEW)
-        take_info(relay, line, rest.len == 0);
-    else if (bytes_equal_str(line, "PING"))
+        take_info(relay, &line, rest.len == 0);
+    else if (line.kind == NATS_LINE_PING)
         buffer_put_str(&relay->to_node, "PONG\r\n");
-    else if (!bytes_start_with(line, bytes_of_str("MSG ")) &&
-             !bytes_start_with(line, bytes_of_str("HMSG ")))
-        show_operation(relay, line, bytes_of_str(""));
-    else if (!take_message(relay, line, rest))
+    else if (line.kind != NATS_LINE_MESSAGE)
+        show_operation(relay, line.text, bytes_of_str(""));
+    else if (!take_message(relay, &line, rest))
         return false;
     *in = rest;
     return true;

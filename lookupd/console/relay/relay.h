@@ -11,7 +11,7 @@
 #ifndef NATTER_LOOKUPD_CONSOLE_RELAY_RELAY_H
 #define NATTER_LOOKUPD_CONSOLE_RELAY_RELAY_H
 
-#include "lib/base/buffer.h"
+#include "lib/nats/nats_client.h"
 
 #define RELAY_SHOWN_PER_SEC 100 /* messages that a listener sees */
 #define RELAY_READ_PER_SEC 500  /* messages that the node sends for one listener */
@@ -19,7 +19,7 @@
 #define RELAY_FIRST_SECOND 50             /* messages, before the size of messages is known */
 #define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that are shown */
 #define RELAY_SUBJECT_SIZE 1024
-#define RELAY_LINE_MAX ((size_t)100 << 10)
+#define RELAY_LINE_MAX ((size_t)NATS_CLIENT_LINE_MAX)
 #define RELAY_INPUT_MAX (RELAY_LINE_MAX + RELAY_KEPT_MAX)
 #define RELAY_ANSWER_SECONDS 15   /* for INFO, and for a whole relay that does not listen */
 #define RELAY_LISTEN_SECONDS 3600 /* then a listener is disconnected */

@@ -140,9 +140,9 @@ Test(http_relay, other_protocols_fail_it)
 
 Test(http_relay, line_length_is_limited)
 {
-    static char line[RELAY_LINE_MAX + 2];
+    static char line[sizeof "INFO " + RELAY_LINE_MAX + 1] = "INFO ";
 
-    memset(line, 'x', sizeof line - 1);
+    memset(line + strlen(line), 'x', RELAY_LINE_MAX + 1);
     begin("");
     says(line);
     expect_failure("too long");
