@@ -6,7 +6,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lib/nats/version.
 project(natter VERSION ${release} LANGUAGES C)
 
 option(NATTER_TESTS "Build the unit and system tests (needs Criterion); the presets turn this on" OFF)
-option(NATTER_CLI "Build the CLI (needs libnats, libcurl and libsmartcols)" ON)
+option(NATTER_CLI "Build the CLI (needs libcurl and libsmartcols)" ON)
 option(NATTER_WERROR "Treat warnings as errors; tests/run --ci and --all turn this on" OFF)
 option(NATTER_STATIC "Link natter-node and natter-lookupd without shared libraries" OFF)
 option(NATTER_BUNDLE "Install natter with its shared libraries, for a release (needs Debian and NATTER_STATIC)" OFF)

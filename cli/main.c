@@ -1,10 +1,8 @@
 /* natter: finds the command, reads its options, and runs it. */
 #include "cli/base/command.h"
 #include "cli/base/report.h"
-#include "cli/client/connection.h"
 #include "cli/client/context.h"
 #include "cli/client/credentials.h"
-#include "cli/client/server_trust.h"
 #include "cli/commands/local/completion.h"
 #include "cli/help.h"
 #include "cli/man.h"
@@ -16,11 +14,10 @@
 #include "lib/nats/version.h"
 
 #include <crypt.h>
-#include <curl/curl.h>
+#include <ev.h>
 #include <gnu/libc-version.h>
 #include <jansson.h>
 #include <libsmartcols.h>
-#include <nats/nats.h>
 #include <openssl/crypto.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -28,9 +25,6 @@
 #include <string.h>
 #include <unistd.h>
 #include <xxhash.h>
-
-/* How long to wait for the threads of libnats to end. */
-#define LIBRARY_CLOSE_MS 2000
 
 /* Options may come before the command: `natter -s URL pub ...` equals `natter pub -s URL ...`. */
 static const struct args_spec program_spec = {
@@ -44,8 +38,7 @@ static void *allocate(size_t size)
 {
     void *memory = malloc(size);
 
-    if (memory == NULL)
-        _exit((int)report_failure(COMMAND_FAILED, "out of memory"));
+    report_need_memory(memory != NULL);
     return memory;
 }
 
@@ -190,9 +183,6 @@ static enum command_status parse_and_run(const struct command *command, int argc
     status = peer == COMMAND_OF_LOOKUPD ? daemon_run(command, options) : command->run(options);
     if (!output_flush())
         status = command->is_check ? COMMAND_CHECK_UNKNOWN : COMMAND_FAILED;
-    if (connection_is_left_open())
-        _exit((int)status);
-    nats_CloseAndWait(LIBRARY_CLOSE_MS);
     return status;
 }
 
@@ -220,10 +210,12 @@ static void print_version(void)
     const char *smartcols;
 
     scols_get_library_version(&smartcols);
-    printf("natter %s (libnats %s)\n", NATTER_RELEASE, nats_GetVersion());
+    printf("natter %s\n", NATTER_RELEASE);
     printf("  glibc %s\n", gnu_get_libc_version());
     printf("  jansson %s\n", jansson_version_str());
-    printf("  libcurl %s\n", curl_version_info(CURLVERSION_NOW)->version);
+    if (transfer_load() == NULL)
+        printf("  libcurl %s\n", libcurl.version_info(CURLVERSION_NOW)->version);
+    printf("  libev %d.%d\n", ev_version_major(), ev_version_minor());
     printf("  libsmartcols %s\n", smartcols);
     printf("  libsodium %s\n", sodium_version_string());
     printf("  libxcrypt %s\n", XCRYPT_VERSION_STR);
@@ -267,11 +259,7 @@ int main(int argc, char **argv)
         return COMMAND_FAILED;
     }
     secret_keep_from_cores();
-    /* At exit, libnats 3.4 frees OpenSSL's list of compression methods. If libcurl has initialized OpenSSL first,
-     * OpenSSL's own exit handler would run afterwards, and free the list again. */
-    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     json_set_alloc_funcs(allocate, free);
-    status = server_trust_init() ? run_program(argc, argv)
-                                 : report_failure(COMMAND_FAILED, "out of memory");
+    status = run_program(argc, argv);
     return status == COMMAND_DONE && !output_flush() ? COMMAND_FAILED : (int)status;
 }

@@ -68,11 +68,10 @@ if(NOT LLHTTP_FOUND)
     natter_find_library(HTTP_PARSER_LIBRARY http_parser libhttp-parser-dev)
 endif()
 
-# The CLI uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the load generator
-# must use the same OpenSSL as libnats.
+# The CLI uses shared libraries also with NATTER_STATIC: libsmartcols has no archive, and the CLI loads libcurl,
+# with which it must share its OpenSSL.
 set(CMAKE_FIND_LIBRARY_SUFFIXES .so .a)
 if(NATTER_CLI)
-    natter_find_module(NATS libnats>=3.4 libnats-dev)
     natter_find_module(CURL libcurl>=7.87 libcurl4-openssl-dev)
     natter_find_module(SMARTCOLS smartcols libsmartcols-dev)
     natter_find_module(OPENSSL "libssl;libcrypto" libssl-dev)
@@ -83,8 +82,8 @@ if(missing_packages)
     list(JOIN missing_packages " " packages)
     list(JOIN missing_names ", " names)
     set(hint "")
-    if(NATTER_CLI AND NOT (NATS_FOUND AND CURL_FOUND AND SMARTCOLS_FOUND))
-        set(hint "To build only the servers, without libnats, libcurl and libsmartcols, add -DNATTER_CLI=OFF.\n")
+    if(NATTER_CLI AND NOT (CURL_FOUND AND SMARTCOLS_FOUND))
+        set(hint "To build only the servers, without libcurl and libsmartcols, add -DNATTER_CLI=OFF.\n")
     endif()
     if(libhttp-parser-dev IN_LIST missing_packages)
         string(PREPEND hint "On Debian 13 and newer, install libllhttp-dev instead of libhttp-parser-dev.\n")

@@ -28,6 +28,7 @@ if(NOT NATTER_BUNDLE)
     set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
     # libssl3 has the libcrypto that lib/base/libcrypto.h loads, so SHLIBDEPS does not find it.
     string(APPEND server_depends ", libssl3t64 | libssl3")
+    set(CPACK_DEBIAN_CLI_PACKAGE_DEPENDS "libcurl4t64 | libcurl4") # the same for cli/query/transfer.c
 endif()
 
 set(CPACK_DEBIAN_CLI_PACKAGE_NAME natter)

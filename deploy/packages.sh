@@ -18,10 +18,9 @@ packages_build=(
     libsodium-dev        # fast TLS encryption; signatures
     zlib1g-dev           # compression for WebSocket
     libcrypt-dev         # password hashes
-    libnats-dev          # NATS client of the CLI
     libcurl4-openssl-dev # HTTP client of the CLI
     libsmartcols-dev     # tables of the CLI
-    libssl-dev           # fast encryption; TLS of the load generator
+    libssl-dev           # fast encryption; TLS of the CLI
     file dpkg-dev        # for Debian packages of natter
     curl openssl         # for the commands in docs/: HTTP requests, keys and certificates
 )
@@ -33,6 +32,7 @@ packages_test=(
     llvm-22 # function names in sanitizer reports
     clang-format-22 clang-tidy-22 shellcheck
     nats-server
+    libnats-dev                # the stock C client
     redis-server redis-tools   # the reference for Redis clients; redis-cli
     mosquitto                  # the reference for MQTT clients
     mosquitto-clients          # mosquitto_pub and mosquitto_sub

@@ -28,7 +28,7 @@ enum args_kind {
     ARGS_URL       /* const char *, the same, but overwritten only up to the last '@' */
 };
 
-#define ARGS_NUMBER_MAX INT32_MAX                              /* libnats counts with int */
+#define ARGS_NUMBER_MAX INT32_MAX
 #define ARGS_DURATION_MS_MAX (INT64_C(366) * 24 * 3600 * 1000) /* a year */
 #define ARGS_LIST_MAX 64                                       /* headers of one message */
 #define ARGS_OPTIONS_MAX 64                                    /* of one command */

@@ -4,7 +4,7 @@
  * COMMANDS. The CLI uses the struct for parsing, --help, man pages, completion and dispatch.
  * A name may have several words, such as "server list"; command_groups describes the first ones.
  *
- * Threads   Commands run on the main thread. libnats has threads of its own. */
+ * Threads   Commands run on the main thread, and wait with loop.h. */
 #ifndef NATTER_CLI_BASE_COMMAND_H
 #define NATTER_CLI_BASE_COMMAND_H
 

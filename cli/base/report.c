@@ -11,7 +11,7 @@
 static void (*error_fn)(const char *text); /* NULL: print errors */
 static bool notices_are_off;
 static bool is_coloured;
-static _Thread_local bool skips_repeats;
+static bool skips_repeats;
 static char last_error[REPORT_LINE_MAX]; /* while <skips_repeats> */
 
 bool report_colour_suits(int fd)
@@ -97,6 +97,12 @@ enum command_status report_failure(enum command_status status, const char *forma
     print_error(format, values);
     va_end(values);
     return status;
+}
+
+void report_need_memory(bool has_memory)
+{
+    if (!has_memory)
+        _exit((int)report_failure(COMMAND_FAILED, "out of memory"));
 }
 
 void report_notice(const char *format, ...)

@@ -25,9 +25,12 @@ __attribute__((format(printf, 1, 2))) bool report_error(const char *format, ...)
 __attribute__((format(printf, 2, 3))) enum command_status report_failure(enum command_status status,
                                                                          const char *format, ...);
 
+/* Ends the process unless <has_memory>. */
+void report_need_memory(bool has_memory);
+
 __attribute__((format(printf, 1, 2))) void report_notice(const char *format, ...);
 
-/* While this is on, an error of this thread is not printed if it equals the one before. Only one thread may use it. */
+/* While this is on, an error is not printed if it equals the one before. */
 void report_skip_repeats(bool is_on);
 
 /* From now on, calls <fn> for an error instead of printing it. NULL ends that. */

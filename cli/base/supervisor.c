@@ -39,7 +39,8 @@ pid_t supervisor_fork(int death_signal)
     return pid;
 }
 
-void supervisor_end_child(pid_t *pid)
+/* Kills the child and waits for it, if *pid is positive. Sets *pid to 0. */
+static void supervisor_end_child(pid_t *pid)
 {
     if (*pid > 0 && kill(*pid, SIGKILL) == 0)
         waitpid(*pid, NULL, 0);

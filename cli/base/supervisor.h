@@ -10,7 +10,7 @@
  * The program has a session of its own, so that Ctrl-C takes the same way. Its process group is killed when it ends,
  * and when natter is killed.
  *
- * Threads   The main thread, before libnats or libcurl is used. Blocks those signals for good. */
+ * Threads   The main thread, before the loop is used. Blocks those signals for good. */
 #ifndef NATTER_CLI_BASE_SUPERVISOR_H
 #define NATTER_CLI_BASE_SUPERVISOR_H
 
@@ -33,8 +33,5 @@ int supervisor_run(const struct supervisor_options *options);
 
 /* Like fork(). The child has its own session, and gets <death_signal> when natter ends. */
 pid_t supervisor_fork(int death_signal);
-
-/* Kills the child and waits for it, if *pid is positive. Sets *pid to 0. */
-void supervisor_end_child(pid_t *pid);
 
 #endif

@@ -1,29 +1,31 @@
 #include "cli/client/answers.h"
 
 #include "cli/base/report.h"
-#include "cli/print/headers.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
+
+#include <stdlib.h>
 
 #define POLL_MS 50 /* longest wait before checking whether the server has refused the request */
 
 void answers_open(struct answers *a, const char *prefix)
 {
-    a->status = connection_make_inbox(a->connection, prefix, a->inbox);
-    if (a->status == NATS_OK)
-        a->status = natsConnection_SubscribeSync(&a->sub, a->connection->nats, a->inbox);
-    if (a->status == NATS_OK)
-        a->status = natsSubscription_SetPendingLimits(
-            a->sub, -1, a->pending_bytes_max > 0 ? a->pending_bytes_max : -1);
+    a->received.bytes_max = INBOX_BYTES_MAX;
+    if (connection_make_inbox(a->connection, prefix, a->inbox))
+        a->sid = inbox_subscribe(&a->received, a->connection,
+                                 (struct nats_subscription){.subject = a->inbox});
+    a->status = a->sid != 0 ? CONNECTION_OK : CONNECTION_NO_MEMORY;
     a->sent_ns = clock_now_ns();
 }
 
 void answers_ask(struct answers *a, const char *subject, const char *payload)
 {
     a->sent_ns = clock_now_ns();
-    if (a->status == NATS_OK)
-        a->status =
-            natsConnection_PublishRequestString(a->connection->nats, subject, a->inbox, payload);
+    if (a->status == CONNECTION_OK)
+        a->status = connection_publish(a->connection,
+                                       &(struct nats_message){.subject = bytes_of_str(subject),
+                                                              .reply = bytes_of_str(a->inbox),
+                                                              .payload = bytes_of_str(payload)});
 }
 
 static double elapsed_ms(const struct answers *a)
@@ -34,55 +36,62 @@ static double elapsed_ms(const struct answers *a)
 bool answers_next(struct answers *a, int64_t wait_ms)
 {
     int64_t left_ms = a->timeout_ms - (int64_t)elapsed_ms(a);
-    natsMsg *msg = NULL;
+    uint64_t deadline_ns = left_ms > 0 ? loop_after(left_ms < wait_ms ? left_ms : wait_ms) : 0;
+    struct inbox_message *message;
 
-    wait_ms = left_ms < wait_ms ? left_ms : wait_ms;
-    if (a->status == NATS_OK)
-        a->status = wait_ms > 0 ? natsSubscription_NextMsg(&msg, a->sub, wait_ms) : NATS_TIMEOUT;
-    if (a->status != NATS_OK)
+    if (a->status != CONNECTION_OK)
         return false;
-    a->rtt_ms = elapsed_ms(a);
-    a->bytes += payload_of(msg).len;
-    json_decref(a->last);
-    a->last = json_read(payload_of(msg));
-    natsMsg_Destroy(msg);
-    return true;
+    while (a->received.count == 0 && !connection_has_ended(a->connection) && loop_run(deadline_ns))
+        continue;
+    message = left_ms > 0 ? inbox_take(&a->received) : NULL;
+    if (message == NULL) {
+        a->status = connection_has_ended(a->connection) ? CONNECTION_LOST : CONNECTION_TIMED_OUT;
+    } else if (nats_message_is_no_responders(&message->parts)) {
+        a->status = CONNECTION_NO_RESPONDERS;
+    } else {
+        a->rtt_ms = elapsed_ms(a);
+        a->bytes += message->parts.payload.len;
+        json_decref(a->last);
+        a->last = json_read(message->parts.payload);
+    }
+    free(message);
+    return a->status == CONNECTION_OK;
 }
 
 void answers_close(struct answers *a)
 {
-    connection_unsubscribe(a->connection, a->sub);
+    nats_client_unsubscribe(&a->connection->client, a->sid);
+    inbox_fini(&a->received);
     json_decref(a->last);
 }
 
 enum command_status answers_collect(struct connection *c, const struct answers_request *q,
                                     json_t **list)
 {
-    struct answers a = {
-        .connection = c, .timeout_ms = q->timeout_ms, .pending_bytes_max = 4 * ANSWERS_BYTES_MAX};
+    struct answers a = {.connection = c, .timeout_ms = q->timeout_ms};
     bool is_denied = false;
 
     *list = json_array();
     answers_open(&a, NULL);
     answers_ask(&a, q->subject, q->payload);
-    while (a.status == NATS_OK && a.bytes <= ANSWERS_BYTES_MAX &&
+    while (a.status == CONNECTION_OK && a.bytes <= ANSWERS_BYTES_MAX &&
            (q->wants_all || json_array_size(*list) == 0)) {
         bool is_first = json_array_size(*list) == 0;
 
         if (answers_next(&a, is_first ? POLL_MS : ANSWERS_SILENCE_MS) &&
             json_object_set_new(a.last, "rtt_ms", json_real(a.rtt_ms)) == 0)
             json_array_append(*list, a.last);
-        is_denied = a.status == NATS_TIMEOUT && connection_was_denied(c);
-        if (a.status == NATS_TIMEOUT && is_first && !is_denied &&
+        is_denied = a.status == CONNECTION_TIMED_OUT && connection_was_denied(c);
+        if (a.status == CONNECTION_TIMED_OUT && is_first && !is_denied &&
             elapsed_ms(&a) < (double)q->timeout_ms)
-            a.status = NATS_OK;
+            a.status = CONNECTION_OK;
     }
     answers_close(&a);
     if (a.bytes > ANSWERS_BYTES_MAX)
         report_notice("there are too many replies; showing only the first ones");
-    if (a.status == NATS_NO_RESPONDERS)
+    if (a.status == CONNECTION_NO_RESPONDERS)
         return COMMAND_NO_RESPONDERS;
-    if (a.status != NATS_OK && a.status != NATS_TIMEOUT)
+    if (a.status != CONNECTION_OK && a.status != CONNECTION_TIMED_OUT)
         return connection_failed(c, a.status, "wait for replies");
     return is_denied                    ? COMMAND_FAILED
            : json_array_size(*list) > 0 ? COMMAND_DONE

@@ -1,11 +1,10 @@
 /* answers: sends requests, and receives their answers in JSON.
  *
- * Threads   The main thread.
  * Limits    answers_collect() leaves out answers beyond ANSWERS_BYTES_MAX, with a notice. */
 #ifndef NATTER_CLI_CLIENT_ANSWERS_H
 #define NATTER_CLI_CLIENT_ANSWERS_H
 
-#include "cli/client/connection.h"
+#include "cli/client/inbox.h"
 
 #include <jansson.h>
 
@@ -16,12 +15,12 @@
  * answers_close() does anything. */
 struct answers {
     struct connection *connection;
-    int64_t timeout_ms;    /* from <sent_ns>, for all answers */
-    int pending_bytes_max; /* 0: no limit */
+    int64_t timeout_ms; /* from <sent_ns>, for all answers */
 
-    natsStatus status;
+    enum connection_result status;
     char inbox[CONNECTION_INBOX_SIZE];
-    natsSubscription *sub;
+    uint64_t sid;
+    struct inbox received;
     uint64_t sent_ns; /* of answers_open(), or the last answers_ask() */
     size_t bytes;     /* of all answers so far */
     json_t *last;     /* valid until the next call; NULL: it is not JSON */
@@ -32,7 +31,7 @@ struct answers {
 void answers_open(struct answers *a, const char *prefix);
 void answers_ask(struct answers *a, const char *subject, const char *payload);
 
-/* Waits for an answer, but at most <wait_ms>. False: see <status>, which may be NATS_TIMEOUT. */
+/* Waits for an answer, but at most <wait_ms>. False: see <status>, which may be CONNECTION_TIMED_OUT. */
 bool answers_next(struct answers *a, int64_t wait_ms);
 void answers_close(struct answers *a);
 

@@ -3,501 +3,560 @@
 #include "cli/base/interrupt.h"
 #include "cli/base/quantity.h"
 #include "cli/base/report.h"
-#include "cli/base/time_limit.h"
-#include "cli/client/credentials.h"
+#include "cli/client/host_lookup.h"
 #include "cli/client/server_trust.h"
-#include "cli/client/server_url.h"
 #include "lib/base/clock.h"
-#include "lib/base/ip_network.h"
 #include "lib/base/minmax.h"
 #include "lib/base/random.h"
-#include "lib/base/secret.h"
-#include "lib/base/text_file.h"
 #include "lib/nats/subject.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <netdb.h>
 #include <netinet/tcp.h>
-#include <pthread.h>
-#include <stdatomic.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <strings.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#define TLS_SCHEME "tls://"
-#define COMMA_HINT "(a comma in a password is written %2C)"
-#define URL_SIZE 8192 /* with escaped credentials */
-#define HOST_SIZE 256
-#define NAMES_WAIT_MS 500
-/* When the machine of its node vanishes, an instance has 5.5 s until lookup daemons let its check expire. libnats
- * reconnects after three PING intervals at most, and may then try another node on the same machine. */
-#define REGISTER_PING_MS 1000
-#define REGISTER_TIMEOUT_MS 2000
+/* A connection leaves a silent server after three PING intervals. When the machine of its node vanishes, an instance
+ * has 5.5 s until lookup daemons let its check expire, and may first try another node on the same machine. */
+constexpr uint64_t PING_MS = 4000;
+constexpr uint64_t REGISTER_PING_MS = 1000;
+constexpr int64_t REGISTER_TIMEOUT_MS = 2000;
+constexpr size_t BLOCK_BYTES = 64 << 10; /* of one read, and of collected output */
+
+#define NO_INFO " instead of 'INFO'; that port is not for clients, which use 4222 by default"
 
 static const char default_url[] = CONNECTION_DEFAULT_URL;
 
-/* A connection that is being opened. */
-struct attempt {
-    struct connection *connection;
-    char *urls[CONNECTION_SERVERS_MAX];   /* for libnats, each allocated separately */
-    bool are_cut[CONNECTION_SERVERS_MAX]; /* see server_url_is_cut() */
-    int count;
-    bool url_has_user;
-    enum connection_use use;
-    int64_t limit_ms;
-};
+static void try_next(struct connection *c);
 
-static bool has_scheme(const char *url, const char *scheme)
+static bool reconnects(const struct connection *c)
 {
-    return strncasecmp(url, scheme, strlen(scheme)) == 0;
+    return c->use >= CONNECTION_TO_PUBLISH_MANY && c->use != CONNECTION_TO_STAND_BY;
 }
 
-/* libnats ignores the scheme and would use plain TCP, for example for wss://. */
-static bool check_scheme(const char *url)
+static bool publishes(const struct connection *c)
 {
-    const char *scheme_end = strstr(url, "://");
-    size_t len = scheme_end != NULL ? (size_t)(scheme_end - url) : 0;
+    return c->use == CONNECTION_TO_PUBLISH || c->use == CONNECTION_TO_PUBLISH_MANY;
+}
 
-    if (len == 0 || has_scheme(url, TLS_SCHEME) || has_scheme(url, "nats://"))
-        return true;
-    if (strcspn(url, ":@") < len)
-        report_error("cannot read the server's URL: in a password '/' is written %%2F");
+static bool registers(const struct connection *c)
+{
+    return c->use >= CONNECTION_TO_REGISTER;
+}
+
+/* --- failures --------------------------------------------------------------------------------- */
+
+/* <limit> is the time that has passed, such as "5s"; or "". */
+static void report_failed_round(const struct connection *c, const char *limit)
+{
+    const char *servers = c->servers.shown;
+    const char *advice = "";
+
+    if (strcasestr(c->error, "maximum control line") != nullptr)
+        advice = "; the JWT of --creds may be too long: raise max_control_line on the server";
+    else if (strcasestr(c->error, "maximum account active") != nullptr)
+        advice = "; the account has reached its connection limit";
+
+    if (*c->error == '\0') {
+        report_error("no server answers at %s%s%s%s%s", servers, *limit != '\0' ? " within " : "",
+                     limit, c->unresolved,
+                     c->options.server == default_url ? "; set --server or NATS_URL to its address"
+                                                      : "");
+    } else if (nats_client_classify_error(c->error) == NATS_ERROR_LOGIN) {
+        report_error("cannot connect to %s: %s (%s)", servers,
+                     credentials_explain_refusal(&c->options, c->servers.has_user), c->error);
+    } else {
+        report_error("cannot connect to %s: %s%s", servers, c->error, advice);
+    }
+}
+
+static void note_unresolved(struct connection *c, const char *reason)
+{
+    struct url url;
+
+    server_list_parse(c->servers.items[0].url, &url);
+    if (*c->unresolved == '\0' && !c->servers.items[0].is_cut)
+        snprintf(c->unresolved, sizeof c->unresolved, " (cannot resolve %s: %.40s)", url.host,
+                 reason);
+}
+
+static void close_socket(struct connection *c)
+{
+    ev_io_stop(loop_get(), &c->reader);
+    ev_io_stop(loop_get(), &c->writer);
+    ev_timer_stop(loop_get(), &c->timer);
+    host_lookup_cancel(c->lookup);
+    c->lookup = nullptr;
+    SSL_free(c->ssl);
+    c->ssl = nullptr;
+    if (c->fd >= 0)
+        close(c->fd);
+    c->fd = -1;
+    c->is_paused = false;
+    buffer_fini(&c->in);
+    nats_client_reset(&c->client);
+}
+
+static void end_connection(struct connection *c)
+{
+    close_socket(c);
+    ev_prepare_stop(loop_get(), &c->sender);
+    c->state = CONNECTION_HAS_ENDED;
+}
+
+static void await_round(struct connection *c)
+{
+    c->state = CONNECTION_WAITS;
+    loop_set_timer(&c->timer, c->round_ns);
+}
+
+/* Gives up the socket, and goes on with the next address. <error> may be nullptr. */
+static void fail(struct connection *c, const char *error)
+{
+    if (error != nullptr)
+        snprintf(c->error, sizeof c->error, "%s", error);
+    close_socket(c);
+    if (!connection_is_open(c)) {
+        try_next(c);
+    } else if (!reconnects(c)) {
+        end_connection(c);
+    } else {
+        if (!interrupt_received())
+            report_notice("lost the connection to the server; reconnecting");
+        server_list_rotate(&c->servers);
+        await_round(c);
+    }
+}
+
+/* The socket has ended, or TLS has failed. */
+static void fail_with_socket(struct connection *c)
+{
+    char text[sizeof c->error];
+
+    if (c->ssl != nullptr && server_trust_explain(c->ssl, text, sizeof text))
+        fail(c, text);
     else
-        report_error("--server supports nats:// and tls:// URLs, not %.*s://", (int)len, url);
-    return false;
+        fail(c, c->state == CONNECTION_GREETS ? "the server has closed the connection" : nullptr);
 }
 
-/* Splits "nats://a:4222, b" at its commas, which changes <text>. Returns false after reporting the error. */
-static bool read_servers(struct attempt *a, char *text)
+/* --- finding an address ----------------------------------------------------------------------- */
+
+static bool is_accepted(const struct connection *c, const char *server_id)
 {
-    struct connection *c = a->connection;
-    char *url = strtok_r(text, ", \t", &text);
+    return c->hooks.accepts == nullptr || c->hooks.accepts(c->hooks.arg, c->address, server_id);
+}
 
-    for (; url != NULL && a->count < CONNECTION_SERVERS_MAX; url = strtok_r(NULL, ", \t", &text)) {
-        size_t used = strlen(c->servers);
+/* Returns false if the attempt has failed at once. */
+static bool dial(struct connection *c)
+{
+    socklen_t size = c->peer.any.sa_family == AF_INET ? sizeof c->peer.v4 : sizeof c->peer.v6;
+    char ip[NI_MAXHOST] = "";
 
-        if (!check_scheme(url))
-            return false;
-        if (!credentials_are_escaped(url))
-            return report_error("cannot read the server's URL: %s", CREDENTIALS_BAD_ESCAPE);
-        a->url_has_user |= strchr(url, '@') != NULL;
-        c->wants_tls |= has_scheme(url, TLS_SCHEME);
-        a->are_cut[a->count] = server_url_is_cut(url, text);
-        snprintf(c->servers + used, sizeof c->servers - used, "%s%s", a->count > 0 ? ", " : "",
-                 a->are_cut[a->count] ? COMMA_HINT : server_url_address(url));
-        a->urls[a->count] = credentials_translate_url(url, !credentials_are_given(&c->options));
-        if (a->urls[a->count++] == NULL)
-            return report_error("out of memory");
+    getnameinfo(&c->peer.any, size, ip, sizeof ip, nullptr, 0, NI_NUMERICHOST);
+    url_write_address(c->address, ip, ntohs(c->peer.v4.sin_port));
+    if (!is_accepted(c, nullptr))
+        return false;
+    c->fd = socket(c->peer.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (c->fd < 0 || (connect(c->fd, &c->peer.any, size) != 0 && errno != EINPROGRESS)) {
+        close_socket(c);
+        return false;
     }
-    return (a->count > 0 && url == NULL) ||
-           report_error("--server needs 1 to %d addresses, separated by commas",
-                        CONNECTION_SERVERS_MAX);
+    setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    c->state = CONNECTION_DIALS; /* the server speaks first, so only input is awaited */
+    ev_io_set(&c->reader, c->fd, EV_READ);
+    ev_io_set(&c->writer, c->fd, EV_WRITE);
+    ev_io_start(loop_get(), &c->reader);
+    loop_set_timer(&c->timer, loop_after(c->attempt_ms));
+    return true;
 }
 
-static atomic_bool is_lost;
-static atomic_bool has_ended;
-static atomic_bool is_opening; /* without a time limit */
-static bool is_left_open;
-
-/* --- handshakes that hang --------------------------------------------------------------------- */
-
-/* libnats has no time limit for a TLS handshake, and does not reveal its socket. But that is the only blocking TCP
- * socket that natter opens. So a thread looks for one that is silent while libnats connects, and breaks it. */
-#define WATCHED_FILES 256
-static bool is_inherited[WATCHED_FILES];
-
-static bool is_blocking_connection(int fd, struct tcp_info *info)
+/* Puts the addresses of <family> before the known ones. Sidecars shuffle them, to spread over the nodes of a name. */
+static void add_addresses(struct connection *c, const struct addrinfo *list, int family)
 {
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, info, &(socklen_t){sizeof *info}) == 0 &&
-           info->tcpi_state == TCP_ESTABLISHED && (fcntl(fd, F_GETFL) & O_NONBLOCK) == 0;
-}
+    size_t first = c->address_count;
 
-static void *watch_handshakes(void *arg)
-{
-    for (;; sleep(1)) {
-        for (int fd = 0; fd < WATCHED_FILES && (is_lost || is_opening); fd++) {
-            struct tcp_info info;
+    for (; list != nullptr && c->address_count < CONNECTION_ADDRESSES_MAX; list = list->ai_next) {
+        size_t at = first;
 
-            if (!is_inherited[fd] && is_blocking_connection(fd, &info) &&
-                info.tcpi_last_data_recv > CONNECTION_TIMEOUT_MS)
-                shutdown(fd, SHUT_RDWR);
-        }
+        if ((family != AF_UNSPEC && list->ai_family != family) || list->ai_addrlen > sizeof c->peer)
+            continue;
+        if (registers(c))
+            at += randombytes_uniform((uint32_t)(c->address_count - first) + 1);
+        memmove(c->addresses + at + 1, c->addresses + at,
+                (c->address_count++ - at) * sizeof c->peer);
+        memcpy(&c->addresses[at], list->ai_addr, list->ai_addrlen);
     }
-    return arg;
 }
 
-static void begin_watching_handshakes(void)
+static void on_resolved(void *arg, const struct addrinfo *list, int error)
 {
-    pthread_t thread;
+    struct connection *c = arg;
 
-    /* Other descriptors may belong to a running health check, and be reused. */
-    for (int fd = 0; fd < WATCHED_FILES; fd++)
-        is_inherited[fd] = is_blocking_connection(fd, &(struct tcp_info){0});
-    if (pthread_create(&thread, NULL, watch_handshakes, NULL) == 0)
-        pthread_detach(thread);
+    c->lookup = nullptr;
+    if (error != 0)
+        note_unresolved(c, gai_strerror(error));
+    /* The address of a sidecar's connection becomes that of its instance, and many programs serve only IPv4. */
+    if (c->use == CONNECTION_TO_REGISTER)
+        add_addresses(c, list, AF_INET6);
+    add_addresses(c, list, registers(c) ? AF_INET : AF_UNSPEC);
+    if (c->address_count == 0)
+        add_addresses(c, list, AF_UNSPEC);
+    try_next(c);
 }
 
-/* --- options ---------------------------------------------------------------------------------- */
-
-static void on_disconnected(natsConnection *nats, void *arg)
+static void try_next(struct connection *c)
 {
-    (void)arg;
-    atomic_store(&is_lost, true);
-    if (!natsConnection_IsClosed(nats) && !interrupt_received())
-        report_notice("lost the connection to the server; reconnecting");
+    while (c->address_count > 0) {
+        c->peer = c->addresses[--c->address_count];
+        if (dial(c))
+            return;
+    }
+    if (c->tried_count > 0)
+        server_list_rotate(&c->servers);
+    if (c->tried_count++ < c->servers.count) {
+        struct url url;
+
+        server_list_parse(c->servers.items[0].url, &url);
+        c->state = CONNECTION_RESOLVES;
+        c->lookup = host_lookup_start(url.host, url.port, on_resolved, c);
+        if (c->lookup != nullptr)
+            return;
+    }
+    if (c->open_count > 0) {
+        await_round(c);
+        return;
+    }
+    if (c->use != CONNECTION_TO_STAND_BY)
+        report_failed_round(c, "");
+    end_connection(c);
 }
 
-static void on_closed(natsConnection *nats, void *arg)
+static void begin_round(struct connection *c)
 {
-    (void)nats;
-    (void)arg;
-    atomic_store(&is_lost, false);
-    atomic_store(&has_ended, true);
+    ev_timer_stop(loop_get(), &c->timer);
+    c->round_ns = loop_after(CONNECTION_RECONNECT_WAIT_MS);
+    c->tried_count = c->address_count = 0;
+    try_next(c);
 }
 
-static void on_reconnected(natsConnection *nats, void *arg)
+/* A slow finder delays a reconnect only briefly. Its answer then counts for a later round. */
+static void find_servers(struct connection *c)
 {
-    char url[URL_SIZE] = "";
-
-    atomic_store(&is_lost, false);
-    natsConnection_GetConnectedUrl(nats, url, sizeof url);
-    report_notice("reconnected to %s%s", server_url_address(url), (const char *)arg);
-}
-
-/* Without a handler, libnats prints errors itself. Dropped messages are reported here, because
- * the main thread may be blocked writing to standard output; it reports their number later.
- * connection_was_denied() reports rejected operations. */
-static void on_error(natsConnection *nats, natsSubscription *sub, natsStatus status, void *arg)
-{
-    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
-
-    (void)nats;
-    (void)sub;
-    (void)arg;
-    if (status == NATS_SLOW_CONSUMER && !atomic_flag_test_and_set(&has_warned))
-        report_error("losing messages: they arrive faster than they can be printed");
-}
-
-static natsStatus set_reconnect(natsOptions *options, enum connection_use use)
-{
-    static char missed[] = "; messages published in the meantime were missed";
-    static char nothing[] = "";
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    natsStatus s = natsOptions_SetMaxReconnect(options, -1);
-
-    pthread_once(&once, begin_watching_handshakes);
-    if (s == NATS_OK)
-        s = natsOptions_SetReconnectWait(options, CONNECTION_RECONNECT_WAIT_MS);
-    if (s == NATS_OK)
-        s = natsOptions_SetDisconnectedCB(options, on_disconnected, NULL);
-    if (s == NATS_OK)
-        s = natsOptions_SetReconnectedCB(options, on_reconnected,
-                                         use == CONNECTION_TO_LISTEN ? missed : nothing);
-    if (s == NATS_OK && use == CONNECTION_TO_REGISTER)
-        s = natsOptions_SetPingInterval(options, REGISTER_PING_MS);
-    /* The connection's address becomes that of the instance, and many programs serve only IPv4. */
-    if (s == NATS_OK && use == CONNECTION_TO_REGISTER)
-        s = natsOptions_IPResolutionOrder(options, 46);
-    if (s == NATS_OK)
-        s = natsOptions_SetClosedCB(options, on_closed, NULL);
-    /* One thread handles the messages of all subscriptions, in the order of their arrival. */
-    if (s == NATS_OK)
-        s = natsOptions_UseGlobalMessageDelivery(options, true);
-    return s;
-}
-
-static bool is_ip_address(const char *host)
-{
-    return ip_parse(bytes_of_str(host), (uint8_t[16]){0}) > 0;
+    if (c->finder == nullptr) {
+        begin_round(c);
+        return;
+    }
+    c->state = CONNECTION_FINDS;
+    if (c->servers.count > 0)
+        loop_set_timer(&c->timer, loop_after(CONNECTION_RECONNECT_WAIT_MS));
+    c->finder->ask(c->finder);
 }
 
 /* A server advertises other servers before TLS begins. An attacker on the network could therefore advertise its own
- * name, for which the system's CAs give it a certificate. So only the host names that the user has given count. */
-static natsStatus trust_given_names(natsOptions *options, const struct attempt *a)
+ * name, for which the system's CAs give it a certificate. So with those, only the names that were given count. */
+static void require_tls_as_given(struct connection *c)
 {
-    struct server_url url;
+    bool is_asked_for =
+        c->servers.has_tls || c->options.tls_ca != nullptr || c->options.tls_cert != nullptr;
 
-    if (a->count == 0 || !server_url_parse(&url, a->urls[0]) || is_ip_address(url.host))
-        return NATS_OK;
-    if (a->count > 1)
-        return natsOptions_SetIgnoreDiscoveredServers(options, true);
-    a->connection->trusts_one_name = true;
-    return natsOptions_SetExpectedHostname(options, url.host);
+    c->needs_tls |= is_asked_for;
+    c->trusts_one_name = is_asked_for && c->options.tls_ca == nullptr;
 }
 
-/* libnats ignores the scheme of URLs. SetSecure covers all servers, including those learned
- * later: libnats sends nothing to a server without TLS. */
-static natsStatus set_tls(natsOptions *options, const struct attempt *a)
+static bool read_servers(struct connection *c, const char *urls)
 {
-    const struct command_common *common = &a->connection->options;
-    natsStatus s = NATS_OK;
+    char problem[SERVER_LIST_PROBLEM_SIZE];
 
-    if (common->tls_ca != NULL)
-        s = server_trust_only(options, common->tls_ca);
-    else if (a->connection->wants_tls && (s = natsOptions_SetSecure(options, true)) == NATS_OK)
-        s = trust_given_names(options, a);
-    if (s == NATS_OK && common->tls_host != NULL)
-        s = natsOptions_SetExpectedHostname(options, common->tls_host);
-    if (s == NATS_OK && common->tls_cert != NULL)
-        s = natsOptions_LoadCertificatesChain(options, common->tls_cert, common->tls_key);
-    return s;
+    return server_list_read(&c->servers, urls, "--server", problem) || report_error("%s", problem);
 }
 
-static bool sends_many(enum connection_use use)
+void connection_use_servers(struct connection *c, const char *urls)
 {
-    return use == CONNECTION_TO_PUBLISH_MANY || use == CONNECTION_TO_REQUEST_MANY;
-}
-
-static natsStatus set_options(natsOptions *options, const struct attempt *a, int64_t write_ms)
-{
-    const struct command_common *common = &a->connection->options;
-    bool listens = a->use == CONNECTION_TO_LISTEN || a->use == CONNECTION_TO_REGISTER;
-    bool reconnects = listens || sends_many(a->use);
-    /* Each server has its share of the time, so that all of them can be tried. */
-    uint64_t share_ms = max_of((uint64_t)a->limit_ms / max_of((uint64_t)a->count, 1), 1);
-    uint64_t timeout_ms =
-        a->use == CONNECTION_TO_REGISTER ? REGISTER_TIMEOUT_MS : CONNECTION_TIMEOUT_MS;
-    char *name = credentials_escape(common->connection_name);
-    natsStatus s = name != NULL ? natsOptions_SetName(options, name) : NATS_NO_MEMORY;
-
-    free(name);
-    if (s == NATS_OK)
-        s = natsOptions_SetServers(options, (const char **)a->urls, a->count);
-    /* Try the servers in the given order: a lookup daemon lists the best node first. A sidecar with a single name
-     * shuffles its addresses, because libnats tries no further one after a node that accepts but hangs. */
-    if (s == NATS_OK)
-        s = natsOptions_SetNoRandomize(options, a->count > 1 || a->use != CONNECTION_TO_REGISTER);
-    if (s == NATS_OK)
-        s = credentials_set(common, options);
-    if (s == NATS_OK)
-        s = set_tls(options, a);
-    if (s == NATS_OK && reconnects && (common->tls_ca != NULL || common->tls_cert != NULL))
-        server_trust_reread_files(common);
-    if (s == NATS_OK)
-        s = natsOptions_SetTimeout(options, (int64_t)min_of(share_ms, timeout_ms));
-    if (s == NATS_OK && !listens)
-        s = natsOptions_SetWriteDeadline(options, write_ms);
-    if (s == NATS_OK)
-        s = natsOptions_SetErrorHandler(options, on_error, NULL);
-    /* By default libnats passes small writes to a thread that waits a millisecond for more. */
-    if (s == NATS_OK)
-        s = natsOptions_SetSendAsap(options, a->use != CONNECTION_TO_PUBLISH &&
-                                                 a->use != CONNECTION_TO_PUBLISH_MANY);
-    /* Only a verbose client learns that a node has dropped a message, as at a rate limit. */
-    if (s == NATS_OK && (a->use == CONNECTION_TO_PUBLISH || a->use == CONNECTION_TO_PUBLISH_MANY))
-        s = natsOptions_SetVerbose(options, true);
-    if (s == NATS_OK)
-        s = reconnects ? set_reconnect(options, a->use)
-                       : natsOptions_SetAllowReconnect(options, false);
-    return s;
-}
-
-/* libnats does not read the -ERR that answers a verbose CONNECT, and only quotes it. Returns the server's text, or NULL
- * if the last error is another one. */
-static const char *verbose_refusal(void)
-{
-    static const char begin[] = "Expected '+OK', got '-ERR '";
-    static thread_local char text[256];
-    const char *why = nats_GetLastError(NULL);
-
-    if (why == nullptr || (why = strstr(why, begin)) == nullptr)
-        return nullptr;
-    why += sizeof begin - 1;
-    snprintf(text, sizeof text, "%.*s", (int)strcspn(why, "'"), why);
-    return text;
-}
-
-/* The last error text of libnats, without the location in its source code. */
-static const char *libnats_error_text(natsStatus status)
-{
-    const char *why = nats_GetLastError(NULL);
-    const char *place_end = why != NULL ? strstr(why, "): ") : NULL;
-
-    if (verbose_refusal() != nullptr)
-        return verbose_refusal();
-    if (place_end != NULL && *why == '(')
-        return place_end + 3;
-    return why != NULL && *why != '\0' ? why : natsStatus_GetText(status);
-}
-
-/* Advice to append to the error text <why>. Empty if there is none. */
-static const char *find_advice(const char *why)
-{
-    static const struct {
-        const char *part;
-        const char *advice;
-    } known[] = {
-        {"local issuer certificate", "; --tlsca names a file with CA certificates"},
-        {"self-signed certificate", "; --tlsca names a file with CA certificates"},
-        {"loading trusted certificates", "; --tlsca takes a file of certificates in PEM format"},
-        {"hostname mismatch", "; use a name in --server that the certificate contains"},
-        {"IP address mismatch", "; use a name in --server that the certificate contains"},
-        {"instead of 'INFO'", "; that port is not for clients, which use 4222 by default"},
-        {"aximum control line",
-         "; the JWT of --creds may be too long: raise max_control_line on the server"},
-        {"aximum account active", "; the account has reached its connection limit"},
-        {"handshake error: (null)", "; the server may require --tlscert and --tlskey"},
-    };
-
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        if (strstr(why, known[i].part) != NULL)
-            return known[i].advice;
-    }
-    return "";
-}
-
-/* --- host names that cannot be resolved ------------------------------------------------------- */
-
-/* The host in <url>. Empty for an IPv6 address. */
-static struct bytes host_of(const char *url)
-{
-    const char *address = server_url_address(url);
-
-    return bytes_of(address, *address == '[' ? 0 : strcspn(address, ":/"));
-}
-
-/* libnats does not report that a name cannot be resolved. So after a failure, resolve the names
- * again for at most NAMES_WAIT_MS, and write " (cannot resolve NAME: REASON)" or nothing to
- * <out>. */
-static void explain_names(const struct attempt *attempt, char *out, size_t size)
-{
-    /* Static, because the resolver may use them after this function returns. */
-    static char hosts[CONNECTION_SERVERS_MAX][HOST_SIZE];
-    static struct gaicb requests[CONNECTION_SERVERS_MAX];
-    struct gaicb *list[CONNECTION_SERVERS_MAX];
-    uint64_t deadline_ns = clock_now_ns() + NAMES_WAIT_MS * CLOCK_NS_PER_MS;
-
-    *out = '\0';
-    for (int i = 0; i < attempt->count; i++) {
-        if (gai_error(&requests[i]) == EAI_INPROGRESS)
-            return; /* from an earlier attempt */
-    }
-    for (int i = 0; i < attempt->count; i++) {
-        if (requests[i].ar_result != NULL)
-            freeaddrinfo(requests[i].ar_result);
-        snprintf(hosts[i], HOST_SIZE, "%.*s", BYTES_ARG(host_of(attempt->urls[i])));
-        requests[i] = (struct gaicb){.ar_name = hosts[i]};
-        list[i] = *hosts[i] != '\0' && !attempt->are_cut[i] ? &requests[i] : NULL;
-    }
-    if (getaddrinfo_a(GAI_NOWAIT, list, attempt->count, NULL) != 0)
+    if (c->state != CONNECTION_FINDS && c->state != CONNECTION_WAITS)
         return;
-    for (int i = 0; i < attempt->count && *out == '\0'; i++) {
-        int code = list[i] != NULL ? gai_error(list[i]) : 0;
-        uint64_t now_ns = clock_now_ns();
+    if (urls != nullptr && read_servers(c, urls))
+        require_tls_as_given(c);
+    if (c->servers.count == 0)
+        end_connection(c);
+    else if (c->state == CONNECTION_FINDS)
+        begin_round(c);
+}
 
-        if (code == EAI_INPROGRESS && now_ns < deadline_ns) {
-            struct timespec left = {.tv_nsec = (long)(deadline_ns - now_ns)};
+/* --- the socket ------------------------------------------------------------------------------- */
 
-            gai_suspend((const struct gaicb *const *)&list[i], 1, &left);
-            code = gai_error(list[i]);
+/* Turns the result of an SSL call into that of a system call. */
+static ssize_t translate_tls_result(const struct connection *c, int result)
+{
+    int error = SSL_get_error(c->ssl, result);
+
+    errno = error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE ? EAGAIN : EIO;
+    return result > 0 ? result : -1;
+}
+
+/* After an error the reader ends the connection, once it has taken what the server had sent. */
+static void send_output(struct connection *c)
+{
+    struct buffer *out = &c->client.out;
+
+    while (out->len > 0 && !out->has_failed) {
+        struct bytes data = buffer_bytes(out);
+        ssize_t n;
+
+        if (c->ssl != nullptr) {
+            ERR_clear_error();
+            n = translate_tls_result(
+                c, SSL_write(c->ssl, data.data, (int)min_of(data.len, BLOCK_BYTES)));
+        } else {
+            n = send(c->fd, data.data, data.len, MSG_NOSIGNAL);
         }
-        if (code != 0)
-            snprintf(out, size, " (cannot resolve %.255s: %s)", hosts[i],
-                     code == EAI_INPROGRESS ? "no answer from DNS" : gai_strerror(code));
+        if (n < 0 && errno == EAGAIN) {
+            ev_io_start(loop_get(), &c->writer);
+            return;
+        }
+        out->has_failed = n < 0;
+        buffer_take(out, n < 0 ? out->len : (size_t)n);
     }
-}
-
-/* --- connecting, and reporting why it failed -------------------------------------------------- */
-
-/* <limit> is the time that has passed, such as "5s"; or "". */
-static void report_no_answer(const struct attempt *attempt, const char *limit)
-{
-    const struct connection *c = attempt->connection;
-    char names[HOST_SIZE + 64];
-
-    explain_names(attempt, names, sizeof names);
-    report_error(
-        "no server answers at %s%s%s%s%s", c->servers, *limit != '\0' ? " within " : "", limit,
-        names, c->options.server == default_url ? "; set --server or NATS_URL to its address" : "");
-}
-
-static void report_timeout(void *arg)
-{
-    const struct attempt *attempt = arg;
-
-    report_no_answer(attempt, quantity_duration(attempt->limit_ms).text);
-}
-
-static const char *login_error_text(const struct attempt *attempt)
-{
-    const struct command_common *c = &attempt->connection->options;
-
-    if (c->creds != NULL)
-        return "the server does not accept these credentials: the user may be expired or revoked, "
-               "or the account not pushed to the server; the server's log has the reason";
-    if (c->nkey != NULL)
-        return "the server does not accept this key";
-    if (c->password != NULL)
-        return "wrong user or password";
-    if (c->user != NULL || c->token != NULL)
-        return "the server does not accept this token; its log has the reason, such as the expiry";
-    if (attempt->url_has_user)
-        return "the server does not accept the credentials in the URL";
-    return "the server requires a user and password, a token, --nkey or --creds";
-}
-
-static enum command_status explain_failure(const struct attempt *attempt, natsStatus status)
-{
-    const char *servers = attempt->connection->servers;
-    const char *why = verbose_refusal();
-
-    if (why != nullptr && (strcasestr(why, "authorization violation") != nullptr ||
-                           strcasestr(why, "authentication") != nullptr))
-        status = NATS_CONNECTION_AUTH_FAILED;
-    switch (status) {
-    case NATS_NO_SERVER:
-    case NATS_TIMEOUT:
-        report_no_answer(attempt, "");
-        return COMMAND_NO_SERVER;
-    case NATS_CONNECTION_AUTH_FAILED:
-        report_error("cannot connect to %s: %s (%s)", servers, login_error_text(attempt),
-                     libnats_error_text(status));
-        return COMMAND_NO_SERVER;
-    case NATS_SECURE_CONNECTION_WANTED:
-        report_error("cannot connect to %s: the server does not require TLS, but tls://, --tlsca "
-                     "or --tlscert does",
-                     servers);
-        return COMMAND_NO_SERVER;
-    case NATS_ADDRESS_MISSING:
-    case NATS_INVALID_ARG:
-        /* Do not show the address: it may be a user and a password without a host. */
-        report_error("cannot read the server's address; write host, host:port or nats://host:port"
-                     "%s",
-                     strstr(servers, COMMA_HINT) != NULL ? " " COMMA_HINT : "");
-        return COMMAND_USAGE;
-    case NATS_NO_MEMORY:
-        return report_failure(COMMAND_FAILED, "out of memory");
-    default:
-        why = libnats_error_text(status);
-        report_error("cannot connect to %s: %s%s", servers, why, find_advice(why));
-        return COMMAND_NO_SERVER;
+    if (out->has_failed) {
+        shutdown(c->fd, SHUT_RDWR);
+        buffer_fini(out);
+        connection_pause(c, false);
     }
+    ev_io_stop(loop_get(), &c->writer);
 }
 
-/* Returns false if <option> names a file that cannot be read, after reporting the error: libnats
- * does not report the reason. */
-/* OpenSSL reads the file later, but does not say what is wrong with it. */
-static bool check_file(const char *option, const char *name)
+static void on_loop_turn(struct ev_loop *, ev_prepare *sender, int)
 {
-    TEXT_FILE_AUTO char *text = NULL;
-    const char *reason;
-    struct stat status;
+    struct connection *c = sender->data;
 
-    if (name == NULL)
-        return true;
-    if (stat(name, &status) != 0)
-        reason = strerror(errno);
-    else if (S_ISFIFO(status.st_mode))
-        return true; /* it can be read only once */
+    if (c->state >= CONNECTION_GREETS && !ev_is_active(&c->writer) &&
+        (c->client.out.len > 0 || c->client.out.has_failed))
+        send_output(c);
+}
+
+static void log_in(struct connection *c)
+{
+    struct nats_login login = {
+        .name = c->options.connection_name,
+        /* A node before 1.2 tells only a verbose client that it has dropped a message. Also, each +OK is a sign of life
+         * while a rate limit holds back the answer to a PING. */
+        .is_verbose = publishes(c),
+        .has_tls = c->ssl != nullptr};
+
+    credentials_fill_login(&c->options, c->servers.items[0].url, &login);
+    nats_client_log_in(&c->client, &login);
+    c->state = CONNECTION_GREETS;
+}
+
+static void continue_handshake(struct connection *c)
+{
+    int result;
+
+    ERR_clear_error();
+    result = SSL_do_handshake(c->ssl);
+    ev_io_stop(loop_get(), &c->writer);
+    if (result == 1)
+        log_in(c);
+    else if (SSL_get_error(c->ssl, result) == SSL_ERROR_WANT_WRITE)
+        ev_io_start(loop_get(), &c->writer);
+    else if (SSL_get_error(c->ssl, result) != SSL_ERROR_WANT_READ)
+        fail_with_socket(c);
+}
+
+static void start_tls(struct connection *c)
+{
+    const char *problem = "out of memory";
+    SSL_CTX *context =
+        server_trust_context(&c->options, c->open_count > 0 || registers(c), &problem);
+    const char *host = c->options.tls_host;
+
+    if (context != nullptr)
+        c->ssl =
+            server_trust_new_client(context, host != nullptr ? host : c->servers.items[0].tls_name);
+    if (c->ssl == nullptr || SSL_set_fd(c->ssl, c->fd) != 1) {
+        fail(c, problem != nullptr ? problem : "out of memory");
+        return;
+    }
+    SSL_set_mode(c->ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    c->state = CONNECTION_ENCRYPTS;
+    continue_handshake(c);
+}
+
+/* --- events of the client --------------------------------------------------------------------- */
+
+/* <rest> is the input after INFO. A server that is full sends an error there. */
+static void on_greeting(struct connection *c, struct bytes rest)
+{
+    enum nats_tls_choice choice = nats_client_choose_tls(&c->client.info, c->needs_tls);
+
+    if (choice == NATS_TLS_NOT_OFFERED)
+        fail(c, "the server does not require TLS, but tls://, --tlsca or --tlscert does");
+    else if (choice == NATS_TLS_OFF)
+        log_in(c);
+    else if (rest.len > 0)
+        fail(c, "the server has sent unexpected text before TLS");
     else
-        text = text_file_read(name, TEXT_FILE_PEM_BYTES_MAX, TEXT_FILE_ANY, &reason);
-    return text != nullptr || report_error("%s: cannot read %s: %s", option, name, reason);
+        start_tls(c);
 }
+
+static void on_ready(struct connection *c)
+{
+    const char *id = c->client.info.server_id;
+    struct url url;
+
+    if (!is_accepted(c, id != nullptr ? id : "")) {
+        fail(c, nullptr);
+        return;
+    }
+    c->state = CONNECTION_IS_OPEN;
+    c->needs_tls |= c->ssl != nullptr;
+    c->servers.items[0].has_refused = false;
+    *c->error = '\0';
+    server_list_learn(&c->servers, &c->client.info.connect_urls, c->trusts_one_name);
+    ev_timer_stop(loop_get(), &c->timer);
+    if (c->use >= CONNECTION_TO_PUBLISH_MANY)
+        loop_set_timer(&c->timer, c->client.ping_ns);
+    server_list_parse(c->servers.items[0].url, &url);
+    if (c->open_count++ > 0) {
+        report_notice("reconnected to %.*s%s", BYTES_ARG(url.address),
+                      c->use == CONNECTION_TO_LISTEN
+                          ? "; messages published in the meantime were missed"
+                          : "");
+    }
+}
+
+/* Only a publisher fails for a dropped message: a request also gets the status 503, and a responder has further
+ * requests to answer. */
+static void on_denial(struct connection *c, const char *text, bool is_drop)
+{
+    if (!is_drop || publishes(c))
+        snprintf(c->denial, sizeof c->denial, "%s", text);
+    if (c->hooks.on_denial != nullptr)
+        c->hooks.on_denial(c->hooks.arg, text);
+    else if (is_drop && c->use == CONNECTION_TO_LISTEN)
+        report_error("the server refused: %s", text);
+}
+
+static void on_error(struct connection *c, struct bytes error)
+{
+    struct server *server = &c->servers.items[0];
+    char text[sizeof c->error];
+    enum nats_error_kind kind;
+
+    snprintf(text, sizeof text, "%.*s%s", BYTES_ARG(error),
+             c->client.phase == NATS_CLIENT_AWAITS_INFO ? NO_INFO : "");
+    kind = nats_client_classify_error(text);
+    if (connection_is_open(c) && (kind == NATS_ERROR_DENIED || kind == NATS_ERROR_DROPPED)) {
+        on_denial(c, text, kind == NATS_ERROR_DROPPED);
+        return;
+    }
+    memcpy(c->error, text, sizeof text);
+    if (connection_is_open(c)
+            ? kind == NATS_ERROR_FATAL
+            : kind == NATS_ERROR_LOGIN && server->has_refused && c->open_count > 0) {
+        end_connection(c);
+    } else {
+        server->has_refused = kind == NATS_ERROR_LOGIN && !connection_is_open(c);
+        fail(c, nullptr);
+    }
+}
+
+/* Returns false if the socket has been given up. */
+static bool handle_event(struct connection *c, enum nats_event_kind kind,
+                         const struct nats_event *event, struct bytes rest)
+{
+    if (kind == NATS_EVENT_MESSAGE) {
+        event->handle(event->arg, &event->message);
+    } else if (kind == NATS_EVENT_GREETING) {
+        on_greeting(c, rest);
+    } else if (kind == NATS_EVENT_READY) {
+        on_ready(c);
+    } else if (kind == NATS_EVENT_ERROR) {
+        on_error(c, event->error);
+    } else if (kind == NATS_EVENT_INVALID) {
+        fail(c, c->client.phase == NATS_CLIENT_AWAITS_INFO
+                    ? "unexpected text" NO_INFO
+                    : "the server does not follow the protocol");
+    } else if (connection_is_open(c)) {
+        server_list_learn(&c->servers, &c->client.info.connect_urls, c->trusts_one_name);
+    }
+    return c->client.phase != NATS_CLIENT_AWAITS_INFO;
+}
+
+static void on_readable(struct ev_loop *, ev_io *reader, int)
+{
+    static char block[BLOCK_BYTES]; /* a TLS record fits, so OpenSSL keeps nothing back */
+    struct connection *c = reader->data;
+    uint64_t now_ns = clock_now_ns();
+    bool has_rest = c->in.len > 0;
+    enum nats_event_kind kind;
+    struct nats_event event;
+    struct bytes in;
+    ssize_t n;
+
+    if (c->state == CONNECTION_ENCRYPTS) {
+        continue_handshake(c);
+        return;
+    }
+    if (c->ssl != nullptr) {
+        ERR_clear_error();
+        n = translate_tls_result(c, SSL_read(c->ssl, block, sizeof block));
+    } else {
+        n = recv(c->fd, block, sizeof block, 0);
+    }
+    if (n <= 0) {
+        if (n == 0 || errno != EAGAIN)
+            fail_with_socket(c);
+        return;
+    }
+    in = bytes_of(block, (size_t)n);
+    if (has_rest) {
+        buffer_put(&c->in, in);
+        in = buffer_bytes(&c->in);
+    }
+    while ((kind = nats_client_input(&c->client, &in, now_ns, &event)) != NATS_EVENT_NONE) {
+        if (!handle_event(c, kind, &event, in))
+            return;
+    }
+    if (has_rest)
+        buffer_take(&c->in, c->in.len - in.len);
+    else
+        buffer_put(&c->in, in);
+    if (c->in.has_failed)
+        fail(c, "out of memory");
+}
+
+static void on_writable(struct ev_loop *, ev_io *writer, int)
+{
+    struct connection *c = writer->data;
+
+    if (c->state == CONNECTION_ENCRYPTS) {
+        continue_handshake(c);
+    } else {
+        nats_client_note_life(&c->client, clock_now_ns());
+        send_output(c);
+    }
+}
+
+static void on_timer(struct ev_loop *, ev_timer *timer, int)
+{
+    struct connection *c = timer->data;
+
+    if (c->state == CONNECTION_WAITS) {
+        find_servers(c);
+    } else if (c->state == CONNECTION_FINDS) {
+        begin_round(c);
+    } else if (!connection_is_open(c) || !nats_client_tick(&c->client, clock_now_ns())) {
+        fail(c, nullptr);
+    } else {
+        if (c->is_paused) /* the answer cannot be read, but the PING keeps the server content */
+            nats_client_note_life(&c->client, clock_now_ns());
+        loop_set_timer(timer, c->client.ping_ns);
+    }
+}
+
+/* --- opening and closing ---------------------------------------------------------------------- */
 
 const char *connection_urls(const struct command_common *common)
 {
@@ -508,271 +567,243 @@ const char *connection_urls(const struct command_common *common)
     return variable != NULL ? variable : default_url;
 }
 
-/* Fills in missing options from the variables of the `nats` command. Returns false if the files for TLS cannot be
- * used, after reporting the error. */
-static bool add_variables(struct command_common *common)
+static void init_connection(struct connection *c, const struct command_common *common,
+                            enum connection_use use)
 {
-    common->server = connection_urls(common);
-    credentials_inherit_tls_variables(common);
-    if ((common->tls_cert == NULL) != (common->tls_key == NULL))
-        return report_error("set both NATS_CERT and NATS_KEY, or neither");
-    return check_file("--tlsca", common->tls_ca) && check_file("--tlscert", common->tls_cert) &&
-           check_file("--tlskey", common->tls_key);
+    *c = (struct connection){.use = use, .options = *common, .fd = -1, .in.max = SIZE_MAX / 2};
+    c->attempt_ms = registers(c) ? REGISTER_TIMEOUT_MS : CONNECTION_TIMEOUT_MS;
+    nats_client_init(&c->client, (registers(c) ? REGISTER_PING_MS : PING_MS) * CLOCK_NS_PER_MS);
+    ev_init(&c->reader, on_readable);
+    ev_init(&c->writer, on_writable);
+    ev_init(&c->timer, on_timer);
+    ev_set_priority(&c->timer, EV_MINPRI); /* after a stall, input counts before a timeout */
+    ev_prepare_init(&c->sender, on_loop_turn);
+    c->reader.data = c->writer.data = c->timer.data = c->sender.data = c;
+    ev_prepare_start(loop_get(), &c->sender);
 }
 
-static natsStatus connect_in_time(struct attempt *a, natsOptions *options)
+enum command_status connection_start(struct connection *c, const struct command_common *common,
+                                     const char *name, enum connection_use use,
+                                     struct connection_finder *finder)
 {
-    natsStatus s;
+    struct command_common *o = &c->options;
+    const char *problem = nullptr;
 
-    is_opening = a->use == CONNECTION_TO_REGISTER;
-    if (!is_opening && !time_limit_set(a->limit_ms, COMMAND_NO_SERVER, report_timeout, a))
-        return NATS_NO_MEMORY;
-    do
-        s = natsConnection_Connect(&a->connection->nats, options);
-    while (s != NATS_OK && credentials_need_retry());
-    if (!is_opening)
-        time_limit_clear();
-    is_opening = false;
-    return s;
+    init_connection(c, common, use);
+    c->finder = finder;
+    if (o->connection_name == nullptr)
+        o->connection_name = name;
+    o->server = finder != nullptr ? "" : connection_urls(common);
+    if (!credentials_choose_tls(o) || (finder == nullptr && !read_servers(c, o->server)) ||
+        !credentials_choose(o, c->servers.has_user)) {
+        connection_close(c);
+        return COMMAND_USAGE;
+    }
+    if ((o->tls_ca != nullptr || o->tls_cert != nullptr) &&
+        server_trust_context(o, false, &problem) == nullptr) {
+        connection_close(c);
+        return report_failure(COMMAND_NO_SERVER, "cannot connect to %s: %s",
+                              finder == nullptr ? c->servers.shown : "a node", problem);
+    }
+    require_tls_as_given(c);
+    c->is_pod = credentials_write_inbox_prefix(o, c->inbox_prefix);
+    /* A JWT begins with "eyJ", and can also be part of a URL. */
+    c->asks_for_prefix =
+        !c->is_pod && strstr(o->token != nullptr ? o->token : o->server, "eyJ") != nullptr;
+    find_servers(c);
+    return COMMAND_DONE;
+}
+
+void connection_start_standby(struct connection *c, const struct connection *first)
+{
+    init_connection(c, &first->options, CONNECTION_TO_STAND_BY);
+    c->needs_tls = first->needs_tls;
+    server_list_shuffle(&c->servers, &first->servers);
+    begin_round(c);
 }
 
 enum command_status connection_open(struct connection *c, const struct command_common *common,
                                     const char *name, enum connection_use use, int64_t limit_ms)
 {
-    struct attempt a = {.connection = c, .use = use, .limit_ms = limit_ms};
-    enum command_status result = COMMAND_USAGE;
-    char *urls = strdup(connection_urls(common));
+    enum command_status status = connection_start(c, common, name, use, nullptr);
+    uint64_t deadline_ns;
 
-    if (urls == NULL)
-        return report_failure(COMMAND_FAILED, "out of memory");
+    if (status != COMMAND_DONE)
+        return status;
     if (limit_ms == 0 || limit_ms > CONNECTION_OPEN_MS)
-        a.limit_ms = CONNECTION_OPEN_MS;
-    *c = (struct connection){.options = *common};
-    if (common->connection_name == NULL)
-        c->options.connection_name = name;
-    atomic_store(&has_ended, false);
-    if (add_variables(&c->options) && read_servers(&a, urls) &&
-        credentials_choose(&c->options, a.url_has_user)) {
-        natsOptions *options = NULL;
-        natsStatus s = natsOptions_Create(&options);
-
-        c->is_pod = credentials_write_inbox_prefix(&c->options, c->inbox_prefix);
-        /* A JWT begins with "eyJ", and can also be part of a URL. */
-        c->asks_for_prefix =
-            !c->is_pod &&
-            strstr(c->options.token != NULL ? c->options.token : c->options.server, "eyJ") != NULL;
-        c->wants_tls |= c->options.tls_ca != NULL || c->options.tls_cert != NULL;
-        if (s == NATS_OK)
-            s = set_options(options, &a, limit_ms);
-        if (s == NATS_OK && sends_many(use))
-            s = natsStatistics_Create(&c->stats);
-        if (s == NATS_OK)
-            s = connect_in_time(&a, options);
-        if (s != NATS_OK)
-            natsStatistics_Destroy(c->stats);
-        result = s == NATS_OK ? COMMAND_DONE : explain_failure(&a, s);
-        natsOptions_Destroy(options);
-    }
-    if (result == COMMAND_DONE && use == CONNECTION_TO_REGISTER && a.count > 0)
-        c->first_url = strdup(a.urls[0]);
-    while (a.count > 0)
-        secret_free(a.urls[--a.count]);
-    explicit_bzero(urls, strlen(c->options.server));
-    free(urls);
-    return result;
-}
-
-/* While the first connection is lost, this one may be the last, and closing it would deregister the instance. */
-static void leave_draining_node(natsConnection *nats, void *arg)
-{
-    (void)arg;
-    if (!is_lost)
-        natsConnection_Close(nats);
-}
-
-bool connection_open_standby(struct connection *c, const struct connection *first,
-                             const char *address, const char *host)
-{
-    char url[URL_SIZE];
-    const struct attempt a = {.connection = c,
-                              .urls = {url},
-                              .count = 1,
-                              .use = CONNECTION_TO_REQUEST,
-                              .limit_ms = REGISTER_TIMEOUT_MS};
-    natsOptions *options = NULL;
-    struct server_url given;
-    bool is_open;
-
-    if (first->first_url == NULL || !server_url_parse(&given, first->first_url))
-        return false;
-    *c = (struct connection){
-        .options = first->options, .wants_tls = first->wants_tls, .is_standby = true};
-    /* Like libnats, expect the given name in the certificate of a node that advertises an IP address. */
-    if (is_ip_address(host) || first->trusts_one_name)
-        host = given.host;
-    if (c->options.tls_host == NULL && !is_ip_address(host))
-        c->options.tls_host = host;
-    snprintf(url, sizeof url, "%.*s%s", BYTES_ARG(given.login), address);
-    is_opening = true;
-    is_open =
-        natsOptions_Create(&options) == NATS_OK && set_options(options, &a, 0) == NATS_OK &&
-        natsOptions_SetPingInterval(options, REGISTER_PING_MS) == NATS_OK &&
-        /* After a failed login, libnats would otherwise go on to a node that this one advertises. */
-        natsOptions_SetIgnoreDiscoveredServers(options, true) == NATS_OK &&
-        natsOptions_SetLameDuckModeCB(options, leave_draining_node, NULL) == NATS_OK &&
-        natsConnection_Connect(&c->nats, options) == NATS_OK;
-    is_opening = false;
-    c->options.tls_host = NULL; /* it would outlive <host> */
-    natsOptions_Destroy(options);
-    explicit_bzero(url, sizeof url);
-    return is_open;
-}
-
-/* Unlike <is_lost>, which a callback sets later, this changes before libnats writes to a new socket. */
-static uint64_t count_reconnects(struct connection *c)
-{
-    uint64_t count = 0;
-
-    natsConnection_GetStats(c->nats, c->stats);
-    natsStatistics_GetCounts(c->stats, NULL, NULL, NULL, NULL, &count);
-    return count;
-}
-
-void connection_await(struct connection *c)
-{
-    if (c->stats == NULL)
-        return;
-    while (is_lost || natsConnection_IsReconnecting(c->nats))
-        nats_Sleep(INTERRUPT_POLL_MS);
-    c->reconnect_count = count_reconnects(c);
-}
-
-bool connection_was_interrupted(struct connection *c, natsStatus status)
-{
-    if (c->stats == NULL)
-        return false;
-    if (status == NATS_IO_ERROR)
-        nats_Sleep(INTERRUPT_POLL_MS); /* libnats reconnects only when its reader fails, too */
-    return status == NATS_IO_ERROR || is_lost || natsConnection_IsReconnecting(c->nats) ||
-           count_reconnects(c) != c->reconnect_count;
-}
-
-bool connection_is_lost(void)
-{
-    return atomic_load(&is_lost);
-}
-
-bool connection_has_ended(void)
-{
-    return atomic_load(&has_ended);
-}
-
-bool connection_is_left_open(void)
-{
-    return is_left_open;
-}
-
-const char *connection_inbox_prefix(struct connection *c)
-{
-    natsSubscription *sub = NULL;
-    natsMsg *msg = NULL;
-
-    /* Only the node knows which claim names the user. Other servers send nothing, so the default stays. */
-    if (c->asks_for_prefix && natsConnection_SubscribeSync(&sub, c->nats, USER_INBOX) == NATS_OK &&
-        natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS) == NATS_OK &&
-        natsSubscription_NextMsg(&msg, sub, 0) == NATS_OK &&
-        strcmp(natsMsg_GetSubject(msg), USER_INBOX) != 0 && /* not from another client */
-        natsMsg_GetDataLength(msg) > 0)
-        snprintf(c->inbox_prefix, sizeof c->inbox_prefix, "%s", natsMsg_GetData(msg));
-    c->asks_for_prefix = false;
-    natsMsg_Destroy(msg);
-    natsSubscription_Destroy(sub);
-    return c->inbox_prefix;
-}
-
-natsStatus connection_make_inbox(struct connection *c, const char *prefix,
-                                 char out[CONNECTION_INBOX_SIZE])
-{
-    unsigned long long random[2];
-
-    /* natsInbox_Create() counts upwards, so a responder could forge the replies to later requests. */
-    if (!random_secure(random, sizeof random))
-        return NATS_SYS_ERROR;
-    snprintf(out, CONNECTION_INBOX_SIZE, "%s.%016llx%016llx",
-             prefix != NULL ? prefix : connection_inbox_prefix(c), random[0], random[1]);
-    return NATS_OK;
-}
-
-void connection_unsubscribe(struct connection *c, natsSubscription *sub)
-{
-    if (!c->is_standby && connection_is_lost())
-        return; /* the connection and its subscriptions are left open */
-    natsSubscription_Unsubscribe(sub);
-    natsSubscription_Destroy(c->ended);
-    c->ended = sub;
-}
-
-void connection_keep(struct connection *c, natsSubscription *sub)
-{
-    assert(c->kept_count < CONNECTION_KEPT_MAX);
-    c->kept[c->kept_count++] = sub;
+        limit_ms = CONNECTION_OPEN_MS;
+    deadline_ns = loop_after(limit_ms);
+    /* Each server has its share of the time, so that all of them can be tried. */
+    c->attempt_ms =
+        (int64_t)min_of((uint64_t)limit_ms / c->servers.count + 1, CONNECTION_TIMEOUT_MS);
+    while (connection_is_lost(c) && c->open_count == 0 && clock_now_ns() < deadline_ns)
+        loop_run(deadline_ns);
+    if (c->open_count > 0)
+        return COMMAND_DONE;
+    if (c->state == CONNECTION_RESOLVES)
+        note_unresolved(c, "no answer from DNS");
+    if (!connection_has_ended(c))
+        report_failed_round(c, quantity_duration(limit_ms).text);
+    connection_close(c);
+    return COMMAND_NO_SERVER;
 }
 
 void connection_close(struct connection *c)
 {
-    secret_free(c->first_url);
-    natsStatistics_Destroy(c->stats);
-    if (!c->is_standby && connection_is_lost()) {
-        is_left_open = true;
+    if (c->sender.data == nullptr)
         return;
+    if (connection_is_open(c)) {
+        send_output(c);
+        if (c->ssl != nullptr)
+            SSL_shutdown(c->ssl);
     }
-    natsConnection_Close(c->nats);
-    natsSubscription_Destroy(c->failing);
-    natsSubscription_Destroy(c->ended);
-    for (size_t i = 0; i < c->kept_count; i++)
-        natsSubscription_Destroy(c->kept[i]);
-    natsConnection_Destroy(c->nats);
+    end_connection(c);
+    c->sender.data = nullptr;
+    if (c->finder != nullptr)
+        c->finder->free(c->finder);
+    c->finder = nullptr;
+    server_list_fini(&c->servers);
+    nats_client_fini(&c->client);
 }
 
-bool connection_was_denied(struct connection *c)
-{
-    const char *text = NULL;
+/* --- using it --------------------------------------------------------------------------------- */
 
-    if (natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
-        return false;
-    report_error("the server refused: %s", text != NULL ? text : "no permission");
-    return true;
+uint64_t connection_await(struct connection *c)
+{
+    while (connection_is_lost(c))
+        loop_run(LOOP_NEVER);
+    return c->open_count;
 }
 
-enum command_status connection_failed(struct connection *c, natsStatus status, const char *doing)
+void connection_pause(struct connection *c, bool is_paused)
 {
-    const char *text = NULL;
+    if (!connection_is_open(c))
+        return;
+    c->is_paused = is_paused;
+    (is_paused ? ev_io_stop : ev_io_start)(loop_get(), &c->reader);
+}
 
-    if (status == NATS_TIMEOUT) {
-        report_error("cannot %s: the server at %s did not answer in time", doing, c->servers);
-        return COMMAND_TIMED_OUT;
+enum connection_result connection_publish(struct connection *c, const struct nats_message *message)
+{
+    enum status st;
+
+    if (!connection_is_open(c))
+        return CONNECTION_LOST;
+    st = nats_client_publish(&c->client, message);
+    if (!ev_is_active(&c->writer) && (!publishes(c) || c->client.out.len >= BLOCK_BYTES))
+        send_output(c);
+    return st == STATUS_OK                       ? CONNECTION_OK
+           : st == STATUS_PAYLOAD_TOO_LARGE      ? CONNECTION_TOO_LARGE
+           : st == STATUS_HEADERS_NOT_NEGOTIATED ? CONNECTION_NO_HEADERS
+                                                 : CONNECTION_NO_MEMORY;
+}
+
+void connection_make_room(struct connection *c, int64_t timeout_ms)
+{
+    while (connection_is_open(c) && c->client.out.len >= BLOCK_BYTES) {
+        uint64_t deadline_ns = timeout_ms > 0 ? loop_after(timeout_ms) : LOOP_NEVER;
+        size_t len = c->client.out.len;
+
+        while (c->client.out.len >= len && loop_run(deadline_ns))
+            continue;
+        if (c->client.out.len >= len)
+            fail(c, "the server accepts no more data");
     }
-    if (status == NATS_MAX_PAYLOAD) {
-        report_error("cannot %s: the server accepts at most %lld bytes in a message", doing,
-                     (long long)natsConnection_GetMaxPayload(c->nats));
-        return COMMAND_FAILED;
-    }
-    natsConnection_GetLastError(c->nats, &text);
-    if (text == NULL || *text == '\0')
-        text = natsStatus_GetText(status);
-    return report_failure(COMMAND_FAILED, "cannot %s: %s", doing, text);
+}
+
+enum connection_result connection_flush(struct connection *c, int64_t timeout_ms)
+{
+    uint64_t deadline_ns = loop_after(timeout_ms);
+    uint64_t ping;
+
+    if (!connection_is_open(c))
+        return CONNECTION_LOST;
+    /* The server may close the socket right after its PONG, but that takes another turn of the loop. */
+    ping = nats_client_ping(&c->client);
+    while (c->client.pong_count < ping && loop_run(deadline_ns))
+        continue;
+    return !connection_is_open(c)        ? CONNECTION_LOST
+           : c->client.pong_count < ping ? CONNECTION_TIMED_OUT
+                                         : CONNECTION_OK;
 }
 
 enum command_status connection_confirm(struct connection *c, int64_t timeout_ms)
 {
-    natsStatus s;
+    enum connection_result result = connection_flush(c, timeout_ms);
 
-    if (connection_is_lost()) {
-        report_error("cannot confirm that the server received everything: the connection is lost");
-        return COMMAND_FAILED;
-    }
-    s = natsConnection_FlushTimeout(c->nats, timeout_ms);
-    if (s != NATS_OK)
-        return connection_failed(c, s, "confirm that the server received everything");
+    if (result != CONNECTION_OK)
+        return connection_failed(c, result, "confirm that the server received everything");
     return connection_was_denied(c) ? COMMAND_FAILED : COMMAND_DONE;
+}
+
+static void take_inbox_prefix(void *arg, const struct nats_message *message)
+{
+    struct connection *c = arg;
+
+    if (!bytes_equal_str(message->subject, USER_INBOX) && /* not from another client */
+        message->payload.len > 0 && bytes_is_word(message->payload))
+        snprintf(c->inbox_prefix, sizeof c->inbox_prefix, "%.*s", BYTES_ARG(message->payload));
+}
+
+const char *connection_inbox_prefix(struct connection *c)
+{
+    /* Only the node knows which claim names the user. Other servers send nothing, so the default stays. */
+    if (c->asks_for_prefix) {
+        uint64_t sid = nats_client_subscribe(
+            &c->client,
+            &(struct nats_subscription){USER_INBOX, .handle = take_inbox_prefix, .arg = c});
+
+        connection_flush(c, CONNECTION_TIMEOUT_MS);
+        nats_client_unsubscribe(&c->client, sid);
+    }
+    c->asks_for_prefix = false;
+    return c->inbox_prefix;
+}
+
+bool connection_make_inbox(struct connection *c, const char *prefix,
+                           char out[CONNECTION_INBOX_SIZE])
+{
+    unsigned long long random[2];
+
+    if (!random_secure(random, sizeof random))
+        return false;
+    snprintf(out, CONNECTION_INBOX_SIZE, "%s.%016llx%016llx",
+             prefix != NULL ? prefix : connection_inbox_prefix(c), random[0], random[1]);
+    return true;
+}
+
+bool connection_was_denied(const struct connection *c)
+{
+    return *c->denial != '\0' && !report_error("the server refused: %s", c->denial);
+}
+
+const char *connection_explain(const struct connection *c, enum connection_result result)
+{
+    static const char *const texts[] = {
+        [CONNECTION_OK] = "",
+        [CONNECTION_TIMED_OUT] = "the server did not answer in time",
+        [CONNECTION_LOST] = "the connection is lost",
+        [CONNECTION_TOO_LARGE] = "the message exceeds the server's max_payload",
+        [CONNECTION_NO_HEADERS] = "the server does not support headers",
+        [CONNECTION_NO_MEMORY] = "out of memory",
+        [CONNECTION_NO_RESPONDERS] = "nobody subscribes to its subject",
+    };
+
+    if (result == CONNECTION_DENIED)
+        return c->denial;
+    return result == CONNECTION_LOST && *c->error != '\0' ? c->error : texts[result];
+}
+
+enum command_status connection_failed(const struct connection *c, enum connection_result result,
+                                      const char *doing)
+{
+    if (result == CONNECTION_TIMED_OUT)
+        return report_failure(COMMAND_TIMED_OUT,
+                              "cannot %s: the server at %s did not answer in time", doing,
+                              c->servers.shown);
+    if (result == CONNECTION_TOO_LARGE)
+        return report_failure(COMMAND_FAILED,
+                              "cannot %s: the server accepts at most %lld bytes in a message",
+                              doing, (long long)c->client.info.max_payload);
+    return report_failure(COMMAND_FAILED, "cannot %s: %s", doing, connection_explain(c, result));
 }

@@ -2,23 +2,12 @@
  *
  * Options (--user, --password, --token, --nkey, --creds) come first, then the server's URL, then
  * the variables NATS_USER, NATS_PASSWORD, NATS_TOKEN, NATS_NKEY and NATS_CREDS, as with the
- * `nats` command. --token-file and NATS_TOKEN_FILE are natter's own.
- *
- * libnats 3.4 copies users, passwords and tokens into CONNECT unchanged, and does not decode
- * URLs. So this module decodes them, and escapes the result for JSON.
- *
- * Threads   The main thread. */
+ * `nats` command. --token-file and NATS_TOKEN_FILE are natter's own. */
 #ifndef NATTER_CLI_CLIENT_CREDENTIALS_H
 #define NATTER_CLI_CLIENT_CREDENTIALS_H
 
 #include "cli/base/command.h"
-#include "lib/base/buffer.h"
-#include "lib/nats/user_key.h"
-
-#include <nats/nats.h>
-
-#define CREDENTIALS_BAD_ESCAPE                                                                     \
-    "in a user or password, two hexadecimal digits follow '%'; a '%' itself is written %25"
+#include "lib/nats/nats_client.h"
 
 /* The value of an environment variable. NULL if it is unset or empty. */
 const char *credentials_read_variable(const char *name);
@@ -44,28 +33,17 @@ bool credentials_read_key(struct user_key *key, const char *option, const char *
 bool credentials_write_inbox_prefix(const struct command_common *c,
                                     char out[CREDENTIALS_PREFIX_SIZE]);
 
-natsStatus credentials_set(const struct command_common *c, natsOptions *options);
+/* Sets the credentials for one attempt to log in at <url>. It reads --token-file and --creds again, and uses their
+ * earlier content if they are invalid now, or were pipes. Call it after credentials_choose(). The texts are valid until
+ * the next call. */
+void credentials_fill_login(const struct command_common *c, const char *url,
+                            struct nats_login *login);
 
-/* Appends the members of CONNECT that log in, such as ,"user":"ali","pass":"secret". <nonce> is the
- * server's, or NULL. Call it after credentials_choose(). */
-void credentials_put_login(struct buffer *connect, const struct command_common *c,
-                           const char *nonce);
+/* Says what may be wrong if the server has refused the login. */
+const char *credentials_explain_refusal(const struct command_common *c, bool url_has_user);
 
-/* True if the last attempt to connect failed because libnats cannot send the signature. The next
- * attempt creates another one. */
-bool credentials_need_retry(void);
-
-/* True if two hexadecimal digits follow each '%' in the URL's user and password. */
-bool credentials_are_escaped(const char *url);
-
-/* Returns a copy of <url> for libnats: with its user and password decoded, or without them if
- * <keeps_user> is false. Free it with secret_free(). NULL if memory runs out. The URL must pass
- * credentials_are_escaped(). */
-char *credentials_translate_url(const char *url, bool keeps_user);
-
-/* Escapes <text> for a JSON string: libnats copies names and passwords into CONNECT as they are. The caller frees the
- * result. NULL if <text> is NULL or memory runs out. */
-char *credentials_escape(const char *text);
+/* Completes the TLS files of <c> from variables. Returns false if they cannot be read, after reporting the error. */
+bool credentials_choose_tls(struct command_common *c);
 
 /* Fills in the TLS files that <common> lacks. Each may be NULL. The second function takes them from NATS_CA, NATS_CERT
  * and NATS_KEY. */

@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* Why listening ends. After the last two, messages that the server had already sent are still
  * handled. */
@@ -15,6 +16,8 @@ enum listen_end { NOT_YET, ENOUGH, FAILED, OUT_OF_TIME, INTERRUPTED };
 struct listener {
     struct connection *connection;
     const struct listen_options *options;
+    struct inbox inbox;
+    uint64_t drain_ping;       /* its PONG follows the last message */
     uint64_t deadline_ns;      /* 0: none */
     uint64_t silent_ns;        /* when silence_ms is over; 0: never */
     enum listen_end drain_for; /* NOT_YET: not draining */
@@ -31,26 +34,39 @@ static enum command_status subscribe_and_confirm(struct listener *l)
      * queue group. */
     uint32_t count_max = o->subjects->count == 1 && o->accepts == NULL ? o->count : 0;
     int64_t limit_ms = o->timeout_ms;
-    natsStatus s = NATS_OK;
+    enum connection_result s = CONNECTION_OK;
 
-    for (size_t i = 0; i < o->subjects->count && s == NATS_OK; i++)
-        s = inbox_subscribe(l->connection, o->subjects->items[i], o->queue, count_max);
+    for (size_t i = 0; i < o->subjects->count; i++) {
+        const struct nats_subscription wanted = {o->subjects->items[i], o->queue,
+                                                 .count_max = count_max};
+
+        if (inbox_subscribe(&l->inbox, l->connection, wanted) == 0)
+            s = CONNECTION_NO_MEMORY;
+    }
     if (limit_ms == 0 || limit_ms > CONNECTION_TIMEOUT_MS)
         limit_ms = CONNECTION_TIMEOUT_MS;
-    if (s == NATS_OK)
-        s = natsConnection_FlushTimeout(l->connection->nats, limit_ms);
-    if (s != NATS_OK)
+    if (s == CONNECTION_OK)
+        s = connection_flush(l->connection, limit_ms);
+    if (s != CONNECTION_OK)
         return connection_failed(l->connection, s, "subscribe");
     return connection_was_denied(l->connection) ? COMMAND_FAILED : COMMAND_DONE;
 }
 
-/* Unsubscribes. Without a connection, check_idle() ends the listener once everything has been
+void listen_take_no_more(struct connection *c)
+{
+    for (uint64_t sid = 1; sid <= c->client.last_sid; sid++)
+        nats_client_drain(&c->client, sid);
+}
+
+/* Unsubscribes. Without a connection, wait_for_messages() ends the listener once everything has been
  * handled. */
-static enum listen_end start_draining(struct listener *l, enum listen_end why)
+static void start_draining(struct listener *l, enum listen_end why)
 {
     l->drain_for = why;
-    l->deadline_ns = clock_now_ns() + LISTEN_DRAIN_MS * CLOCK_NS_PER_MS;
-    return connection_is_lost() || inbox_drain(l->connection) ? NOT_YET : why;
+    l->deadline_ns = 0;
+    listen_take_no_more(l->connection);
+    if (connection_is_open(l->connection))
+        l->drain_ping = nats_client_ping(&l->connection->client);
 }
 
 static bool is_late(const struct listener *l)
@@ -65,81 +81,69 @@ static uint64_t time_after(int64_t ms)
 }
 
 /* Checks the time limits and signals. */
-static enum listen_end check_limits(struct listener *l)
+static void check_limits(struct listener *l)
 {
-    if (l->drain_for != NOT_YET)
-        return NOT_YET; /* check_idle() ends it */
     if (interrupt_received())
-        return start_draining(l, INTERRUPTED);
-    if (is_late(l) || (l->silent_ns != 0 && clock_now_ns() >= l->silent_ns))
-        return start_draining(l, OUT_OF_TIME);
-    return NOT_YET;
+        start_draining(l, INTERRUPTED);
+    else if (is_late(l) || (l->silent_ns != 0 && clock_now_ns() >= l->silent_ns))
+        start_draining(l, OUT_OF_TIME);
 }
 
-static enum listen_end handle_message(struct listener *l, const struct inbox_message *message,
+static enum listen_end handle_message(struct listener *l, struct inbox_message *message,
                                       listen_fn *fn, void *arg)
 {
     const struct listen_options *o = l->options;
     bool is_handled = true;
 
-    if (o->accepts == NULL || o->accepts(message->msg, arg)) {
+    if (o->accepts == NULL || o->accepts(&message->parts, arg)) {
         l->message_count++;
-        l->byte_count += (uint64_t)natsMsg_GetDataLength(message->msg);
+        l->byte_count += message->parts.payload.len;
         is_handled = fn(message, l->message_count, arg);
         l->silent_ns = time_after(o->silence_ms);
     }
-    natsMsg_Destroy(message->msg);
+    free(message);
     if (!is_handled)
         return FAILED;
     return o->count > 0 && l->message_count == o->count ? ENOUGH : NOT_YET;
 }
 
-/* Called when no message is waiting: flushes the output and checks whether to stop. */
-static enum listen_end check_idle(struct listener *l)
+/* Called when no message is waiting: flushes the output, checks whether to stop, and waits. */
+static enum listen_end wait_for_messages(struct listener *l)
 {
-    if (!output_flush() || output_is_closed())
+    struct connection *c = l->connection;
+    uint64_t until_ns = loop_after(INTERRUPT_POLL_MS);
+
+    if (!output_flush())
         return FAILED;
-    if (l->drain_for != NOT_YET && (connection_is_lost() || is_late(l) || inbox_is_drained()))
-        return l->drain_for;
-    if (inbox_dropped_count() > 0 && l->options->count > 0)
-        return FAILED; /* the server counted the dropped messages, so the rest can never arrive */
-    if (l->drain_for == NOT_YET && connection_has_ended()) {
-        connection_failed(l->connection, NATS_CONNECTION_CLOSED, "continue listening");
+    if (l->inbox.count > 0)
+        return NOT_YET; /* they have arrived while the output was blocked */
+    if (l->drain_for != NOT_YET) {
+        if (c->client.pong_count >= l->drain_ping || is_late(l))
+            return l->drain_for;
+        if (l->deadline_ns == 0)
+            l->deadline_ns = time_after(LISTEN_DRAIN_MS);
+    } else if (connection_has_ended(c)) {
+        connection_failed(c, CONNECTION_LOST, "continue listening");
         return FAILED;
     }
-    return NOT_YET;
-}
-
-static int64_t next_wait_ms(const struct listener *l)
-{
-    uint64_t now_ns = clock_now_ns();
-    uint64_t left_ms;
-
-    if (l->deadline_ns == 0)
-        return INTERRUPT_POLL_MS;
-    if (now_ns >= l->deadline_ns)
-        return 1;
-    left_ms = (l->deadline_ns - now_ns) / CLOCK_NS_PER_MS + 1;
-    return left_ms < INTERRUPT_POLL_MS ? (int64_t)left_ms : INTERRUPT_POLL_MS;
+    if (l->inbox.dropped_count > 0 && l->options->count > 0)
+        return FAILED; /* the server counted the dropped messages, so the rest can never arrive */
+    loop_run(l->deadline_ns != 0 && l->deadline_ns < until_ns ? l->deadline_ns : until_ns);
+    return l->inbox.count == 0 && output_is_closed() ? FAILED : NOT_YET;
 }
 
 static enum listen_end run_until_end(struct listener *l, listen_fn *fn, void *arg)
 {
     enum listen_end end = NOT_YET;
-    int64_t wait_ms = 0;
 
     while (end == NOT_YET) {
-        struct inbox_message message = inbox_take(wait_ms);
+        struct inbox_message *message = inbox_take(&l->inbox);
 
-        if (message.msg != NULL) {
-            end = handle_message(l, &message, fn, arg);
-            wait_ms = 0;
-        } else {
-            end = check_idle(l);
-            wait_ms = next_wait_ms(l);
-        }
-        if (end == NOT_YET)
-            end = check_limits(l);
+        if (message != NULL && l->drain_for != NOT_YET)
+            l->deadline_ns = 0; /* only time spent waiting for the server counts */
+        end = message != NULL ? handle_message(l, message, fn, arg) : wait_for_messages(l);
+        if (end == NOT_YET && l->drain_for == NOT_YET)
+            check_limits(l);
     }
     return end;
 }
@@ -155,7 +159,7 @@ enum command_status listen_report_lost(uint64_t count)
 static enum command_status finish(const struct listener *l, enum listen_end end)
 {
     bool is_short = l->options->count > 0 && l->message_count < l->options->count;
-    uint64_t dropped_count = inbox_dropped_count();
+    uint64_t dropped_count = l->inbox.dropped_count;
 
     if (end != FAILED && !output_flush())
         end = FAILED;
@@ -188,9 +192,10 @@ static void report_subjects(const struct listen_options *o)
 enum command_status listen_run(struct connection *c, const struct listen_options *options,
                                listen_fn *handle_fn, void *arg)
 {
-    struct listener l = {.connection = c, .options = options};
+    struct listener l = {.connection = c, .options = options, .inbox.bytes_max = INBOX_BYTES_MAX};
     enum command_status status;
 
+    output_share_loop();
     status = subscribe_and_confirm(&l);
     if (status == COMMAND_DONE) {
         interrupt_catch(); /* until now Ctrl-C ends the process at once */
@@ -199,6 +204,8 @@ enum command_status listen_run(struct connection *c, const struct listen_options
         l.silent_ns = time_after(options->silence_ms);
         status = finish(&l, run_until_end(&l, handle_fn, arg));
     }
-    inbox_close();
+    for (uint64_t sid = 1; sid <= c->client.last_sid; sid++)
+        nats_client_unsubscribe(&c->client, sid);
+    inbox_fini(&l.inbox);
     return status;
 }

@@ -3,10 +3,7 @@
  * It stops after --count messages, after --timeout or --wait, after Ctrl-C or SIGTERM, or when the
  * handler fails. After a timeout or a signal it drains first: it unsubscribes, then handles every
  * message that the server had already sent, however long that takes. A second signal ends the
- * program at once.
- *
- * Threads   The caller's thread, which also runs the handler. One listener in a process, because
- *           of signals. */
+ * program at once. */
 #ifndef NATTER_CLI_CLIENT_LISTEN_H
 #define NATTER_CLI_CLIENT_LISTEN_H
 
@@ -28,8 +25,11 @@ struct listen_options {
     int64_t timeout_ms; /* 0: no limit */
     int64_t silence_ms; /* so long without a message counts as a timeout; 0: no limit */
     /* Returns false for messages that are ignored, and not counted. NULL: there are none. */
-    bool (*accepts)(natsMsg *msg, const void *arg);
+    bool (*accepts)(const struct nats_message *message, const void *arg);
 };
+
+/* Unsubscribes the running listener on <c> at once, for a handler that has noticed a signal. */
+void listen_take_no_more(struct connection *c);
 
 /* Reports dropped messages and returns the exit status for them. */
 enum command_status listen_report_lost(uint64_t count);

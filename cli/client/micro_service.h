@@ -1,15 +1,12 @@
 /* micro_service: makes a responder a NATS microservice, as described in ADR-32.
  *
  * It answers $SRV.PING, $SRV.INFO and $SRV.STATS, so `natter service`, `nats micro` and others
- * find it. It has one endpoint.
- *
- * Threads   A connection's owner calls these functions. A thread of libnats answers, even while the main
- *           thread is busy. One service in a process: libnats may still call it after the
- *           connection has been closed. */
+ * find it. It has one endpoint. */
 #ifndef NATTER_CLI_CLIENT_MICRO_SERVICE_H
 #define NATTER_CLI_CLIENT_MICRO_SERVICE_H
 
 #include "cli/client/connection.h"
+#include "lib/base/clock.h"
 #include "lib/nats/micro.h"
 
 #include <jansson.h>
@@ -41,30 +38,49 @@ bool micro_service_is_host(const char *text);
 bool micro_service_add_metadata(json_t *metadata, const char *address, uint32_t port,
                                 const json_t *tags);
 
-/* Subscribes. The texts must live as long as the process. On a later connection, the instance keeps its id.
- * A standby connection ignores <options>, and subscribes only to $SRV.*.NAME.ID, so broadcasts get one answer. */
-natsStatus micro_service_start(struct connection *c, const struct micro_service_options *options);
+/* Set <options>, and leave the rest zero. The texts must outlive the service. */
+struct micro_service {
+    struct micro_service_options options;
+    char id[23]; /* after the first micro_service_start() */
+    char started[CLOCK_TEXT_SIZE];
+    uint64_t request_count;
+    uint64_t error_count;
+    uint64_t busy_ns;
+    char last_error[128];
+    const char *check; /* "passing", "warning" or "failing"; NULL: it has none */
+    char failure[320];
+    char first_node
+        [MICRO_NODE_ID_SIZE]; /* where the connection that is no standby is, or was last */
+    char own_address[INET6_ADDRSTRLEN]; /* empty: the daemon derives it from that connection */
+};
 
-/* Whether the server has refused $SRV.PING.NAME.ID on <c>, or has removed it in a reload. Only a new connection
- * registers the instance then. *seen is 0 for a new connection, and belongs to this function. After a reload has
- * removed subscriptions, it waits for the server. */
-bool micro_service_is_refused(struct connection *c, uint64_t *seen);
+/* A service on one of its connections. */
+struct micro_service_link {
+    struct micro_service *service;
+    struct connection connection;
+    uint64_t failing_sid;
+};
 
-/* Valid after micro_service_start(). */
-const char *micro_service_id(void);
+/* Subscribes on the link's connection, which need not be open yet. On a later connection, the instance keeps its id.
+ * A standby connection subscribes only to $SRV.*.NAME.ID, so broadcasts get one answer. Returns false if memory runs
+ * out. */
+bool micro_service_start(struct micro_service_link *link, struct micro_service *service);
+
+/* Whether this permissions violation refuses or removes $SRV.PING.NAME.ID. Only a new connection registers the instance
+ * then. */
+bool micro_service_is_refused(const struct micro_service *service, const char *denial);
 
 /* Sets the result of a health check, which the statistics then contain. <failure> is UTF-8; empty: it has passed.
- * <has_warning> counts only then, and only for Consul's API. Any thread may call it. */
-void micro_service_set_check(const char *failure, bool has_warning);
+ * <has_warning> counts only then, and only for Consul's API. */
+void micro_service_set_check(struct micro_service *service, const char *failure, bool has_warning);
 
-/* Tells the lookup daemons at once whether the check fails, unless the connection is lost. Of the first
- * connection, it also notes the node and the address, which all connections report. Call it regularly. */
-void micro_service_refresh(struct connection *c);
+/* Tells the lookup daemons at once whether the check fails. Call it when that may have changed. */
+void micro_service_refresh(struct micro_service_link *link);
 
-/* Whether the first connection is, or was last, at the server with this ID. Any thread may call it. */
-bool micro_service_is_first_node(const char *id);
+/* Notes the node and the address of the first connection, which all connections report. It must be open. */
+void micro_service_locate(struct micro_service_link *first);
 
 /* Counts a request that took <ns>. <error>: why it failed; NULL: it did not. */
-void micro_service_count(uint64_t ns, const char *error);
+void micro_service_count(struct micro_service *service, uint64_t ns, const char *error);
 
 #endif

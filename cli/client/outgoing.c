@@ -1,10 +1,10 @@
 #include "cli/client/outgoing.h"
 
 #include "cli/base/report.h"
-#include "cli/print/headers.h"
+#include "lib/nats/header_list.h"
+#include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 /* Describes what is wrong with one token of a subject. NULL if it is valid. */
@@ -54,62 +54,35 @@ bool outgoing_check_headers(const struct args_list *headers)
     return true;
 }
 
-static natsStatus add_header(natsMsg *msg, const char *header)
+static void put_headers(struct buffer *block, const struct args_list *own, struct bytes copied)
 {
-    size_t key_len = strcspn(header, ":");
-    const char *value = header + key_len + 1;
-    char *key = bytes_dup(bytes_of(header, key_len));
-    natsStatus s;
+    HEADER_LIST_AUTO list = header_list_read(copied);
 
-    if (key == NULL)
-        return NATS_NO_MEMORY;
-    value += strspn(value, " \t");
-    s = natsMsgHeader_Add(msg, key, value);
-    free(key);
-    return s;
-}
+    buffer_put_str(block, HEADERS_VERSION "\r\n");
+    for (size_t i = 0; i < list.count; i++)
+        BUFFER_FORMAT(block, "%: %\r\n", list.items[i].name, list.items[i].value);
+    for (size_t i = 0; i < own->count; i++) {
+        struct bytes value = bytes_of_str(own->items[i]);
+        struct bytes name = bytes_take_until(&value, ':');
 
-struct header_copy {
-    natsMsg *to;
-    natsStatus status;
-};
-
-static void copy_header(const char *key, const char *const *values, int value_count, void *arg)
-{
-    struct header_copy *copy = arg;
-
-    for (int i = 0; copy->status == NATS_OK && i < value_count; i++)
-        copy->status = natsMsgHeader_Add(copy->to, key, values[i]);
-}
-
-static natsStatus copy_headers(natsMsg *to, natsMsg *from)
-{
-    struct header_copy copy = {.to = to, .status = NATS_OK};
-    natsStatus s = headers_visit(from, copy_header, &copy);
-
-    return s != NATS_OK ? s : copy.status;
-}
-
-natsStatus outgoing_publish(natsConnection *nats, const struct outgoing *out, natsMsg *copied)
-{
-    natsMsg *msg = NULL;
-    const char *data = out->payload.data;
-    int len = (int)out->payload.len;
-    natsStatus s;
-
-    /* Only headers need a natsMsg, which costs a copy, and wakes another thread of libnats to free it. */
-    if (copied == NULL && out->headers->count == 0) {
-        return out->reply == NULL
-                   ? natsConnection_Publish(nats, out->subject, data, len)
-                   : natsConnection_PublishRequest(nats, out->subject, out->reply, data, len);
+        BUFFER_FORMAT(block, "%: %\r\n", name, bytes_trim(value));
     }
-    s = natsMsg_Create(&msg, out->subject, out->reply, data, len);
-    if (s == NATS_OK && copied != NULL)
-        s = copy_headers(msg, copied);
-    for (size_t i = 0; s == NATS_OK && i < out->headers->count; i++)
-        s = add_header(msg, out->headers->items[i]);
-    if (s == NATS_OK)
-        s = natsConnection_PublishMsg(nats, msg);
-    natsMsg_Destroy(msg);
-    return s;
+    buffer_put_str(block, "\r\n");
+}
+
+enum connection_result outgoing_publish(struct connection *c, const struct outgoing *out,
+                                        struct bytes copied)
+{
+    struct nats_message message = {.subject = bytes_of_str(out->subject),
+                                   .reply = bytes_of_str(out->reply != NULL ? out->reply : ""),
+                                   .payload = out->payload};
+    struct buffer block = {.max = SIZE_MAX};
+    enum connection_result result;
+
+    if (copied.len > 0 || out->headers->count > 0)
+        put_headers(&block, out->headers, copied);
+    message.headers = buffer_bytes(&block);
+    result = block.has_failed ? CONNECTION_NO_MEMORY : connection_publish(c, &message);
+    buffer_fini(&block);
+    return result;
 }

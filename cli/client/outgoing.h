@@ -1,17 +1,14 @@
 /* outgoing: checks and publishes messages.
  *
- * libnats sends subjects unchanged. With a space or a line break inside, the server would read a
- * different operation. So all user input is checked here first.
+ * With a space or a line break inside a subject, the server would read a different operation.
+ * So all user input is checked here first.
  *
  * Ownership  Points into the command's options. */
 #ifndef NATTER_CLI_CLIENT_OUTGOING_H
 #define NATTER_CLI_CLIENT_OUTGOING_H
 
 #include "cli/base/args.h"
-#include "lib/base/bytes.h"
-
-#include <nats/nats.h>
-#include <stdbool.h>
+#include "cli/client/connection.h"
 
 enum outgoing_subject_use {
     OUTGOING_TO_PUBLISH,  /* without wildcards */
@@ -35,7 +32,8 @@ struct outgoing {
     struct bytes payload;
 };
 
-/* Publishes a message. If <copied> is not NULL, its headers are added. */
-natsStatus outgoing_publish(natsConnection *nats, const struct outgoing *out, natsMsg *copied);
+/* Publishes a message, with the headers in the block <copied> before its own. That block may be empty. */
+enum connection_result outgoing_publish(struct connection *c, const struct outgoing *out,
+                                        struct bytes copied);
 
 #endif

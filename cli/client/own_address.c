@@ -1,16 +1,12 @@
 #include "cli/client/own_address.h"
 
 #include "cli/base/report.h"
-#include "cli/client/server_url.h"
 #include "lib/nats/server_info.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <netdb.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -38,11 +34,11 @@ static bool machine_has_address(const char *ip)
 static bool find_source(const char *text, char out[INET6_ADDRSTRLEN])
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(1)};
-    struct server_url url;
+    struct url url;
     bool is_found;
     int fd;
 
-    if (!server_url_parse(&url, text) || inet_pton(AF_INET, url.host, &at.sin_addr) != 1 ||
+    if (!server_list_parse(text, &url) || inet_pton(AF_INET, url.host, &at.sin_addr) != 1 ||
         server_info_is_loopback(url.host) || machine_has_address(url.host))
         return false;
     fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -54,66 +50,55 @@ static bool find_source(const char *text, char out[INET6_ADDRSTRLEN])
     return is_found && inet_ntop(AF_INET, &at.sin_addr, out, INET6_ADDRSTRLEN) != NULL;
 }
 
-static bool find_ipv4_address(natsConnection *nats, char out[INET6_ADDRSTRLEN])
+static bool find_ipv4_address(const struct connection *c, char out[INET6_ADDRSTRLEN])
 {
-    char **servers = NULL;
-    int count = 0;
-    bool is_found = false;
-
-    natsConnection_GetServers(nats, &servers, &count);
-    for (int i = 0; i < count; i++) {
-        is_found = is_found || find_source(servers[i], out);
-        free(servers[i]);
+    for (size_t i = 0; i < c->servers.count; i++) {
+        if (find_source(c->servers.items[i].url, out))
+            return true;
     }
-    free(servers);
-    return is_found;
+    return false;
 }
 
 /* Through a load balancer, the server sees another address than <own>. */
-static bool is_proxied(natsConnection *nats, const char *own)
+static bool is_proxied(const struct connection *c, const char *own)
 {
-    static atomic_flag is_reported = ATOMIC_FLAG_INIT;
-    char *seen = NULL;
-    bool differs = !server_info_is_loopback(own) &&
-                   (natsConnection_GetClientIP(nats, &seen) != NATS_OK || strcmp(seen, own) != 0);
+    static bool is_reported;
+    bool differs = !server_info_is_loopback(own) && !text_equal(c->client.info.client_ip, own);
 
-    free(seen);
-    if (differs && !atomic_flag_test_and_set(&is_reported))
+    if (differs && !is_reported)
         report_notice("registering %s, although the server sees another address; see --address",
                       own);
+    is_reported |= differs;
     return differs;
 }
 
 /* Replaces <out>, which is the address of the connection, if there is a better one. */
-static bool use_first_address(natsConnection *nats, char out[INET6_ADDRSTRLEN])
+static bool use_first_address(const struct connection *c, char out[INET6_ADDRSTRLEN])
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static char first[INET6_ADDRSTRLEN];
 
-    pthread_mutex_lock(&lock);
     if (*first == '\0')
         memcpy(first, out, sizeof first);
-    pthread_mutex_unlock(&lock);
     /* Other machines cannot use a loopback address, and many programs serve only IPv4. */
     if (server_info_is_loopback(first))
         return strchr(out, ':') != NULL && !server_info_is_loopback(out) &&
-               find_ipv4_address(nats, out);
+               find_ipv4_address(c, out);
     if (strcmp(first, out) != 0 && !machine_has_address(first))
         return false;
     memcpy(out, first, sizeof first);
     return true;
 }
 
-bool own_address_choose(natsConnection *nats, char out[INET6_ADDRSTRLEN])
+bool own_address_choose(const struct connection *c, char out[INET6_ADDRSTRLEN])
 {
-    char *own = NULL;
-    int port;
+    union connection_address own = {};
     bool is_hidden;
 
-    if (natsConnection_GetLocalIPAndPort(nats, &own, &port) != NATS_OK)
+    if (getsockname(c->fd, &own.any, &(socklen_t){sizeof own}) != 0 ||
+        inet_ntop(own.any.sa_family,
+                  own.any.sa_family == AF_INET ? (void *)&own.v4.sin_addr : &own.v6.sin6_addr, out,
+                  INET6_ADDRSTRLEN) == NULL)
         return false;
-    snprintf(out, INET6_ADDRSTRLEN, "%s", own);
-    free(own);
-    is_hidden = is_proxied(nats, out);
-    return use_first_address(nats, out) || is_hidden;
+    is_hidden = is_proxied(c, out);
+    return use_first_address(c, out) || is_hidden;
 }

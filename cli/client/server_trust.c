@@ -1,11 +1,11 @@
 #include "cli/client/server_trust.h"
 
+#include "lib/base/ip_network.h"
+
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-
-static _Thread_local SSL_CTX *newest_context; /* see server_trust_only() */
-static struct command_common files;           /* see server_trust_reread_files() */
+#include <sys/stat.h>
 
 static bool has_host_or_address(const X509 *certificate)
 {
@@ -39,62 +39,98 @@ static int verify_server(X509_STORE_CTX *path, void *arg)
     return 0;
 }
 
-/* OpenSSL calls this in SSL_CTX_new(), so that a program can attach its own data. */
-static void on_new_context(void *context, void *data, CRYPTO_EX_DATA *all_data, int index,
-                           long number, void *arg)
+void server_trust_apply(SSL_CTX *context)
 {
-    (void)data, (void)all_data, (void)index, (void)number, (void)arg;
-    SSL_CTX_set_cert_verify_callback(context, verify_server, NULL);
-    newest_context = context;
+    SSL_CTX_set_cert_verify_callback(context, verify_server, nullptr);
 }
 
-bool server_trust_init(void)
+/* Returns nullptr, or what is wrong. */
+static const char *load_files(SSL_CTX *context, const struct command_common *o)
 {
-    return SSL_CTX_get_ex_new_index(0, NULL, on_new_context, NULL, NULL) >= 0;
+    if ((o->tls_ca != nullptr ? SSL_CTX_load_verify_file(context, o->tls_ca)
+                              : SSL_CTX_set_default_verify_paths(context)) != 1)
+        return "error loading trusted certificates; --tlsca takes a file of certificates in PEM "
+               "format";
+    if (o->tls_cert == nullptr)
+        return nullptr;
+    if (SSL_CTX_use_certificate_chain_file(context, o->tls_cert) != 1)
+        return "error loading the certificate chain; --tlscert takes a file in PEM format";
+    if (SSL_CTX_use_PrivateKey_file(context, o->tls_key, SSL_FILETYPE_PEM) != 1 ||
+        SSL_CTX_check_private_key(context) != 1)
+        return "error loading the private key; --tlskey takes the key of --tlscert in PEM format";
+    return nullptr;
 }
 
-natsStatus server_trust_only(natsOptions *options, const char *ca_file)
+/* A pipe can be read only once. */
+static bool is_pipe(const char *file)
 {
-    X509_STORE *empty;
-    natsStatus s;
+    struct stat status;
 
-    newest_context = NULL;
-    s = natsOptions_SetSecure(options, true); /* creates the context */
-    if (s != NATS_OK)
-        return s;
-    if (newest_context == NULL || (empty = X509_STORE_new()) == NULL)
-        return NATS_SSL_ERROR;
-    SSL_CTX_set_cert_store(newest_context, empty);
-    return natsOptions_LoadCATrustedCertificates(options, ca_file);
+    return file != nullptr && stat(file, &status) == 0 && !S_ISREG(status.st_mode);
 }
 
-/* Loads the files into a context of their own, so that an error leaves the connection's settings intact. */
-static void on_handshake_step(const SSL *connection, int step, int result)
+SSL_CTX *server_trust_context(const struct command_common *options, bool rereads,
+                              const char **problem)
 {
-    SSL *ssl = (SSL *)(uintptr_t)connection;
-    STACK_OF(X509) *chain = NULL;
+    static char no_password[] = "";
+    static SSL_CTX *current;
     SSL_CTX *loaded;
 
-    (void)result;
-    if (step != SSL_CB_HANDSHAKE_START || (loaded = SSL_CTX_new(TLS_client_method())) == NULL)
-        return;
-    SSL_CTX_set_default_passwd_cb_userdata(loaded, (char[]){""}); /* never prompt */
-    if (files.tls_ca != NULL && SSL_CTX_load_verify_locations(loaded, files.tls_ca, NULL) == 1)
-        SSL_set1_verify_cert_store(ssl, SSL_CTX_get_cert_store(loaded));
-    if (files.tls_cert != NULL && SSL_CTX_use_certificate_chain_file(loaded, files.tls_cert) == 1 &&
-        SSL_CTX_use_PrivateKey_file(loaded, files.tls_key, SSL_FILETYPE_PEM) == 1 &&
-        SSL_CTX_check_private_key(loaded) == 1) {
-        SSL_CTX_get0_chain_certs(loaded, &chain);
-        SSL_certs_clear(ssl);
-        SSL_use_cert_and_key(ssl, SSL_CTX_get0_certificate(loaded), SSL_CTX_get0_privatekey(loaded),
-                             chain, 1);
-    }
-    SSL_CTX_free(loaded);
+    if (current != nullptr &&
+        (!rereads || (options->tls_ca == nullptr && options->tls_cert == nullptr) ||
+         is_pipe(options->tls_ca) || is_pipe(options->tls_cert) || is_pipe(options->tls_key)))
+        return current;
+    loaded = SSL_CTX_new(TLS_client_method());
+    if (loaded != nullptr && current != nullptr)
+        SSL_CTX_set_default_passwd_cb_userdata(loaded, no_password); /* never prompt again */
+    *problem = loaded != nullptr ? load_files(loaded, options) : "out of memory";
     ERR_clear_error();
+    if (*problem != nullptr) {
+        SSL_CTX_free(loaded);
+        return current;
+    }
+    SSL_CTX_set_verify(loaded, SSL_VERIFY_PEER, nullptr);
+    server_trust_apply(loaded);
+    SSL_CTX_free(current);
+    return current = loaded;
 }
 
-void server_trust_reread_files(const struct command_common *common)
+SSL *server_trust_new_client(SSL_CTX *context, const char *host)
 {
-    files = *common;
-    SSL_CTX_set_info_callback(newest_context, on_handshake_step);
+    bool is_address = ip_parse(bytes_of_str(host), (uint8_t[16]){}) > 0;
+    SSL *ssl = SSL_new(context);
+    char name[256];
+
+    snprintf(name, sizeof name, "%s", host);
+    if (ssl == nullptr ||
+        (is_address ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) != 1
+                    : SSL_set1_host(ssl, name) != 1 || SSL_set_tlsext_host_name(ssl, name) != 1)) {
+        SSL_free(ssl);
+        return nullptr;
+    }
+    SSL_set_options(ssl, SSL_OP_IGNORE_UNEXPECTED_EOF); /* the protocol has its own framing */
+    SSL_set_connect_state(ssl);
+    return ssl;
+}
+
+bool server_trust_explain(const SSL *ssl, char *out, size_t size)
+{
+    long result = SSL_get_verify_result(ssl);
+    const char *reason = ERR_reason_error_string(ERR_peek_error());
+    const char *advice = "";
+
+    if (result != X509_V_OK) {
+        reason = X509_verify_cert_error_string(result);
+        if (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH)
+            advice = "; use a name in --server that the certificate contains";
+        else if (strstr(reason, "issuer") != nullptr || strstr(reason, "self-signed") != nullptr)
+            advice = "; --tlsca names a file with CA certificates";
+    } else if (SSL_get_certificate(ssl) == nullptr) {
+        advice = "; the server may require --tlscert and --tlskey";
+    }
+    if (reason == nullptr && SSL_is_init_finished(ssl))
+        return false;
+    snprintf(out, size, "TLS %s: %s%s", result != X509_V_OK ? "certificate error" : "error",
+             reason != nullptr ? reason : "the server has ended the handshake", advice);
+    return true;
 }

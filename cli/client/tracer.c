@@ -34,47 +34,36 @@ bool tracer_check_options(const char *inbox_prefix, const struct args_list *head
 
 void tracer_open_inbox(const struct tracer *t, struct answers *a)
 {
-    *a = (struct answers){.connection = t->connection,
-                          .timeout_ms = t->timeout_ms,
-                          .pending_bytes_max = TRACER_BYTES_MAX};
+    *a = (struct answers){.connection = t->connection, .timeout_ms = t->timeout_ms};
     answers_open(a, t->inbox_prefix);
 }
 
-static natsStatus publish_traced(const struct tracer *t, const struct outgoing *out,
-                                 const char *inbox, bool is_delivered)
+static enum connection_result publish_traced(const struct tracer *t, const struct outgoing *out,
+                                             const char *inbox, bool is_delivered)
 {
-    natsMsg *headers = NULL;
-    natsStatus s = natsMsg_Create(&headers, inbox, NULL, NULL, 0);
+    char block[CONNECTION_INBOX_SIZE + 64];
 
-    if (s == NATS_OK)
-        s = natsMsgHeader_Set(headers, HEADER_PREFIX "Dest", inbox);
-    if (s == NATS_OK && !is_delivered)
-        s = natsMsgHeader_Set(headers, HEADER_PREFIX "Only", "true");
-    if (s == NATS_OK)
-        s = outgoing_publish(t->connection->nats, out, headers);
-    natsMsg_Destroy(headers);
-    return s;
+    snprintf(block, sizeof block, "NATS/1.0\r\n" HEADER_PREFIX "Dest: %s\r\n%s\r\n", inbox,
+             is_delivered ? "" : HEADER_PREFIX "Only: true\r\n");
+    return outgoing_publish(t->connection, out, bytes_of_str(block));
 }
 
 /* --- whether the server traces ---------------------------------------------------------------- */
 
-/* Waits until the server has processed everything. NATS_NOT_PERMITTED if it has refused something. */
-static natsStatus confirm(const struct tracer *t)
+/* Waits until the server has processed everything. CONNECTION_DENIED if it has refused something. */
+static enum connection_result confirm(const struct tracer *t)
 {
-    natsStatus s = natsConnection_FlushTimeout(t->connection->nats, t->timeout_ms);
-    const char *text;
+    enum connection_result s = connection_flush(t->connection, t->timeout_ms);
 
-    return s == NATS_OK &&
-                   natsConnection_GetLastError(t->connection->nats, &text) == NATS_NOT_PERMITTED
-               ? NATS_NOT_PERMITTED
-               : s;
+    return s == CONNECTION_OK && *t->connection->denial != '\0' ? CONNECTION_DENIED : s;
 }
 
 /* <verb>: what the server was asked last to do with the inbox. */
-static enum command_status report_no_trace(const struct tracer *t, natsStatus s, const char *verb)
+static enum command_status report_no_trace(const struct tracer *t, enum connection_result s,
+                                           const char *verb)
 {
     switch (s) {
-    case NATS_NOT_PERMITTED:
+    case CONNECTION_DENIED:
         if (t->connection->is_pod) {
             return report_failure(
                 COMMAND_FAILED,
@@ -89,23 +78,23 @@ static enum command_status report_no_trace(const struct tracer *t, natsStatus s,
                      "whether the subject is allowed",
                      t->inbox_prefix != NULL ? t->inbox_prefix : "_INBOX", verb);
         return COMMAND_FAILED;
-    case NATS_NO_SERVER_SUPPORT:
+    case CONNECTION_NO_HEADERS:
         report_error("the message was not sent: the server at %s does not trace messages; that "
                      "needs natter-node or nats-server 2.11 or newer, with support for headers",
-                     t->connection->servers);
+                     t->connection->servers.shown);
         return COMMAND_FAILED;
-    case NATS_TIMEOUT:
+    case CONNECTION_TIMED_OUT:
         report_error("the message was not sent: the server at %s did not answer a test in time; a "
                      "rate limit may be throttling this user",
-                     t->connection->servers);
+                     t->connection->servers.shown);
         return COMMAND_TIMED_OUT;
     default:
         return connection_failed(t->connection, s, "send the message");
     }
 }
 
-/* An old server would deliver a message that should only be traced, and libnats does not tell the version. So we first
- * trace a message to our own inbox: either its event arrives there, or the message itself. */
+/* An old server would deliver a message that should only be traced. So we first trace a message to our own
+ * inbox: either its event arrives there, or the message itself. */
 static enum command_status check_server(struct tracer *t)
 {
     struct answers a;
@@ -113,19 +102,19 @@ static enum command_status check_server(struct tracer *t)
     const char *verb = "subscribe";
 
     tracer_open_inbox(t, &a);
-    if (a.status == NATS_OK)
+    if (a.status == CONNECTION_OK)
         a.status = confirm(t);
-    if (a.status == NATS_OK) {
+    if (a.status == CONNECTION_OK) {
         verb = "publish";
         a.status = publish_traced(t, &test, a.inbox, false);
     }
-    if (a.status == NATS_OK)
+    if (a.status == CONNECTION_OK)
         a.status = confirm(t);
     a.sent_ns = clock_now_ns();
     if (answers_next(&a, t->timeout_ms) && a.bytes == 0)
-        a.status = NATS_NO_SERVER_SUPPORT;
+        a.status = CONNECTION_NO_HEADERS;
     answers_close(&a);
-    t->is_checked = a.status == NATS_OK;
+    t->is_checked = a.status == CONNECTION_OK;
     return t->is_checked ? COMMAND_DONE : report_no_trace(t, a.status, verb);
 }
 
@@ -177,7 +166,7 @@ static enum command_status collect(struct answers *a, struct trace *trace)
     trace->took_ns = clock_now_ns() - a->sent_ns;
     if (json_object_get(trace->events, "") != NULL)
         return COMMAND_DONE;
-    if (a->status != NATS_OK && a->status != NATS_TIMEOUT)
+    if (a->status != CONNECTION_OK && a->status != CONNECTION_TIMED_OUT)
         return connection_failed(a->connection, a->status,
                                  "receive the trace of the message that was sent");
     if (connection_was_denied(a->connection))
@@ -199,10 +188,11 @@ enum command_status tracer_send(struct tracer *t, const struct outgoing *out, bo
     *trace = (struct trace){
         .subject = out->subject, .is_delivered = is_delivered, .events = json_object()};
     tracer_open_inbox(t, &a);
-    if (a.status == NATS_OK)
+    if (a.status == CONNECTION_OK)
         a.status = publish_traced(t, out, a.inbox, is_delivered);
-    status = a.status == NATS_OK ? collect(&a, trace)
-                                 : connection_failed(t->connection, a.status, "send the message");
+    status = a.status == CONNECTION_OK
+                 ? collect(&a, trace)
+                 : connection_failed(t->connection, a.status, "send the message");
     answers_close(&a);
     if (status != COMMAND_DONE)
         json_decref(trace->events);

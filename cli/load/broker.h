@@ -10,7 +10,7 @@
 
 #include "cli/load/protocol.h"
 #include "cli/load/tls.h"
-#include "lib/base/buffer.h"
+#include "lib/nats/nats_client.h"
 
 struct load_broker {
     union {
@@ -21,11 +21,8 @@ struct load_broker {
     pid_t pid;                            /* to measure its CPU time; 0: unknown */
     const struct load_protocol *protocol; /* NULL: NATS */
     enum tls_suite tls;
-    const struct tls_trust *trust; /* for TLS_VERIFIED */
-    /* Appends members to CONNECT, such as ,"user":"ali","pass":"secret". <info> is the JSON of the
-     * server's INFO, which may contain a nonce. NULL: without login. */
-    void (*put_login)(struct buffer *connect, struct bytes info, const void *login);
-    const void *login;
+    const struct tls_trust *trust;  /* for TLS_VERIFIED */
+    const struct nats_login *login; /* NULL: none */
 };
 
 /* User and system time of all threads that the broker ever had; 0: its pid is unknown. */

@@ -16,12 +16,6 @@
 
 #define RETRY_NS 2000000 /* between attempts to connect to a starting broker */
 
-/* The same as client libraries send, except for the name. */
-#define CONNECT_TEXT                                                                               \
-    "CONNECT {\"verbose\":false,\"pedantic\":false,\"tls_required\":false,\"name\":\"bench\","     \
-    "\"lang\":\"c\",\"version\":\"1.0.0\",\"protocol\":1,\"echo\":true,\"headers\":true,"          \
-    "\"no_responders\":true"
-
 /* --- connecting --- */
 
 static int port_of(const struct load_broker *broker)
@@ -70,52 +64,55 @@ static void set_socket_options(int fd)
 }
 
 /* Reads the plaintext INFO byte by byte, because TLS bytes may follow. */
-static void read_info(const struct peer *peer, struct buffer *info)
+static void read_info(const struct peer *peer, struct nats_client *client)
 {
+    struct buffer info = {.max = NATS_CLIENT_LINE_MAX};
+    struct nats_event event;
+    struct bytes line;
     char byte = 0;
 
     while (byte != '\n') {
         if (recv(peer->fd, &byte, 1, 0) != 1)
             fail("%s: the broker sends nothing", peer->name);
-        buffer_put(info, bytes_of(&byte, 1));
+        buffer_put(&info, bytes_of(&byte, 1));
     }
+    line = buffer_bytes(&info);
+    if (nats_client_input(client, &line, 0, &event) != NATS_EVENT_GREETING)
+        fail("%s: the broker sends no valid INFO", peer->name);
+    buffer_fini(&info);
 }
 
-static void send_connect(struct peer *peer, const struct load_broker *broker, struct bytes info)
+static void send_connect(struct peer *peer, const struct load_broker *broker,
+                         struct nats_client *client)
 {
-    struct buffer text;
+    struct nats_login login = broker->login != NULL ? *broker->login : (struct nats_login){};
 
-    buffer_init(&text, SIZE_MAX);
-    buffer_put_str(&text, CONNECT_TEXT);
-    if (broker->put_login != NULL)
-        broker->put_login(&text, bytes_after(info, strcspn(info.data, "{")), broker->login);
-    buffer_put_str(&text, "}\r\n");
-    if (text.has_failed)
+    login.name = "bench";
+    nats_client_put_connect(client, &login);
+    if (client->out.has_failed)
         fail("out of memory");
-    peer_send(peer, buffer_bytes(&text).data, buffer_bytes(&text).len);
-    buffer_fini(&text);
+    peer_send(peer, buffer_bytes(&client->out).data, client->out.len);
 }
 
 void peer_resume(struct peer *peer, const char *name, const struct load_broker *broker,
                  struct tls_session *session)
 {
-    struct buffer info;
+    struct nats_client client; /* only for the login */
 
-    buffer_init(&info, SIZE_MAX);
+    nats_client_init(&client, 0);
     *peer = (struct peer){.fd = connect_with_retries(broker), .name = name, .answers_pings = true};
     set_socket_options(peer->fd);
     peer->protocol = broker->protocol;
     /* Otherwise peer_sync() skips INFO while it waits for the PONG. */
-    if (peer->protocol == NULL && (broker->tls != TLS_NONE || broker->put_login != NULL))
-        read_info(peer, &info);
-    buffer_put(&info, bytes_of("", 1));
+    if (peer->protocol == NULL && (broker->tls != TLS_NONE || broker->login != NULL))
+        read_info(peer, &client);
     if (broker->tls != TLS_NONE)
         peer->tls = tls_open(peer->fd, broker->tls, broker->trust, session);
     if (peer->protocol != NULL)
         peer->protocol->greet(peer);
     else
-        send_connect(peer, broker, buffer_bytes(&info));
-    buffer_fini(&info);
+        send_connect(peer, broker, &client);
+    nats_client_fini(&client);
     peer_sync(peer);
 }
 

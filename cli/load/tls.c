@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <openssl/bio.h>
 #include <openssl/ssl.h>
-#include <openssl/x509v3.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -34,27 +33,6 @@ static const struct {
     [TLS_1_3_AES_256_GCM] = {TLS1_3_VERSION, "TLS_AES_256_GCM_SHA384"},
 };
 
-static SSL_CTX *verifying_context(const struct tls_trust *trust)
-{
-    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    int is_trusting = 0;
-
-    if (context == NULL)
-        fail("OpenSSL is out of memory");
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
-    if (trust->ca != NULL)
-        is_trusting = SSL_CTX_load_verify_locations(context, trust->ca, NULL);
-    else
-        is_trusting = SSL_CTX_set_default_verify_paths(context);
-    if (is_trusting != 1)
-        fail("OpenSSL cannot load %s", trust->ca != NULL ? trust->ca : "the CA certificates");
-    if (trust->cert != NULL &&
-        (SSL_CTX_use_certificate_chain_file(context, trust->cert) != 1 ||
-         SSL_CTX_use_PrivateKey_file(context, trust->key, SSL_FILETYPE_PEM) != 1))
-        fail("OpenSSL cannot load %s and %s", trust->cert, trust->key);
-    return context;
-}
-
 static SSL_CTX *measuring_context(enum tls_suite suite)
 {
     int version = suites[suite].version;
@@ -71,13 +49,13 @@ static SSL_CTX *measuring_context(enum tls_suite suite)
     return context;
 }
 
-static SSL_CTX *context_of(enum tls_suite suite, const struct tls_trust *trust)
+static SSL_CTX *context_of(enum tls_suite suite)
 {
     static SSL_CTX *contexts[TLS_SUITES];
     SSL_CTX **context = &contexts[suite];
 
     if (*context == NULL)
-        *context = suite == TLS_VERIFIED ? verifying_context(trust) : measuring_context(suite);
+        *context = measuring_context(suite);
     return *context;
 }
 
@@ -156,28 +134,18 @@ static void perform_handshake(struct tls *tls, int fd)
         fail_errno("TLS handshake: send");
 }
 
-/* The host may be a name or an address. */
-static void expect_host(SSL *ssl, const char *host)
-{
-    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1)
-        return;
-    if (SSL_set1_host(ssl, host) != 1 || SSL_set_tlsext_host_name(ssl, host) != 1)
-        fail("OpenSSL does not accept the name %s", host);
-}
-
 struct tls *tls_open(int fd, enum tls_suite suite, const struct tls_trust *trust,
                      struct tls_session *session)
 {
     struct tls *tls = must_alloc(1, sizeof *tls);
     BIO *in = new_input();
 
-    tls->ssl = SSL_new(context_of(suite, trust));
+    tls->ssl = suite == TLS_VERIFIED ? trust->new_client(trust->context, trust->host)
+                                     : SSL_new(context_of(suite));
     tls->out = BIO_new(BIO_s_mem());
     if (tls->ssl == NULL || in == NULL || tls->out == NULL)
         fail("OpenSSL is out of memory");
     SSL_set_bio(tls->ssl, in, tls->out);
-    if (suite == TLS_VERIFIED)
-        expect_host(tls->ssl, trust->host);
     if (session != NULL)
         SSL_set_session(tls->ssl, (SSL_SESSION *)session);
     perform_handshake(tls, fd);

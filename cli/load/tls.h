@@ -10,6 +10,7 @@
 #ifndef NATTER_CLI_LOAD_TLS_H
 #define NATTER_CLI_LOAD_TLS_H
 
+#include <openssl/types.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
@@ -23,12 +24,11 @@ enum tls_suite {
     TLS_SUITES
 };
 
-/* The certificates for TLS_VERIFIED. */
+/* For TLS_VERIFIED: how the caller's own connections verify a server. */
 struct tls_trust {
+    SSL *(*new_client)(SSL_CTX *context, const char *host); /* NULL: out of memory */
+    SSL_CTX *context;
     const char *host; /* a name or an address that the server's certificate must contain */
-    const char *ca;   /* names of files in PEM format; NULL: the CA certificates of the system */
-    const char *cert; /* NULL: no client certificate */
-    const char *key;
 };
 
 struct tls;         /* opaque: OpenSSL's */

@@ -1,24 +1,30 @@
 #include "cli/print/output.h"
 
 #include "cli/base/escape.h"
+#include "cli/base/loop.h"
 #include "cli/base/report.h"
 #include "cli/base/wrap.h"
-#include "cli/print/headers.h"
 #include "cli/print/screen.h"
 #include "lib/base/buffer.h"
+#include "lib/base/minmax.h"
 #include "lib/base/utf8.h"
 #include "lib/json/put.h"
+#include "lib/nats/header_list.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <langinfo.h>
+#include <limits.h>
 #include <locale.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #define BUFFER_BYTES 65536
@@ -29,6 +35,7 @@ static enum { AS_TEXT, AS_PAYLOAD, AS_JSON } form;
 static bool is_coloured;
 static bool is_wide;
 static bool has_failed;
+static char stdout_buffer[BUFFER_BYTES];
 
 /* Messages and answers are UTF-8, so measure characters as UTF-8, whatever the locale is. */
 static void use_utf8(void)
@@ -44,11 +51,54 @@ bool output_open(const struct command_common *common)
     form = common->is_raw ? AS_PAYLOAD : common->is_json ? AS_JSON : AS_TEXT;
     is_coloured = report_colour_suits(STDOUT_FILENO);
     is_wide = common->is_wide || !isatty(STDOUT_FILENO);
-    setvbuf(stdout, NULL, _IOFBF, BUFFER_BYTES);
+    setvbuf(stdout, stdout_buffer, _IOFBF, sizeof stdout_buffer);
     use_utf8();
     signal(SIGPIPE, SIG_IGN); /* the write fails instead, with a reason */
     signal(SIGXFSZ, SIG_IGN);
     return true;
+}
+
+/* O_NONBLOCK would affect other processes that share the file. If the kernel cannot write to it without blocking, it is
+ * given only as much as a writable pipe has room for. */
+static ssize_t write_on_loop(void *, const char *data, size_t size)
+{
+    static bool may_block;
+    size_t done = 0;
+
+    while (done < size) {
+        struct iovec rest = {(void *)(uintptr_t)(data + done), size - done};
+        ssize_t n = -1;
+
+        errno = EAGAIN;
+        if (!may_block)
+            n = pwritev2(STDOUT_FILENO, &rest, 1, -1, RWF_NOWAIT);
+        else if (poll(&(struct pollfd){.fd = STDOUT_FILENO, .events = POLLOUT}, 1, 0) > 0)
+            n = write(STDOUT_FILENO, rest.iov_base, min_of(rest.iov_len, PIPE_BUF));
+        if (n >= 0)
+            done += (size_t)n;
+        else if (errno == EAGAIN || errno == EINTR)
+            loop_run_for_file(STDOUT_FILENO, EV_WRITE, LOOP_NEVER);
+        else if (may_block)
+            break;
+        else
+            may_block = true;
+    }
+    return (ssize_t)done;
+}
+
+void output_share_loop(void)
+{
+    struct stat status;
+    FILE *stream;
+
+    if (fstat(STDOUT_FILENO, &status) != 0 || S_ISREG(status.st_mode))
+        return;
+    stream = fopencookie(nullptr, "w", (cookie_io_functions_t){.write = write_on_loop});
+    if (stream != nullptr) {
+        setvbuf(stream, stdout_buffer, _IOFBF, sizeof stdout_buffer);
+        __fsetlocking(stream, FSETLOCKING_BYCALLER);
+        stdout = stream;
+    }
 }
 
 const char *output_colour(const char *sequence)
@@ -73,38 +123,33 @@ static void print_escaped(struct bytes text)
     }
 }
 
-static void print_text(const char *text)
+static void print_headers(struct bytes block)
 {
-    print_escaped(bytes_of_str(text));
-}
+    HEADER_LIST_AUTO list = header_list_read(block);
 
-static void print_header(const char *key, const char *const *values, int value_count, void *arg)
-{
-    (void)arg;
-    for (int i = 0; i < value_count; i++) {
+    for (size_t i = 0; i < list.count; i++) {
         fputs(output_colour(DIM), stdout);
-        print_text(key);
+        print_escaped(list.items[i].name);
         fputs(": ", stdout);
-        print_text(values[i]);
+        print_escaped(list.items[i].value);
         printf("%s\n", output_colour(PLAIN));
     }
 }
 
 static void print_readable_message(const struct output_message *m)
 {
-    const char *reply = natsMsg_GetReply(m->msg);
-    struct bytes payload = payload_of(m->msg);
+    struct bytes payload = m->parts->payload;
 
     printf("%s[#%" PRIu64 "] %s%s", output_colour(BOLD), m->number, m->time != NULL ? m->time : "",
            m->time != NULL ? " " : "");
-    print_text(m->heading != NULL ? m->heading : natsMsg_GetSubject(m->msg));
+    print_escaped(m->heading != NULL ? bytes_of_str(m->heading) : m->parts->subject);
     fputs(output_colour(PLAIN), stdout);
-    if (reply != NULL && *reply != '\0') {
+    if (m->parts->reply.len > 0) {
         fputs(", reply to ", stdout);
-        print_text(reply);
+        print_escaped(m->parts->reply);
     }
     putchar('\n');
-    headers_visit(m->msg, print_header, NULL);
+    print_headers(m->parts->headers);
     if (m->hides_payload)
         payload.len = 0;
     print_escaped(payload);
@@ -176,21 +221,22 @@ static void print_json(char *json, const char *end)
     free(json);
 }
 
-/* Leaves out headers that libnats cannot read, such as one without a value. */
+/* Leaves out malformed headers. */
 static void print_message_as_json(const struct output_message *m)
 {
+    HEADER_LIST_AUTO headers = header_list_read(m->parts->headers);
     struct buffer out;
 
     buffer_init(&out, SIZE_MAX);
     json_put_open(&out, NULL, '{');
-    json_put_str(&out, "subject", natsMsg_GetSubject(m->msg));
-    json_put_str_if(&out, "reply", natsMsg_GetReply(m->msg));
-    headers_put_json(&out, m->msg);
+    json_put_text(&out, "subject", m->parts->subject);
+    json_put_text_if(&out, "reply", m->parts->reply);
+    header_list_put_json(&out, &headers);
     if (m->rtt_ms >= 0)
         json_put_real(&out, "rtt_ms", m->rtt_ms, 6);
     json_put_str_if(&out, "time", m->time);
     if (!m->hides_payload)
-        payload_put_json(&out, m->msg);
+        nats_payload_put_json(&out, m->parts->payload);
     print_json(buffer_finish(&out), "}\n");
 }
 
@@ -201,7 +247,7 @@ bool output_message(const struct output_message *m)
         print_readable_message(m);
         break;
     case AS_PAYLOAD:
-        fwrite(natsMsg_GetData(m->msg), 1, (size_t)natsMsg_GetDataLength(m->msg), stdout);
+        fwrite(m->parts->payload.data, 1, m->parts->payload.len, stdout);
         putchar('\n');
         break;
     case AS_JSON:

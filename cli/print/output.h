@@ -14,14 +14,13 @@
 #define NATTER_CLI_PRINT_OUTPUT_H
 
 #include "cli/base/command.h"
-#include "lib/base/bytes.h"
+#include "lib/nats/nats_client.h"
 
 #include <jansson.h>
-#include <nats/nats.h>
 #include <stdint.h>
 
 struct output_message {
-    natsMsg *msg;
+    const struct nats_message *parts;
     uint64_t number; /* from 1 */
     /* Replaces the subject in the default format, such as "reply in 0.31 ms"; NULL: none. */
     const char *heading;
@@ -34,6 +33,10 @@ struct output_message {
 /* main() calls it before a command runs. Returns false if --raw and --json are combined, after
  * reporting the error. */
 bool output_open(const struct command_common *common);
+
+/* From now on, the loop runs while standard output is full, so that messages are still received. Call it before
+ * anything is printed. */
+void output_share_loop(void);
 
 /* These return false if any output so far could not be written, so the functions below return nothing. The first
  * failure is reported, unless the reader has closed standard output. */

@@ -1,10 +1,10 @@
 #include "cli/print/screen.h"
 
+#include "cli/base/loop.h"
 #include "cli/base/report.h"
+#include "lib/base/clock.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,8 +22,7 @@
 /* The last report of the child, shared with its parent. */
 static char *last_report;
 
-static pthread_mutex_t report_lock = PTHREAD_MUTEX_INITIALIZER;
-static char report[REPORT_LINE_MAX];
+static bool has_new_report;
 static volatile sig_atomic_t child_pid;
 
 /* --- the parent: restores the terminal -------------------------------------------------------- */
@@ -54,29 +53,23 @@ static enum command_status wait_for_child(void)
 
 /* --- the child -------------------------------------------------------------------------------- */
 
-/* libnats reports from its own threads, too. */
 static void keep_report(const char *text)
 {
-    pthread_mutex_lock(&report_lock);
-    snprintf(report, sizeof report, "%s", text);
+    has_new_report = true;
     snprintf(last_report, REPORT_LINE_MAX, "%s", text);
-    pthread_mutex_unlock(&report_lock);
 }
 
 const char *screen_take_report(void)
 {
-    static char taken[REPORT_LINE_MAX];
+    const char *taken = has_new_report ? last_report : "";
 
-    pthread_mutex_lock(&report_lock);
-    memcpy(taken, report, sizeof taken);
-    *report = '\0';
-    pthread_mutex_unlock(&report_lock);
+    has_new_report = false;
     return taken;
 }
 
 static void on_resize(int number)
 {
-    (void)number; /* it ends poll() */
+    (void)number; /* it ends the wait */
 }
 
 static void run_child(enum command_status (*live)(const void *arg), const void *arg)
@@ -140,14 +133,12 @@ static int read_arrow(void)
 
 int screen_read_key(int64_t wait_ms)
 {
-    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
-    int n = poll(&input, 1, wait_ms > 0 ? (int)wait_ms : 0);
+    uint64_t deadline_ns = loop_after(wait_ms > 0 ? wait_ms : 0);
     unsigned char key;
 
-    if (n < 0)
-        return SCREEN_RESIZED; /* or another signal: drawing again does no harm */
-    if (n == 0)
-        return SCREEN_NOTHING;
+    /* Another signal or the server's PING also ends the wait, but drawing again does no harm. */
+    if (!loop_run_for_file(STDIN_FILENO, EV_READ, deadline_ns))
+        return clock_now_ns() < deadline_ns ? SCREEN_RESIZED : SCREEN_NOTHING;
     if (read(STDIN_FILENO, &key, 1) != 1)
         return SCREEN_END;
     return key == ESCAPE ? read_arrow() : key;

@@ -3,14 +3,9 @@
 #include "cli/base/report.h"
 #include "cli/client/credentials.h"
 #include "lib/base/clock.h"
-#include "lib/base/system_file.h"
 #include "lib/json/read.h"
-#include "lib/nats/version.h"
 
 #include <ctype.h>
-#include <openssl/err.h>
-#include <openssl/ssl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,13 +58,10 @@ enum command_status daemon_run(const struct command *command, struct daemon_opti
 
     if (!daemon_urls_read(&d.urls, options->common.lookupd, getenv(DAEMON_URL_VARIABLE), &error))
         return report_failure(status, "%s", error.text);
-    d.curl = curl_easy_init(); /* send_request() fails if it is NULL */
     options->opened = &d;
     if (check_tls_options(&d))
         status = command->run(options);
     options->opened = NULL;
-    curl_easy_cleanup(d.curl);
-    curl_global_cleanup();
     daemon_urls_free(&d.urls);
     return status;
 }
@@ -79,21 +71,14 @@ static const char *display_url(const struct daemon *d)
     return d->urls.items[d->at].shown;
 }
 
-/* NULL keeps the default. */
-static bool set_text_option(CURL *curl, CURLoption option, const char *text)
-{
-    return text == NULL || curl_easy_setopt(curl, option, text) == CURLE_OK;
-}
-
-/* Options come first, then the URL, then variables. Returns the daemon's URL, with its own credentials if they count.
- * NULL if memory runs out. */
-static const char *set_login(const struct daemon *d)
+/* Options come first, then the URL, then variables. Returns the daemon's URL, with its own credentials if they
+ * count. */
+static const char *set_login(const struct daemon *d, struct transfer *t)
 {
     const struct daemon_url *url = &d->urls.items[d->at];
     const char *user = d->is_finding_nodes ? NULL : d->common->user;
     const char *password = d->is_finding_nodes ? NULL : d->common->password;
     const char *token = d->is_finding_nodes ? NULL : d->common->token;
-    bool is_set;
 
     if (user == NULL && password == NULL && token == NULL && strcmp(url->base, url->shown) != 0)
         return url->base;
@@ -103,77 +88,21 @@ static const char *set_login(const struct daemon *d)
         password = credentials_read_variable(DAEMON_PASSWORD_VARIABLE);
     if (user == NULL && token == NULL)
         token = credentials_read_variable(DAEMON_TOKEN_VARIABLE);
-    if (token != NULL) {
-        is_set = curl_easy_setopt(d->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER) == CURLE_OK &&
-                 set_text_option(d->curl, CURLOPT_XOAUTH2_BEARER, token);
-    } else {
-        is_set = set_text_option(d->curl, CURLOPT_USERNAME, user) &&
-                 set_text_option(d->curl, CURLOPT_PASSWORD, password);
-    }
-    return !is_set ? NULL : user != NULL || token != NULL ? url->shown : url->base;
+    t->token = token;
+    t->user = token == NULL ? user : NULL;
+    t->password = token == NULL ? password : NULL;
+    return user != NULL || token != NULL ? url->shown : url->base;
 }
 
-/* Returning anything but <size> ends the transfer with CURLE_WRITE_ERROR. */
-static size_t append_body(char *data, size_t one, size_t size, void *arg)
-{
-    struct buffer *body = arg;
-
-    if (body != NULL)
-        buffer_put(body, bytes_of(data, one * size));
-    return body != NULL && body->has_failed ? 0 : size;
-}
-
-CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64_t timeout_ms,
-                         struct buffer *body, long *http_status)
-{
-    CURLcode code;
-
-    if (url == NULL || !set_text_option(curl, CURLOPT_URL, url) ||
-        !set_text_option(curl, CURLOPT_USERAGENT, "natter/" NATTER_RELEASE) ||
-        !set_text_option(curl, CURLOPT_PROTOCOLS_STR, "http,https") ||
-        !set_text_option(curl, CURLOPT_PROXY, "") ||
-        !set_text_option(curl, CURLOPT_CAINFO,
-                         ca_file != NULL ? ca_file : system_file_ca_certificates()) ||
-        !set_text_option(curl, CURLOPT_CAPATH, system_file_ca_dirs()))
-        return CURLE_OUT_OF_MEMORY;
-    if (ca_file != nullptr) /* libcurl has a directory by default, too */
-        curl_easy_setopt(curl, CURLOPT_CAPATH, (const char *)nullptr);
-    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, append_body);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, body);
-    code = curl_easy_perform(curl);
-    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, http_status);
-    return code;
-}
-
-/* A system without CA certificates is no error. */
-static CURLcode add_system_cas(CURL *, void *context, void *)
-{
-    SSL_CTX_load_verify_file(context, system_file_ca_certificates());
-    if (system_file_ca_dirs() != nullptr)
-        SSL_CTX_load_verify_dir(context, system_file_ca_dirs());
-    ERR_clear_error();
-    return CURLE_OK;
-}
-
-void daemon_trust_system_cas(CURL *curl)
-{
-    curl_easy_setopt(curl, CURLOPT_SSL_CTX_FUNCTION, add_system_cas);
-}
-
-CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct command_common *common,
-                                 int64_t timeout_ms, struct buffer *body, long *http_status)
+void daemon_use_tls_files(struct transfer *t, const struct command_common *common)
 {
     struct command_common files = *common;
 
     credentials_inherit_tls_variables(&files);
-    if (!set_text_option(curl, CURLOPT_SSLCERT, files.tls_cert) ||
-        !set_text_option(curl, CURLOPT_SSLKEY, files.tls_key))
-        return CURLE_OUT_OF_MEMORY;
-    if (files.tls_ca != nullptr && files.is_ca_inherited)
-        daemon_trust_system_cas(curl);
-    return daemon_transfer(curl, url, files.tls_ca, timeout_ms, body, http_status);
+    t->cert_file = files.tls_cert;
+    t->key_file = files.tls_key;
+    t->ca_file = files.tls_ca;
+    t->trusts_system_cas = files.tls_ca != nullptr && files.is_ca_inherited;
 }
 
 /* The caller frees the result. NULL if memory runs out. */
@@ -184,7 +113,7 @@ static char *make_url(const char *base, const struct daemon_request *q)
     buffer_init(&url, SIZE_MAX);
     buffer_printf(&url, "%s%s%s", base, q->path, q->item != NULL ? "/" : "");
     if (q->item != NULL)
-        daemon_url_put_escaped(&url, bytes_of_str(q->item));
+        url_put_escaped(&url, bytes_of_str(q->item));
     if (q->part != nullptr)
         buffer_printf(&url, "/%s", q->part);
     if (q->action != NULL)
@@ -192,63 +121,45 @@ static char *make_url(const char *base, const struct daemon_request *q)
     if (*q->query != '\0') {
         buffer_put_str(&url, "?");
         for (size_t i = 0; i < DAEMON_FILTERS_MAX; i++)
-            daemon_url_put_argument(&url, q->filters[i][0], q->filters[i][1]);
-        daemon_url_put_argument(&url, "account", q->account);
-        daemon_url_put_argument(&url, "cluster", q->cluster);
+            url_put_argument(&url, q->filters[i][0], q->filters[i][1]);
+        url_put_argument(&url, "account", q->account);
+        url_put_argument(&url, "cluster", q->cluster);
         buffer_put_str(&url, q->query);
     }
     return buffer_finish(&url);
 }
 
-static CURLcode send_request(const struct daemon *d, const struct daemon_request *q,
-                             struct buffer *body, long *http_status)
+/* Sends the request to the current daemon. Keeps only the callback of <t>. */
+static void start_request(const struct daemon *d, const struct daemon_request *q,
+                          struct transfer *t)
 {
-    const char *base;
-    CURLcode code;
     char *url;
 
-    if (d->curl == NULL)
-        return CURLE_OUT_OF_MEMORY;
-    curl_easy_reset(d->curl);
-    base = set_login(d);
-    if (base == NULL ||
-        !set_text_option(d->curl, CURLOPT_POSTFIELDS, q->action != NULL ? "" : NULL))
-        return CURLE_OUT_OF_MEMORY;
-    curl_easy_setopt(d->curl, CURLOPT_PATH_AS_IS, 1L); /* a node's name may be ".." */
-    curl_easy_setopt(d->curl, CURLOPT_QUICK_EXIT, 1L); /* do not wait for DNS when closing */
-    curl_easy_setopt(d->curl, CURLOPT_CONNECTTIMEOUT_MS, (long)d->timeout_ms);
-    url = make_url(base, q);
-    code = daemon_transfer_as_user(d->curl, url, d->common, d->timeout_ms + q->wait_ms, body,
-                                   http_status);
+    *t = (struct transfer){.post.data = q->action != NULL ? "" : NULL,
+                           .keeps_dots = true, /* a node's name may be ".." */
+                           .timeout_ms = d->timeout_ms + q->wait_ms,
+                           .connect_timeout_ms = d->timeout_ms,
+                           .on_done = t->on_done,
+                           .arg = t->arg,
+                           .body.max = DAEMON_ANSWERS_BYTES_MAX + 1 - d->taken_bytes};
+    t->url = url = make_url(set_login(d, t), q);
+    daemon_use_tls_files(t, d->common);
+    transfer_start(t);
     free(url);
-    return code;
 }
 
-/* Whether the daemon has accepted the connection. A reused connection has no connect time, but a
- * request size. */
-static bool is_connected(CURL *curl)
+void daemon_explain_curl_error(const struct transfer *t, struct daemon_failure *failure)
 {
-    curl_off_t connect_us = 0;
-    long request_bytes = 0;
-
-    curl_easy_getinfo(curl, CURLINFO_CONNECT_TIME_T, &connect_us);
-    curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &request_bytes);
-    return connect_us > 0 || request_bytes > 0;
-}
-
-void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure *failure)
-{
-    struct reason reason = {code, COMMAND_NO_SERVER, curl_easy_strerror(code)};
-    long system_errno = 0;
+    CURLcode code = t->code;
+    struct reason reason = {code, COMMAND_NO_SERVER, libcurl.easy_strerror(code)};
 
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
         if (reasons[i].code == code)
             reason = reasons[i];
     }
-    curl_easy_getinfo(curl, CURLINFO_OS_ERRNO, &system_errno);
-    if (code == CURLE_COULDNT_CONNECT && system_errno != 0)
-        reason.text = strerror((int)system_errno);
-    if (code == CURLE_OPERATION_TIMEDOUT && is_connected(curl))
+    if (code == CURLE_COULDNT_CONNECT && t->system_errno != 0)
+        reason.text = strerror(t->system_errno);
+    if (code == CURLE_OPERATION_TIMEDOUT && t->was_connected)
         reason = (struct reason){code, COMMAND_TIMED_OUT, "no answer within --timeout"};
     failure->status = reason.status;
     snprintf(failure->text, sizeof failure->text, "%s", reason.text);
@@ -369,26 +280,22 @@ static enum command_status read_answer(struct daemon *d, const struct daemon_req
     return COMMAND_DONE;
 }
 
-/* Sends the request to the current daemon. Sets *failure if the next daemon should be tried. */
-static enum command_status request_from_current(struct daemon *d, const struct daemon_request *q,
-                                                json_t **out, struct daemon_failure *failure)
+/* Handles a request that has ended, and frees its body. Sets *failure if the next daemon should be tried. */
+static enum command_status finish_request(struct daemon *d, const struct daemon_request *q,
+                                          struct transfer *t, json_t **out,
+                                          struct daemon_failure *failure)
 {
     enum command_status status = COMMAND_FAILED;
-    long http_status = 0;
-    struct buffer body;
-    CURLcode code;
 
-    buffer_init(&body, DAEMON_ANSWERS_BYTES_MAX - d->taken_bytes);
-    code = send_request(d, q, &body, &http_status);
-    if (body.has_failed) {
+    if (t->body.has_failed || d->taken_bytes + t->body.len > DAEMON_ANSWERS_BYTES_MAX) {
         report_error("the response from %s is larger than %zu MiB; use --limit to request less",
                      display_url(d), DAEMON_ANSWERS_BYTES_MAX >> 20);
-    } else if (code == CURLE_OK) {
-        status = read_answer(d, q, http_status, buffer_bytes(&body), out, failure);
+    } else if (t->code == CURLE_OK) {
+        status = read_answer(d, q, t->status, buffer_bytes(&t->body), out, failure);
     } else {
-        daemon_explain_curl_error(d->curl, code, failure);
+        daemon_explain_curl_error(t, failure);
     }
-    buffer_fini(&body);
+    transfer_fini(t);
     return status;
 }
 
@@ -401,8 +308,13 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
 
     for (;;) {
         struct daemon_failure failure = {0};
-        enum command_status status = request_from_current(d, q, out, &failure);
+        struct transfer t = {};
+        enum command_status status;
 
+        start_request(d, q, &t);
+        while (t.curl != NULL)
+            loop_run(LOOP_NEVER);
+        status = finish_request(d, q, &t, out, &failure);
         if (failure.status == COMMAND_DONE)
             return status;
         is_one_not_ready |= failure.is_not_ready;
@@ -419,57 +331,144 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
             report_notice("no answer from %s: %s; trying again", display_url(d), failure.text);
         is_quiet = true;
         d->at = 0;
-        poll(NULL, 0, DAEMON_RETRY_MS);
+        loop_sleep(DAEMON_RETRY_MS);
     }
 }
 
-/* Appends the URLs of the best nodes to <servers>, in the format of --server. */
-static enum command_status fetch_node_urls(struct daemon *d, struct buffer *servers)
-{
-    json_auto_t *answer = NULL;
-    enum command_status status =
-        daemon_fetch(d, &(struct daemon_request){.path = "/connect"}, &answer);
-    const json_t *urls = json_object_get(answer, "urls");
+/* --- finding nodes ---------------------------------------------------------------------------- */
 
-    for (size_t i = 0; i < CONNECTION_SERVERS_MAX && json_is_string(json_array_get(urls, i)); i++)
-        buffer_printf(servers, "%s,", json_string_value(json_array_get(urls, i)));
-    if (status == COMMAND_DONE && servers->len == 0)
-        return report_failure(COMMAND_FAILED, "%s lists no nodes; is it a lookup daemon?",
-                              display_url(d));
-    return status;
+static const struct daemon_request connect_request = {.path = "/connect"};
+
+struct node_finder {
+    struct connection_finder finder; /* first */
+    struct connection *connection;
+    struct command_common common;
+    struct daemon daemon;
+    struct transfer transfer;
+};
+
+/* Returns the URLs of the best nodes in the format of --server, or NULL after reporting the error. */
+static char *read_node_urls(const struct daemon *d, const json_t *answer)
+{
+    const json_t *urls = json_object_get(answer, "urls");
+    struct buffer servers = {.max = SIZE_MAX};
+
+    for (size_t i = 0; i < SERVER_LIST_GIVEN_MAX && json_is_string(json_array_get(urls, i)); i++)
+        buffer_printf(&servers, "%s,", json_string_value(json_array_get(urls, i)));
+    if (servers.len > 0)
+        return buffer_finish(&servers);
+    report_error("%s lists no nodes; is it a lookup daemon?", display_url(d));
+    return NULL;
+}
+
+/* A connection that is reconnecting still has its nodes, so the daemons' errors are not reported to it. */
+static void on_nodes(struct transfer *t)
+{
+    struct node_finder *f = t->arg;
+    struct daemon *d = &f->daemon;
+    bool is_quiet = f->connection->open_count > 0;
+    struct daemon_failure failure = {0};
+    json_auto_t *answer = NULL;
+    char *urls = NULL;
+
+    d->taken_bytes = 0;
+    if (is_quiet && t->status != 200)
+        failure.status = COMMAND_NO_SERVER;
+    else if (finish_request(d, &connect_request, t, &answer, &failure) == COMMAND_DONE)
+        urls = read_node_urls(d, answer);
+    transfer_fini(t);
+    if (failure.status != COMMAND_DONE && d->at + 1 < d->urls.count) {
+        d->at++;
+        start_request(d, &connect_request, t);
+        return;
+    }
+    if (failure.status != COMMAND_DONE && !is_quiet)
+        give_up(d, &failure);
+    if (urls == NULL) /* otherwise the daemon that has answered is asked first next time */
+        d->at = 0;
+    connection_use_servers(f->connection, urls);
+    free(urls);
+}
+
+static void ask_for_nodes(struct connection_finder *finder)
+{
+    struct node_finder *f = (struct node_finder *)finder;
+
+    if (f->transfer.curl == NULL)
+        start_request(&f->daemon, &connect_request, &f->transfer);
+}
+
+static void free_finder(struct connection_finder *finder)
+{
+    struct node_finder *f = (struct node_finder *)finder;
+
+    transfer_fini(&f->transfer);
+    daemon_urls_free(&f->daemon.urls);
+    free(f);
+}
+
+/* Returns NULL after reporting the error. */
+static struct node_finder *new_finder(struct connection *c, const struct command_common *common,
+                                      int64_t limit_ms)
+{
+    struct node_finder *f = malloc(sizeof *f);
+    struct args_error error = {"out of memory"};
+
+    if (limit_ms == 0 || limit_ms > DAEMON_TIMEOUT_MS)
+        limit_ms = DAEMON_TIMEOUT_MS;
+    if (f != NULL) {
+        *f = (struct node_finder){
+            .finder = {ask_for_nodes, free_finder},
+            .connection = c,
+            .common = *common,
+            .daemon = {.timeout_ms = limit_ms, .common = &f->common, .is_finding_nodes = true},
+            .transfer = {.on_done = on_nodes, .arg = f}};
+        f->common.is_ca_inherited = true; /* --tlsca is meant for the nodes */
+        if (daemon_urls_read(&f->daemon.urls, common->lookupd, NULL, &error))
+            return f;
+    }
+    free(f);
+    report_error("%s", error.text);
+    return NULL;
+}
+
+enum command_status daemon_start_sidecar(struct connection *c, const struct command_common *common,
+                                         const char *name)
+{
+    struct node_finder *f = NULL;
+
+    if (common->lookupd != NULL && (f = new_finder(c, common, 0)) == NULL)
+        return COMMAND_USAGE;
+    return connection_start(c, common, name, CONNECTION_TO_REGISTER, (struct connection_finder *)f);
 }
 
 enum command_status daemon_connect_to_node(struct connection *c,
                                            const struct command_common *common, const char *name,
                                            enum connection_use use, int64_t limit_ms)
 {
-    struct command_common for_daemon = *common;
-    struct daemon d = {.timeout_ms = limit_ms, .common = &for_daemon, .is_finding_nodes = true};
     struct command_common with_nodes = *common;
+    json_auto_t *answer = NULL;
     enum command_status status;
-    struct args_error error;
-    struct buffer servers;
-    char *urls;
+    struct node_finder *f;
+    char *urls = NULL;
 
     if (common->lookupd == NULL)
         return connection_open(c, common, name, use, limit_ms);
-    if (!daemon_urls_read(&d.urls, common->lookupd, NULL, &error))
-        return report_failure(COMMAND_USAGE, "%s", error.text);
-    if (limit_ms == 0 || limit_ms > DAEMON_TIMEOUT_MS)
-        d.timeout_ms = DAEMON_TIMEOUT_MS;
-    for_daemon.is_ca_inherited = true; /* --tlsca is meant for the nodes */
-    buffer_init(&servers, SIZE_MAX);
-    d.curl = curl_easy_init();
-    status = fetch_node_urls(&d, &servers);
-    curl_easy_cleanup(d.curl);
-    daemon_urls_free(&d.urls);
-
-    urls = buffer_finish(&servers);
-    with_nodes.server = urls;
-    if (status == COMMAND_DONE)
-        status = urls != NULL ? connection_open(c, &with_nodes, name, use, limit_ms)
-                              : report_failure(COMMAND_FAILED, "out of memory");
-    c->options.server = NULL; /* it would outlive <urls> */
+    f = new_finder(c, common, limit_ms);
+    if (f == NULL)
+        return COMMAND_USAGE;
+    status = daemon_fetch(&f->daemon, &connect_request, &answer);
+    if (status == COMMAND_DONE) {
+        with_nodes.server = urls = read_node_urls(&f->daemon, answer);
+        status =
+            urls != NULL ? connection_open(c, &with_nodes, name, use, limit_ms) : COMMAND_FAILED;
+    }
+    if (status == COMMAND_DONE) {
+        c->options.server = NULL; /* it would outlive <urls> */
+        c->finder = &f->finder;
+    } else {
+        free_finder(&f->finder);
+    }
     free(urls);
     return status;
 }

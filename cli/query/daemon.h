@@ -9,8 +9,6 @@
  *
  * Errors are reported with the daemon's URL, but never with its password.
  *
- * Ownership  Owns libcurl and its handle during daemon_run() and daemon_connect_to_node().
- * Threads    The main thread.
  * Limits     DAEMON_ANSWERS_BYTES_MAX, and --timeout for each answer. */
 #ifndef NATTER_CLI_QUERY_DAEMON_H
 #define NATTER_CLI_QUERY_DAEMON_H
@@ -18,9 +16,9 @@
 #include "cli/base/command.h"
 #include "cli/client/connection.h"
 #include "cli/query/daemon_url.h"
+#include "cli/query/transfer.h"
 #include "lib/base/buffer.h"
 
-#include <curl/curl.h>
 #include <jansson.h>
 
 #define DAEMON_TIMEOUT_MS 5000
@@ -75,7 +73,6 @@ struct daemon {
     size_t at; /* the index of the current daemon */
     int64_t timeout_ms;
     const struct command_common *common; /* for the credentials and TLS files */
-    CURL *curl;
     bool never_gives_up;
     bool is_finding_nodes; /* see daemon_connect_to_node() */
     /* Of the last answer, even of a 404, for blocking queries; empty: it had none. */
@@ -111,27 +108,21 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
 /* Like connection_open(), but if common->lookupd is set, connects to one of the nodes that the daemon recommends.
  * The login options go only to nodes; the daemon gets the login in its URL or its variables. The TLS options require
  * TLS of nodes, and also apply to an https:// daemon. Each daemon has <limit_ms> to answer, at most
- * DAEMON_TIMEOUT_MS. Reconnects do not ask the daemon again: they use these nodes, and those that they announce. */
+ * DAEMON_TIMEOUT_MS. A reconnect asks the daemons again, and uses the known nodes if none answers. */
 enum command_status daemon_connect_to_node(struct connection *c,
                                            const struct command_common *common, const char *name,
                                            enum connection_use use, int64_t limit_ms);
 
-/* Describes the error <code> of libcurl, which is not CURLE_OK. */
-void daemon_explain_curl_error(CURL *curl, CURLcode code, struct daemon_failure *silence);
+/* The same for a CONNECTION_TO_REGISTER, which does not wait: see connection_start(). */
+enum command_status daemon_start_sidecar(struct connection *c, const struct command_common *common,
+                                         const char *name);
 
-/* Requests <url> from any HTTP server, with the options that <curl> already has, and without a proxy. Trusts the CAs in
- * <ca_file>; NULL: those of the system. Appends the answer to <body>, unless that is NULL. If <curl> or <url> is NULL,
- * returns CURLE_OUT_OF_MEMORY. */
-CURLcode daemon_transfer(CURL *curl, const char *url, const char *ca_file, int64_t timeout_ms,
-                         struct buffer *body, long *http_status);
+/* Describes the error of a request whose code is not CURLE_OK. */
+void daemon_explain_curl_error(const struct transfer *t, struct daemon_failure *failure);
 
-/* Lets the next daemon_transfer() trust the system's CAs beside its <ca_file>, which otherwise replaces them. */
-void daemon_trust_system_cas(CURL *curl);
-
-/* Like daemon_transfer() for a lookup daemon or a monitoring port, with the TLS files of <common>, or else of the
- * variables. An inherited CA is trusted in addition to those of the system: it is that of the nodes, and this server
- * may have a public certificate. */
-CURLcode daemon_transfer_as_user(CURL *curl, const char *url, const struct command_common *common,
-                                 int64_t timeout_ms, struct buffer *body, long *http_status);
+/* Gives a request to a lookup daemon or a monitoring port the TLS files of <common>, or else of the variables. An
+ * inherited CA is trusted in addition to those of the system: it is that of the nodes, and this server may have a
+ * public certificate. */
+void daemon_use_tls_files(struct transfer *t, const struct command_common *common);
 
 #endif

@@ -11,7 +11,7 @@
 #define NATTER_CLI_QUERY_DAEMON_URL_H
 
 #include "cli/base/args.h"
-#include "lib/base/buffer.h"
+#include "lib/base/url.h"
 
 #define DAEMON_URL_DEFAULT "http://127.0.0.1:4161"
 #define DAEMON_URL_VARIABLE "NATTER_LOOKUPD"
@@ -37,12 +37,5 @@ bool daemon_urls_read(struct daemon_urls *urls, const char *option, const char *
 bool daemon_urls_read_http(struct daemon_urls *urls, const char *option, struct args_error *error);
 
 void daemon_urls_free(struct daemon_urls *urls);
-
-/* Appends <text> as a component of a path or a value in a query. Everything except letters,
- * digits and "-._~" becomes %XX. */
-void daemon_url_put_escaped(struct buffer *out, struct bytes text);
-
-/* Appends "name=value&", unless <value> is NULL. */
-void daemon_url_put_argument(struct buffer *out, const char *name, const char *value);
 
 #endif

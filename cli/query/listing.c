@@ -7,7 +7,6 @@
 #include "lib/json/read.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 
 #define PAGE_ITEMS_MAX 1000 /* that a daemon returns at once */
@@ -221,7 +220,7 @@ static enum command_status wait_for_change(struct daemon *d, struct daemon_reque
     enum command_status status;
 
     if (*index == '\0') {
-        poll(NULL, 0, DAEMON_RETRY_MS);
+        loop_sleep(DAEMON_RETRY_MS);
         return COMMAND_DONE;
     }
     q.wait_ms = FOLLOW_WAIT_S * INT64_C(1000);

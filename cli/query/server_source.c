@@ -2,13 +2,11 @@
 
 #include "cli/base/report.h"
 #include "cli/client/answers.h"
-#include "cli/client/server_url.h"
 #include "cli/print/rows.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
-#include <curl/curl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,28 +45,24 @@ const struct args_group server_filter_group = ARGS_GROUP("Filters", filter_rows)
 static json_t *fetch(const struct server_options *o, const char *url,
                      struct daemon_failure *failure)
 {
-    CURL *curl = curl_easy_init();
+    struct transfer t = {.url = url, .timeout_ms = o->timeout_ms, .body.max = ANSWER_BYTES_MAX};
     json_auto_t *document = NULL;
-    long http_status = 0;
-    struct buffer body;
-    CURLcode code;
 
-    buffer_init(&body, ANSWER_BYTES_MAX);
-    code = daemon_transfer_as_user(curl, url, &o->common, o->timeout_ms, &body, &http_status);
+    daemon_use_tls_files(&t, &o->common);
+    transfer_run(&t);
     failure->status = COMMAND_FAILED;
     snprintf(failure->text, sizeof failure->text,
-             "HTTP status %ld; is it the monitoring port of a server?", http_status);
-    if (code != CURLE_OK)
-        daemon_explain_curl_error(curl, code, failure);
-    else if (http_status == 200)
-        document = json_read(buffer_bytes(&body));
-    else if (http_status == 400 && bytes_start_with(buffer_bytes(&body), bytes_of_str("Account ")))
+             "HTTP status %ld; is it the monitoring port of a server?", t.status);
+    if (t.code != CURLE_OK)
+        daemon_explain_curl_error(&t, failure);
+    else if (t.status == 200)
+        document = json_read(buffer_bytes(&t.body));
+    else if (t.status == 400 && bytes_start_with(buffer_bytes(&t.body), bytes_of_str("Account ")))
         snprintf(failure->text, sizeof failure->text, "the account does not exist");
-    failure->is_forbidden = code == CURLE_OK && http_status == 403;
+    failure->is_forbidden = t.code == CURLE_OK && t.status == 403;
     if (failure->is_forbidden)
         snprintf(failure->text, sizeof failure->text, "%s", FORBIDDEN);
-    buffer_fini(&body);
-    curl_easy_cleanup(curl);
+    buffer_fini(&t.body);
     return json_is_object(document) ? json_incref(document) : NULL;
 }
 
@@ -92,13 +86,13 @@ static void put_query(struct buffer *url, const json_t *options)
         else if (text == NULL)
             text = number;
         if (strcmp(name, "subscriptions_detail") == 0)
-            daemon_url_put_argument(url, "subs", json_is_true(value) ? "detail" : NULL);
+            url_put_argument(url, "subs", json_is_true(value) ? "detail" : NULL);
         else if (strcmp(name, "account") == 0)
-            daemon_url_put_argument(url, "acc", text);
+            url_put_argument(url, "acc", text);
         else if (strcmp(name, "include_unused") == 0)
-            daemon_url_put_argument(url, "unused", text);
+            url_put_argument(url, "unused", text);
         else
-            daemon_url_put_argument(url, name, text);
+            url_put_argument(url, name, text);
     }
 }
 
@@ -247,7 +241,7 @@ static bool meet_nats_servers(struct server_source *s)
         continue;
     s->server_count = (size_t)json_integer_value(rows_find(a.last, "statsz.active_servers"));
     answers_close(&a);
-    return a.status == NATS_OK;
+    return a.status == CONNECTION_OK;
 }
 
 /* --- opening ---------------------------------------------------------------------------------- */
@@ -256,14 +250,12 @@ static bool meet_nats_servers(struct server_source *s)
  * sees only its own account. */
 static void fall_back(struct server_source *s)
 {
-    char address[SERVER_URL_ADDRESS_SIZE] = "";
-    char text[1024];
-    struct server_url url;
+    char address[URL_ADDRESS_SIZE];
     struct args_error error;
+    struct url url;
 
-    if (natsConnection_GetConnectedUrl(s->connection.nats, text, sizeof text) == NATS_OK &&
-        server_url_parse(&url, text))
-        server_url_write_address(address, url.host, "8222");
+    server_list_parse(s->connection.servers.items[0].url, &url);
+    url_write_address(address, url.host, 8222);
     /* Another server of the same machine may have the monitoring port. */
     if (daemon_urls_read_http(&s->urls, address, &error) &&
         meet_http_servers(s, true) == COMMAND_DONE &&
@@ -295,7 +287,8 @@ enum command_status server_source_open(struct server_source *s,
     if (status != COMMAND_DONE)
         return status;
     s->is_connected = true;
-    natsConnection_GetConnectedServerId(s->connection.nats, s->id, sizeof s->id);
+    if (s->connection.client.info.server_id != NULL)
+        snprintf(s->id, sizeof s->id, "%s", s->connection.client.info.server_id);
     if (meet_nats_servers(s))
         return status;
     if (options->needs_system_user) {

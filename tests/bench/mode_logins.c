@@ -205,14 +205,17 @@ void mode_logins(const struct load_options *options)
                             .count = (unsigned)options->numbers[LOAD_CONNECTIONS],
                             .epoll = epoll_create1(EPOLL_CLOEXEC)};
     struct load_broker *broker = &logins.options.broker;
+    struct user_key key = {};
+    struct nats_login login = {.key = &key};
     struct launch launch;
     struct peer first;
 
     if (options->command[0] == NULL || logins.count == 0 || sodium_init() < 0)
         fail("logins needs a connection, and after \"--\" a file of users and a command");
     logins.users = read_users(options->command[0], logins.count);
-    broker->put_login = put_login;
-    broker->login = &logins.users[logins.count];
+    memcpy(key.secret_key, logins.users[logins.count].secret, sizeof key.secret_key);
+    login.jwt = logins.users[logins.count].token;
+    broker->login = &login;
     logins.options.far = *broker;
     launch = launch_start(options->command + 1);
     broker->pid = launch.pid;

@@ -72,19 +72,14 @@ void load_options_print(void)
     }
 }
 
-static void put_user(struct buffer *connect, struct bytes info, const void *login)
-{
-    (void)info;
-    buffer_printf(connect, ",\"user\":\"%s\",\"pass\":\"bench\"", (const char *)login);
-}
-
 void load_log_in(struct load_broker *broker, unsigned user)
 {
     static const char *const names[] = {NULL,     "bench1", "bench2", "bench3", "bench4",
                                         "bench5", "bench6", "bench7", "bench8", "bench9"};
+    static struct nats_login logins[sizeof names / sizeof *names];
 
-    broker->login = names[user];
-    broker->put_login = user > 0 ? put_user : NULL;
+    logins[user] = (struct nats_login){.user = names[user], .password = "bench"};
+    broker->login = user > 0 ? &logins[user] : NULL;
 }
 
 struct flow *load_open_flow(const struct load_options *options)

@@ -2,10 +2,10 @@
  *
  * The input is a script of HTTP responses (responses.h). The watch of Services gets it, and then that of slices. Each
  * Service is then combined with its slices, and the answer of each instance must be a JSON object. */
-
-/* Its thread never ends, so this target calls the steps of that thread. */
-#include "cli/commands/services/kubernetes/api_watch.c" // NOLINT(bugprone-suspicious-include)
+#include "cli/base/report.h"
+#include "cli/commands/services/kubernetes/api_watch.h"
 #include "cli/commands/services/kubernetes/endpoints.h"
+#include "lib/json/read.h"
 #include "tests/fuzz/responses.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -25,24 +25,20 @@ static json_t *reduce_service(const json_t *object)
 static json_t *read_objects(struct bytes script, json_t *(*reduce)(const json_t *object))
 {
     static const struct api_server server = {.url = RESPONSES_URL, .period_ms = 60000};
-    json_auto_t *changed = json_object();
     struct api_watch watch = {.server = &server,
                               .path = "/api",
                               .selector = ENDPOINTS_SERVICE_SELECTOR,
-                              .reduce = reduce,
-                              .lock = PTHREAD_MUTEX_INITIALIZER,
-                              .changed = changed};
-    struct client c = {.watch = &watch, .curl = responses_open(script)};
+                              .reduce = reduce};
 
-    buffer_init(&c.body, RESPONSES_BYTES_MAX / 2);
-    while (responses.len > 0) {
-        bool has_succeeded = c.version[0] == '\0' ? list_objects(&c) : watch_objects(&c);
-
-        assert(has_succeeded == (c.error[0] == '\0'));
-        c.error[0] = '\0';
+    responses_open(script);
+    api_watch_start(&watch);
+    while (responses.len > 0 || watch.transfer.curl != nullptr) {
+        if (watch.transfer.curl == nullptr)
+            loop_set_timer(&watch.timer, 0); /* skips the pause */
+        loop_run(LOOP_NEVER);
+        assert(*watch.error == '\0' || *watch.version == '\0');
     }
-    buffer_fini(&c.body);
-    curl_easy_cleanup(c.curl);
+    api_watch_stop(&watch);
     return watch.objects;
 }
 

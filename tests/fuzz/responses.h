@@ -5,10 +5,10 @@
 #ifndef NATTER_TESTS_FUZZ_RESPONSES_H
 #define NATTER_TESTS_FUZZ_RESPONSES_H
 
-#include "lib/base/bytes.h"
+#include "cli/base/loop.h"
+#include "cli/query/transfer.h"
 
 #include <assert.h>
-#include <curl/curl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -22,21 +22,10 @@ static struct bytes responses; /* the rest of the script */
 static int listener_fd = -1;
 static int server_fd = -1;
 
-/* Debian 12's libcurl uses freed memory if a response begins with a folded header (curl issue 11101). With it, a
- * response ends before its first folded line. */
-static struct bytes avoid_libcurl_bug(struct bytes response)
-{
-    for (size_t i = 1; i < response.len && !CURL_AT_LEAST_VERSION(8, 14, 0); i++) {
-        if (response.data[i - 1] == '\n' && (response.data[i] == ' ' || response.data[i] == '\t'))
-            return bytes_of(response.data, i);
-    }
-    return response;
-}
-
 /* libcurl calls this when it has connected. */
 static int respond(void *, char *, char *, int, int)
 {
-    struct bytes response = avoid_libcurl_bug(bytes_take_until(&responses, '~'));
+    struct bytes response = bytes_take_until(&responses, '~');
     bool is_written;
 
     if (server_fd >= 0)
@@ -67,17 +56,29 @@ static const char *listen_once(void)
     return address.sun_path + 1;
 }
 
-/* The caller frees the handle with curl_easy_cleanup(). */
-static CURL *responses_open(struct bytes script)
-{
-    CURL *curl = curl_easy_init();
+static typeof(libcurl.easy_init) real_easy_init;
 
-    assert(curl != nullptr && script.len <= RESPONSES_BYTES_MAX);
-    responses = script;
-    curl_easy_setopt(curl, CURLOPT_ABSTRACT_UNIX_SOCKET, listen_once());
-    curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, respond);
-    curl_easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L);
+static CURL *new_scripted_handle(void)
+{
+    CURL *curl = real_easy_init();
+
+    assert(curl != nullptr);
+    libcurl.easy_setopt(curl, CURLOPT_ABSTRACT_UNIX_SOCKET, listen_once());
+    libcurl.easy_setopt(curl, CURLOPT_PREREQFUNCTION, respond);
+    libcurl.easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L);
     return curl;
+}
+
+/* All requests from now on get the steps of this script. */
+static void responses_open(struct bytes script)
+{
+    const char *problem = transfer_load();
+
+    assert(problem == nullptr && script.len <= RESPONSES_BYTES_MAX);
+    responses = script;
+    if (real_easy_init == nullptr)
+        real_easy_init = libcurl.easy_init;
+    libcurl.easy_init = new_scripted_handle;
 }
 
 #endif

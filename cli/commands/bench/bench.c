@@ -79,7 +79,7 @@ static enum command_status run_bench(const struct bench_options *o, enum outgoin
     if (status != COMMAND_DONE)
         return status;
     interrupt_catch();
-    max = json_read_signed(b.target.info, "max_payload");
+    max = b.target.info.max_payload;
     if (o->payload_bytes > max)
         report_error("the server accepts at most %lld bytes in a message", max);
     status = o->payload_bytes > max ? COMMAND_FAILED : measure(&b);

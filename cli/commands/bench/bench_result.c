@@ -42,8 +42,8 @@ static json_t *make_document(const struct bench_result *r, const struct load_tar
     clock_write(clock_wall_ns(), time);
     json_object_set_new(document, "benchmark", json_string(r->benchmark));
     json_object_set_new(document, "time", json_string(time));
-    json_object_set(document, "server", json_object_get(target->info, "server_name"));
-    json_object_set(document, "version", json_object_get(target->info, "version"));
+    json_object_set_new(document, "server", json_string(target->info.server_name));
+    json_object_set_new(document, "version", json_string(target->info.version));
     json_object_set_new(document, "subject", json_string(r->subject));
     json_object_set_new(document, "clients", json_integer(r->clients));
     if (r->payload_bytes > 0)

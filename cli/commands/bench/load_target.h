@@ -1,6 +1,6 @@
 /* load_target: connects the load generator (cli/load) to the server of a command.
  *
- * First libnats connects, so that wrong addresses, passwords and certificates are explained as by
+ * First an ordinary connection is opened, so that wrong addresses, passwords and certificates are explained as by
  * all other commands. The load generator then logs in to the same server with the same credentials.
  *
  * Ownership  Owns its texts until load_target_close(); the load generator uses them.
@@ -9,20 +9,16 @@
 #define NATTER_CLI_COMMANDS_BENCH_LOAD_TARGET_H
 
 #include "cli/base/command.h"
-#include "cli/client/credentials.h"
-#include "cli/client/server_url.h"
+#include "cli/client/connection.h"
 #include "cli/load/broker.h"
-
-#include <jansson.h>
 
 struct load_target {
     struct load_broker broker;
     struct tls_trust trust;
     char inbox_prefix[CREDENTIALS_PREFIX_SIZE];
-    struct command_common options; /* with the credentials */
-    char url[8192];                /* with user and password */
-    struct server_url parts;       /* of <url> */
-    json_t *info;                  /* the server's INFO */
+    struct nats_login login;
+    char host[URL_HOST_MAX + 1];
+    struct server_info info;
 };
 
 /* <name> is shown in the server's list of connections. Returns COMMAND_DONE. Otherwise the error

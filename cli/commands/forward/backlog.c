@@ -2,372 +2,301 @@
 
 #include "cli/base/report.h"
 #include "cli/client/listen.h"
-#include "lib/base/clock.h"
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 
 #include <inttypes.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 
 #define READ_PREFIX "$SYS.READ."
 #define NOTICE_SUBJECT "$SYS.CATCH_UP" /* a reply subject below it is an event id */
 
-static struct {
-    struct connection *connection;
-    struct backlog_options options;
+constexpr size_t MALLOC_BYTES = 32; /* its overhead for the blocks of an entry */
 
-    /* The main thread changes these only while no subscription is open. */
-    natsSubscription *sub;
-    bool is_resumable;
-    uint64_t reconnect_count; /* when the subscription was made */
-    atomic_bool is_open;
-    atomic_bool has_answer; /* a resumable subscription has received something */
-    atomic_bool is_refused;
+/* --- entries ---------------------------------------------------------------------------------- */
 
-    /* Only for the main thread. */
-    uint64_t reported_reconnect_count;
-    uint64_t reported_dropped_count;
-    char reported_denial[256];
-
-    pthread_mutex_t lock; /* for the rest */
-    pthread_cond_t has_changed;
-    struct backlog_entry *first;
-    struct backlog_entry **end;
-    size_t bytes;
-    bool has_advanced; /* the subscription has queued a history message */
-    bool is_stale;
-    bool is_closed;
-    struct backlog_totals totals;
-} backlog = {.lock = PTHREAD_MUTEX_INITIALIZER,
-             .has_changed = PTHREAD_COND_INITIALIZER,
-             .end = &backlog.first};
-
-/* This count changes before libnats repeats a subscription, whereas its callbacks may come after the first messages.
- * UINT64_MAX while the connection is lost, because libnats would block. */
-static uint64_t count_reconnects(natsConnection *nats)
+static bool is_full(const struct backlog *b)
 {
-    natsStatistics *stats = nullptr;
-    uint64_t count = UINT64_MAX;
-
-    if (!connection_is_lost() && natsStatistics_Create(&stats) == NATS_OK &&
-        natsConnection_GetStats(nats, stats) == NATS_OK)
-        natsStatistics_GetCounts(stats, nullptr, nullptr, nullptr, nullptr, &count);
-    natsStatistics_Destroy(stats);
-    return count;
+    return b->bytes >= b->options.bytes_max;
 }
 
-/* --- receiving, on the thread of libnats and with the lock ------------------------------------ */
-
-/* Takes over the webhook's body. */
-static void add_entry(struct webhook webhook, const char *subject, const char *reply)
+/* Takes over the webhook. Returns false if memory runs out. */
+static bool add_entry(struct backlog *b, struct webhook webhook, struct bytes subject,
+                      struct bytes reply)
 {
-    const char *after = backlog.totals.event_id;
-    size_t size =
-        sizeof(struct backlog_entry) + strlen(subject) + strlen(reply) + strlen(after) + 3;
-    struct backlog_entry *entry = webhook.body.has_failed ? nullptr : malloc(size);
-    char *at;
+    const struct nats_message texts = {subject, reply, .payload = bytes_of_str(b->event_id)};
+    size_t size = sizeof(struct backlog_entry) + nats_message_size(&texts);
+    struct backlog_entry *entry = webhook.text.has_failed ? nullptr : malloc(size);
+    struct nats_message copy;
 
     if (entry == nullptr) {
-        buffer_fini(&webhook.body);
-        backlog.totals.dropped_count++;
-        return;
+        webhook_fini(&webhook);
+        return false;
     }
-    *entry = (struct backlog_entry){.webhook = webhook,
-                                    .number = ++backlog.totals.entry_count,
-                                    .bytes = size + webhook.body.cap};
-    entry->subject = at = entry->texts;
-    entry->reply = at = mempcpy(at, subject, strlen(subject) + 1);
-    entry->after = at = mempcpy(at, reply, strlen(reply) + 1);
-    memcpy(at, after, strlen(after) + 1);
-    *backlog.end = entry;
-    backlog.end = &entry->next;
-    backlog.bytes += entry->bytes;
+    *entry = (struct backlog_entry){.older = b->newest,
+                                    .webhook = webhook,
+                                    .number = ++b->entry_count,
+                                    .bytes = size + webhook.text.cap + MALLOC_BYTES};
+    copy = nats_message_copy(&texts, entry->texts);
+    entry->subject = copy.subject.data;
+    entry->reply = copy.reply.data;
+    entry->after = copy.payload.data;
+    *(b->newest != nullptr ? &b->newest->newer : &b->oldest) = entry;
+    b->newest = entry;
+    if (b->waiting == nullptr)
+        b->waiting = entry;
+    b->bytes += entry->bytes;
+    b->waiting_gap_count += webhook.is_gap;
+    return true;
 }
 
 /* "gap" and "reset" are queued even without room, since the endpoint needs them to repair its state. */
-static void receive_notice(const char *word)
+static void add_notice(struct backlog *b, const char *type)
 {
     struct webhook webhook;
 
-    if (strncmp(word, "refused", strlen("refused")) == 0) {
-        report_error("cannot subscribe to %s: %s", backlog.options.pattern, word);
-        backlog.is_refused = true;
-    } else if (strcmp(word, "gap") == 0 || strcmp(word, "reset") == 0) {
-        if (*word == 'g')
-            report_error("gap %" PRIu64 ": messages may be missing from the history of %s",
-                         ++backlog.totals.gap_count, backlog.options.pattern);
-        webhook_init_notice(&webhook, word, backlog.options.pattern);
-        add_entry(webhook, backlog.options.pattern, "");
+    webhook_init_notice(&webhook, type, b->options.pattern);
+    b->dropped_count += !add_entry(b, webhook, bytes_of_str(b->options.pattern), (struct bytes){});
+}
+
+struct backlog_entry *backlog_take(struct backlog *b)
+{
+    struct backlog_entry *entry = b->waiting;
+
+    if (entry == nullptr)
+        return nullptr;
+    b->waiting = entry->newer;
+    b->bytes -= entry->bytes;
+    b->waiting_gap_count -= entry->webhook.is_gap;
+    if (!is_full(b))
+        connection_pause(b->connection, false);
+    return entry;
+}
+
+void backlog_remove(struct backlog *b, struct backlog_entry *entry)
+{
+    *(entry->older != nullptr ? &entry->older->newer : &b->oldest) = entry->newer;
+    *(entry->newer != nullptr ? &entry->newer->older : &b->newest) = entry->older;
+    webhook_fini(&entry->webhook);
+    free(entry);
+}
+
+/* --- receiving -------------------------------------------------------------------------------- */
+
+static void receive_notice(struct backlog *b, struct bytes word)
+{
+    if (bytes_start_with(word, bytes_of_str("refused"))) {
+        report_error("cannot subscribe to %s: %.*s", b->options.pattern, BYTES_ARG(word));
+        b->is_refused = true;
+    } else if (bytes_equal_str(word, "gap")) {
+        report_error("gap %" PRIu64 ": messages may be missing from the history of %s",
+                     ++b->gap_count, b->options.pattern);
+        add_notice(b, "gap");
+    } else if (bytes_equal_str(word, "reset")) {
+        add_notice(b, "reset");
+    } else if (bytes_equal_str(word, "live")) {
+        b->is_replaying = false;
     }
 }
 
-/* Whether this is a last value, which each new subscription receives again. */
-static bool is_stored_value(natsMsg *msg)
+static bool add_message(struct backlog *b, const struct nats_message *message, struct bytes id)
 {
-    const char *age;
-
-    return natsMsg_GetDataLength(msg) > 0 &&
-           natsMsgHeader_Get(msg, LAST_VALUE_AGE_HEADER, &age) == NATS_OK;
-}
-
-static void receive(natsMsg *msg)
-{
-    const char *subject = natsMsg_GetSubject(msg);
-    const char *reply = natsMsg_GetReply(msg) != nullptr ? natsMsg_GetReply(msg) : "";
-    struct bytes id = bytes_of_str(reply);
-    bool has_id = backlog.is_resumable && bytes_skip(&id, NOTICE_SUBJECT ".");
-    bool is_notice = backlog.is_resumable && strcmp(subject, NOTICE_SUBJECT) == 0;
-    bool is_history = has_id && !is_notice;
-    /* A gap or last values come first. If they could crowd out the history, each new subscription would repeat them. */
-    bool is_full = backlog.is_closed || (backlog.bytes >= backlog.options.bytes_max &&
-                                         (!is_history || backlog.has_advanced));
     struct webhook webhook;
 
-    backlog.is_stale |= is_full && is_history;
-    if (backlog.is_stale && (has_id || is_notice || is_stored_value(msg))) {
-        backlog.totals.is_behind |= is_history;
+    webhook_init_message(&webhook, message, id);
+    return add_entry(b, webhook, message->subject, id.len > 0 ? (struct bytes){} : message->reply);
+}
+
+static void receive(void *arg, const struct nats_message *message)
+{
+    struct backlog *b = arg;
+    struct bytes id = message->reply;
+    bool has_id = b->is_resumable && bytes_skip(&id, NOTICE_SUBJECT ".");
+    bool is_notice = b->is_resumable && bytes_equal_str(message->subject, NOTICE_SUBJECT);
+    bool is_history = has_id && !is_notice;
+    /* Each new subscription receives the last values again. */
+    bool is_value =
+        !has_id && b->is_resumable &&
+        headers_value(message->headers, bytes_of_str("\n" LAST_VALUE_AGE_HEADER ":")).len > 0;
+    /* A gap or last values come first. If they could crowd out the history, each new subscription would repeat them. */
+    bool has_room =
+        !is_full(b) || (is_history && !b->has_advanced) || (is_value && b->is_replaying);
+
+    b->has_answer = true;
+    b->is_stale |= !has_room && is_history;
+    if (b->is_stale && (has_id || is_notice || is_value)) {
+        b->is_behind |= is_history;
         return;
     }
+    /* Without a position, nothing says what an earlier forwarder has posted of this history. */
+    if (has_id && *b->event_id == '\0')
+        add_notice(b, "gap");
     if (is_notice) {
-        receive_notice(natsMsg_GetDataLength(msg) > 0 ? natsMsg_GetData(msg) : "");
-    } else if (is_full) {
-        backlog.totals.dropped_count++;
+        receive_notice(b, message->payload);
+    } else if (has_room && add_message(b, message, has_id ? id : (struct bytes){})) {
+        b->has_advanced |= is_history;
+        if (is_value && b->is_replaying && is_full(b))
+            connection_pause(b->connection, true);
     } else {
-        webhook_init_message(&webhook, msg, has_id ? id.data : nullptr);
-        add_entry(webhook, subject, has_id ? "" : reply);
-        backlog.has_advanced |= is_history;
+        b->dropped_count++;
+        if (b->waiting_gap_count == 0) /* any gap that is posted after this loss covers it */
+            add_notice(b, "gap");
     }
     if (has_id)
-        snprintf(backlog.totals.event_id, BACKLOG_ID_SIZE, "%s", id.data);
+        text_copy(id, b->event_id, sizeof b->event_id);
 }
 
-static void on_message(natsConnection *nats, natsSubscription *, natsMsg *msg, void *)
+/* A nats-server may deny the probe, which is no error. */
+static void on_denial(void *arg, const char *text)
 {
-    bool is_stale = backlog.is_resumable && count_reconnects(nats) != backlog.reconnect_count;
+    struct backlog *b = arg;
+    uint64_t digest = bytes_digest(bytes_of_str(text), 0);
 
-    pthread_mutex_lock(&backlog.lock);
-    backlog.is_stale |= is_stale;
-    receive(msg);
-    pthread_mutex_unlock(&backlog.lock);
-    pthread_cond_signal(&backlog.has_changed);
-    backlog.has_answer = true;
-    natsMsg_Destroy(msg);
-}
-
-static void on_complete(void *)
-{
-    backlog.is_open = false;
+    if (strstr(text, "\"" READ_PREFIX) != nullptr || digest == b->reported_denial)
+        return;
+    b->reported_denial = digest;
+    report_error("the server refused: %s", text);
+    if (strstr(text, "for Subscription") != nullptr)
+        b->is_refused = true;
+    else
+        b->has_denied_reply = true;
 }
 
 /* --- subscribing ------------------------------------------------------------------------------ */
 
-/* Waits until <flag> has the <value>. Returns false if that takes too long, or the connection is lost. */
-static bool await_flag(const atomic_bool *flag, bool value)
+/* Ends the subscription. Returns whether all its messages have been received. */
+static bool end_subscription(struct backlog *b)
 {
-    uint64_t deadline_ns = clock_now_ns() + LISTEN_DRAIN_MS * CLOCK_NS_PER_MS;
+    struct connection *c = b->connection;
+    enum connection_result result;
 
-    while (*flag != value && !connection_is_lost() && clock_now_ns() < deadline_ns)
-        nats_Sleep(1);
-    return *flag == value;
+    b->is_replaying = false;
+    connection_pause(c, false);
+    nats_client_drain(&c->client, b->sid);
+    result = connection_flush(c, LISTEN_DRAIN_MS);
+    nats_client_unsubscribe(&c->client, b->sid);
+    return result == CONNECTION_OK;
 }
 
-/* Returns true once the subscription has ended, and all its messages have been received. */
-static bool end_subscription(void)
+static void note_refused_probe(void *is_resumable, const struct nats_message *)
 {
-    /* With a time limit, libnats would discard messages when it expires. */
-    if (backlog.is_open && !connection_is_lost())
-        natsSubscription_DrainTimeout(backlog.sub, 0);
-    return await_flag(&backlog.is_open, false);
+    *(bool *)is_resumable = true;
 }
 
 /* A nats-server would accept a resumable subscription, and never send anything. A node refuses an invalid one. */
-static natsStatus ask_if_resumable(struct connection *c, bool *is_resumable)
+static enum connection_result ask_if_resumable(struct backlog *b)
 {
-    natsSubscription *probe = nullptr;
-    natsMsg *refusal = nullptr;
-    natsStatus s = natsConnection_SubscribeSync(&probe, c->nats, READ_PREFIX "PROBE");
+    struct connection *c = b->connection;
+    enum connection_result result;
+    uint64_t sid = nats_client_subscribe(
+        &c->client, &(struct nats_subscription){READ_PREFIX "PROBE", .handle = note_refused_probe,
+                                                .arg = &b->is_resumable});
 
-    if (s == NATS_OK)
-        s = natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
-    *is_resumable = s == NATS_OK && natsSubscription_NextMsg(&refusal, probe, 0) == NATS_OK;
-    natsMsg_Destroy(refusal);
-    natsSubscription_Destroy(probe);
-    return s;
+    b->is_resumable = false;
+    result = sid != 0 ? connection_flush(c, CONNECTION_TIMEOUT_MS) : CONNECTION_NO_MEMORY;
+    nats_client_unsubscribe(&c->client, sid);
+    return result;
 }
 
-/* Replaces the subscription, if there is one. Without a connection, it leaves that for a later call. */
-static natsStatus subscribe(void)
+/* Only the subscription of a queue group is restored by a reconnect. */
+static enum connection_result subscribe(struct backlog *b)
 {
-    const struct backlog_options *o = &backlog.options;
-    struct connection *c = backlog.connection;
-    uint64_t reconnect_count = count_reconnects(c->nats);
-    bool is_resumable = false;
-    natsStatus s = o->queue == nullptr ? ask_if_resumable(c, &is_resumable) : NATS_OK;
-    struct buffer text;
+    const struct backlog_options *o = &b->options;
+    enum connection_result result = o->queue == nullptr ? ask_if_resumable(b) : CONNECTION_OK;
+    struct buffer text = {.max = SIZE_MAX};
     char *subject;
 
-    if (s != NATS_OK || !end_subscription())
-        return s != NATS_OK ? s : NATS_TIMEOUT;
-    connection_unsubscribe(c, backlog.sub);
-    backlog.sub = nullptr;
-
-    buffer_init(&text, SIZE_MAX);
-    if (is_resumable && *backlog.totals.event_id != '\0')
-        buffer_printf(&text, READ_PREFIX "AFTER.%s.", backlog.totals.event_id);
-    else if (is_resumable)
+    if (result != CONNECTION_OK)
+        return result;
+    if (b->is_resumable && *b->event_id != '\0')
+        buffer_printf(&text, READ_PREFIX "AFTER.%s.", b->event_id);
+    else if (b->is_resumable)
         buffer_put_str(&text, READ_PREFIX "LAST.0.");
     buffer_put_str(&text, o->pattern);
     subject = buffer_finish(&text);
-    if (subject == nullptr)
-        return NATS_NO_MEMORY;
-
-    backlog.is_resumable = is_resumable;
-    backlog.reconnect_count = reconnect_count;
-    backlog.is_stale = false;
-    backlog.has_advanced = false;
-    backlog.totals.is_behind &= !is_resumable;
-    s = o->queue != nullptr
-            ? natsConnection_QueueSubscribe(&backlog.sub, c->nats, subject, o->queue, on_message,
-                                            nullptr)
-            : natsConnection_Subscribe(&backlog.sub, c->nats, subject, on_message, nullptr);
+    b->sid = subject == nullptr
+                 ? 0
+                 : nats_client_subscribe(&b->connection->client,
+                                         &(struct nats_subscription){
+                                             subject, o->queue, .is_transient = o->queue == nullptr,
+                                             .handle = receive, .arg = b});
     free(subject);
-    backlog.is_open = s == NATS_OK;
-    if (s == NATS_OK)
-        s = natsSubscription_SetPendingLimits(backlog.sub, -1, -1); /* the backlog has a limit */
-    if (s == NATS_OK)
-        s = natsSubscription_SetOnCompleteCB(backlog.sub, on_complete, nullptr);
-    return s == NATS_OK ? natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS) : s;
+    if (b->sid == 0)
+        return CONNECTION_NO_MEMORY;
+    b->open_count = b->connection->open_count;
+    b->is_stale = b->has_advanced = b->has_answer = false;
+    b->is_replaying = b->is_resumable;
+    b->is_behind &= !b->is_resumable;
+    return CONNECTION_OK;
 }
 
-/* Reports a new permissions violation. Returns false if the subscription was denied, and not just a reply. */
-static bool check_permissions(void)
+bool backlog_open(struct backlog *b, struct connection *c, const struct backlog_options *options)
 {
-    const char *text = "";
+    uint64_t deadline_ns = loop_after(CONNECTION_TIMEOUT_MS);
+    enum connection_result result;
 
-    if (natsConnection_GetLastError(backlog.connection->nats, &text) != NATS_NOT_PERMITTED ||
-        strstr(text, "\"" READ_PREFIX) != nullptr || strcmp(text, backlog.reported_denial) == 0)
-        return !backlog.is_refused;
-    snprintf(backlog.reported_denial, sizeof backlog.reported_denial, "%s", text);
-    connection_was_denied(backlog.connection);
-    return strstr(text, "for Subscription") == nullptr;
-}
-
-bool backlog_open(struct connection *c, const struct backlog_options *options)
-{
-    natsStatus s;
-
-    backlog.connection = c;
-    backlog.options = *options;
-    snprintf(backlog.totals.event_id, BACKLOG_ID_SIZE, "%s",
-             options->after != nullptr ? options->after : "");
-    s = subscribe();
-    if (s != NATS_OK) {
-        connection_failed(c, s, "subscribe");
+    b->connection = c;
+    b->options = *options;
+    c->hooks = (struct connection_hooks){.on_denial = on_denial, .arg = b};
+    snprintf(b->event_id, sizeof b->event_id, "%s", text_or_empty(options->after));
+    result = subscribe(b);
+    /* A PONG could wait behind more last values than there is room for. */
+    while (result == CONNECTION_OK && b->is_resumable && !b->has_answer && loop_run(deadline_ns))
+        continue;
+    if (result == CONNECTION_OK && !b->has_answer)
+        result = connection_flush(c, CONNECTION_TIMEOUT_MS);
+    if (result != CONNECTION_OK) {
+        connection_failed(c, result, "subscribe");
         return false;
     }
-    if (options->after != nullptr && !backlog.is_resumable)
+    if (options->after != nullptr && !b->is_resumable)
         return report_error("--after needs a natter node, but this server has no history");
-    if (backlog.is_resumable)
-        await_flag(&backlog.has_answer, true);
-    return check_permissions();
+    return !b->is_refused;
 }
 
-static void report_dropped(uint64_t total)
+static void report_dropped(struct backlog *b)
 {
-    uint64_t count = total - backlog.reported_dropped_count;
+    uint64_t count = b->dropped_count - b->reported_dropped_count;
 
     if (count > 0) {
         report_error("dropped %" PRIu64 " message%s, %" PRIu64
                      " in total: the backlog is full; raise --concurrency or --max-pending",
-                     count, REPORT_PLURAL(count), total);
+                     count, REPORT_PLURAL(count), b->dropped_count);
     }
-    backlog.reported_dropped_count = total;
+    b->reported_dropped_count = b->dropped_count;
 }
 
-bool backlog_maintain(void)
+bool backlog_maintain(struct backlog *b)
 {
-    uint64_t reconnect_count = count_reconnects(backlog.connection->nats);
-    bool has_reconnected = reconnect_count != backlog.reported_reconnect_count;
-    uint64_t dropped_count;
-    bool can_resume;
-    bool has_id;
+    struct connection *c = b->connection;
+    bool has_reconnected = b->open_count != c->open_count;
+    bool has_queue = b->options.queue != nullptr;
 
-    pthread_mutex_lock(&backlog.lock);
-    dropped_count = backlog.totals.dropped_count;
-    has_id = *backlog.totals.event_id != '\0';
-    can_resume = backlog.is_stale && backlog.first == nullptr;
-    pthread_mutex_unlock(&backlog.lock);
-    report_dropped(dropped_count);
-    if (connection_has_ended()) {
-        connection_failed(backlog.connection, NATS_CONNECTION_CLOSED, "continue listening");
+    report_dropped(b);
+    if (connection_has_ended(c)) {
+        connection_failed(c, CONNECTION_LOST, "continue listening");
         return false;
     }
-    if (reconnect_count == UINT64_MAX)
-        return true;
-    if (has_reconnected || can_resume || !backlog.is_open) {
-        /* libnats has restored the subscription of a queue group as it should be. */
-        if (backlog.options.queue == nullptr && subscribe() != NATS_OK)
-            return true; /* the next call tries again */
-        backlog.reported_reconnect_count = reconnect_count;
-        report_error(
-            "interruption %" PRIu64 ": subscribed again after %s; messages %smay have been missed",
-            ++backlog.totals.interruption_count, has_reconnected ? "a reconnect" : "a full backlog",
-            backlog.is_resumable && has_id ? "that are not in a history " : "");
-    }
-    return connection_is_lost() || check_permissions();
+    /* Without room, each new subscription would only add its notices and first values. */
+    if (!connection_is_open(c) ||
+        !(has_reconnected ? has_queue || !is_full(b) : b->is_stale && b->waiting == nullptr))
+        return !b->is_refused;
+    if (!has_queue && ((!has_reconnected && !end_subscription(b)) || subscribe(b) != CONNECTION_OK))
+        return true; /* the next call tries again */
+    b->open_count = c->open_count;
+    report_error("interruption %" PRIu64
+                 ": subscribed again after %s; messages %smay have been missed",
+                 ++b->interruption_count, has_reconnected ? "a reconnect" : "a full backlog",
+                 b->is_resumable && *b->event_id != '\0' ? "that are not in a history " : "");
+    return true;
 }
 
-struct backlog_totals backlog_close(void)
+void backlog_close(struct backlog *b)
 {
-    struct backlog_totals totals;
-
-    if (!end_subscription() ||
-        count_reconnects(backlog.connection->nats) != backlog.reported_reconnect_count) {
+    if (!end_subscription(b) || b->open_count != b->connection->open_count) {
         report_error("interruption %" PRIu64
                      ": the server was unreachable; messages may have been missed",
-                     ++backlog.totals.interruption_count);
+                     ++b->interruption_count);
     }
-    if (backlog.sub != nullptr)
-        connection_keep(backlog.connection, backlog.sub);
-    pthread_mutex_lock(&backlog.lock);
-    backlog.is_closed = true;
-    totals = backlog.totals;
-    pthread_mutex_unlock(&backlog.lock);
-    pthread_cond_broadcast(&backlog.has_changed);
-    report_dropped(totals.dropped_count);
-    return totals;
-}
-
-bool backlog_confirm_replies(void)
-{
-    if (connection_is_lost() ||
-        natsConnection_FlushTimeout(backlog.connection->nats, CONNECTION_TIMEOUT_MS) != NATS_OK)
-        return report_error("the server may not have received the last replies");
-    check_permissions();
-    return *backlog.reported_denial == '\0';
-}
-
-struct backlog_entry *backlog_take(void)
-{
-    struct backlog_entry *entry;
-
-    pthread_mutex_lock(&backlog.lock);
-    while (backlog.first == nullptr && !backlog.is_closed)
-        pthread_cond_wait(&backlog.has_changed, &backlog.lock);
-    entry = backlog.first;
-    if (entry != nullptr) {
-        backlog.first = entry->next;
-        backlog.bytes -= entry->bytes;
-        if (backlog.first == nullptr)
-            backlog.end = &backlog.first;
-    }
-    pthread_mutex_unlock(&backlog.lock);
-    return entry;
-}
-
-void backlog_entry_free(struct backlog_entry *entry)
-{
-    buffer_fini(&entry->webhook.body);
-    free(entry);
+    report_dropped(b);
 }

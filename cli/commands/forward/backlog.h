@@ -1,13 +1,13 @@
-/* backlog: subscribes, and queues the messages as webhooks until a worker takes them.
+/* backlog: subscribes, and keeps the messages as webhooks until they are finished.
  *
  * Outside a queue group, the subscription is a resumable one ($SYS.READ, see docs/reference/protocol.md), and the
- * backlog knows the event id of its newest entry. The subscription becomes *stale* when the connection is lost, because
- * libnats then repeats it with its original id, or when a history message finds no room. The backlog ignores the stored
- * messages of a stale subscription, and later replaces it with one that begins after that event id.
+ * backlog knows the event id of its newest entry. After a reconnect, it subscribes again after that id. It does the
+ * same when a history message has found no room, and ignores the stored messages of that *stale* subscription until
+ * then.
  *
- * Threads    Any may take entries. The main thread calls the other functions. One backlog in a process, because libnats
- *            can deliver messages until the process ends.
- * Limits     <bytes_max>, plus a few entries. Beyond this it drops and counts messages that are not in a history. */
+ * Ownership  Owns its entries, also those that were taken, until backlog_remove(). It must not move.
+ * Limits     <bytes_max> for the entries that wait, plus one read of the connection. Beyond this it makes the node wait
+ *            with its last values, and drops other messages that are not in a history. A gap then follows. */
 #ifndef NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 #define NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 
@@ -24,43 +24,66 @@ struct backlog_options {
 };
 
 struct backlog_entry {
-    struct backlog_entry *next;
+    struct backlog_entry *older, *newer;
     struct webhook webhook;
     uint64_t number;     /* in the order of arrival, from 1 */
     size_t bytes;        /* of memory */
     const char *subject; /* these three point into <texts> */
     const char *reply;   /* empty: it is not a request or a job */
-    const char
-        *after; /* the event id from which a subscription would receive it again; may be empty */
+    const char *after;   /* the event id from which it would arrive again; may be empty */
     char texts[];
 };
 
-struct backlog_totals {
+/* Zero it, and call backlog_open(). */
+struct backlog {
+    struct connection *connection;
+    struct backlog_options options;
+    struct backlog_entry *oldest, *newest;
+    struct backlog_entry *waiting; /* the oldest one that has not been taken */
+    size_t bytes;                  /* of those that wait */
+    size_t waiting_gap_count;
+    char event_id[BACKLOG_ID_SIZE]; /* of the newest entry, or newer; empty: there is no history */
+
+    uint64_t sid;
+    uint64_t open_count; /* of the connection, when the subscription was made */
+    bool is_resumable;
+    bool has_answer;   /* the subscription has received something */
+    bool has_advanced; /* it has queued a history message */
+    bool is_replaying; /* it is receiving last values, for which the node can wait */
+    bool is_stale;
+    bool is_refused;
+    bool has_denied_reply;
+
     uint64_t entry_count; /* ever queued */
     uint64_t dropped_count;
-    uint64_t gap_count;
+    uint64_t reported_dropped_count;
+    uint64_t gap_count;          /* of those that the node has reported */
     uint64_t interruption_count; /* times when messages without a history may have been missed */
     bool is_behind;              /* it has ignored history messages, and not asked for them again */
-    char event_id[BACKLOG_ID_SIZE]; /* of the newest entry, or newer; empty: there is no history */
+    uint64_t reported_denial;    /* a digest of the last one */
 };
 
 /* Subscribes on a CONNECTION_TO_REQUEST_MANY, and waits for the server's confirmation. Returns false after reporting
- * the error. In either case, end with backlog_close(). */
-bool backlog_open(struct connection *c, const struct backlog_options *options);
+ * the error. In either case, end with backlog_close(), and remove all entries. */
+bool backlog_open(struct backlog *b, struct connection *c, const struct backlog_options *options);
 
-/* Call it regularly. It reports losses, and replaces a stale subscription. Returns false if no more messages can
- * arrive, after reporting why. */
-bool backlog_maintain(void);
+/* Call it regularly. It reports losses, and subscribes again, for which it runs the loop. Returns false if no more
+ * messages can arrive, after reporting why. */
+bool backlog_maintain(struct backlog *b);
 
 /* Unsubscribes, and waits up to LISTEN_DRAIN_MS for the messages that the server has already sent. */
-struct backlog_totals backlog_close(void);
+void backlog_close(struct backlog *b);
 
-/* Waits until the server has processed the replies on the connection. Returns false if it has denied one or does not
- * answer, which has been reported. */
-bool backlog_confirm_replies(void);
+/* Returns the oldest entry that waits, or nullptr. */
+struct backlog_entry *backlog_take(struct backlog *b);
 
-/* Waits for the oldest entry. Returns nullptr once the backlog is closed and empty. */
-struct backlog_entry *backlog_take(void);
-void backlog_entry_free(struct backlog_entry *entry);
+/* Frees an entry that was taken. */
+void backlog_remove(struct backlog *b, struct backlog_entry *entry);
+
+/* The event id that skips no entry which is still here. Empty if there is none. */
+static inline const char *backlog_position(const struct backlog *b)
+{
+    return b->oldest != nullptr ? b->oldest->after : b->event_id;
+}
 
 #endif

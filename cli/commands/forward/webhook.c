@@ -1,11 +1,12 @@
 #include "cli/commands/forward/webhook.h"
 
 #include "cli/base/report.h"
-#include "cli/print/headers.h"
-#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/random.h"
+#include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "lib/json/put.h"
+#include "lib/nats/header_list.h"
 #include "lib/nats/headers.h"
 
 #include <inttypes.h>
@@ -21,15 +22,18 @@ constexpr size_t MAC_TEXT_SIZE =
 
 /* --- the endpoint ----------------------------------------------------------------------------- */
 
-static bool check_url(const char *text)
+/* As in Go's library, the proxy is not for this machine, which it could not reach. */
+static bool read_url(struct webhook_endpoint *endpoint)
 {
-    CURLU *url = curl_url();
-    bool is_valid =
-        (strncasecmp(text, "http://", 7) == 0 || strncasecmp(text, "https://", 8) == 0) &&
-        url != nullptr && curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK;
+    struct url url;
 
-    curl_url_cleanup(url);
-    return is_valid || report_error("cannot read the URL; write it like https://example.com/hooks");
+    if (!url_parse(bytes_of_str(endpoint->url), URL_WITH_PATH, &url) ||
+        !(bytes_equal_nocase(url.scheme, "http") || bytes_equal_nocase(url.scheme, "https")) ||
+        !transfer_is_url(endpoint->url))
+        return report_error("cannot read the URL; write it like https://example.com/hooks");
+    endpoint->uses_proxy =
+        strcasecmp(url.host, "localhost") != 0 && !server_info_is_loopback(url.host);
+    return true;
 }
 
 /* Returns nullptr if <secret> is invalid. */
@@ -76,7 +80,7 @@ bool webhook_endpoint_init(struct webhook_endpoint *endpoint, const char *secret
                 KEY_BYTES_MIN, KEY_BYTES_MAX);
         }
     } while (secrets[strspn(secrets, blanks)] != '\0');
-    return check_url(endpoint->url);
+    return read_url(endpoint);
 }
 
 void webhook_endpoint_fini(struct webhook_endpoint *endpoint)
@@ -88,55 +92,68 @@ void webhook_endpoint_fini(struct webhook_endpoint *endpoint)
 /* --- the body --------------------------------------------------------------------------------- */
 
 /* Leaves the body and its "data" open. */
-static void begin_webhook(struct webhook *webhook, const char *type, const char *subject)
+static void begin_webhook(struct webhook *webhook, const char *type, struct bytes subject)
 {
     uint64_t random[2] = {};
 
-    buffer_init(&webhook->body, SIZE_MAX);
-    webhook->body.has_failed = !random_secure(random, sizeof random);
+    *webhook = (struct webhook){.is_gap = strcmp(type, "gap") == 0, .text.max = SIZE_MAX};
+    webhook->text.has_failed = !random_secure(random, sizeof random);
     snprintf(webhook->id, sizeof webhook->id, "msg_%016" PRIx64 "%016" PRIx64, random[0],
              random[1]);
-    json_put_open(&webhook->body, nullptr, '{');
-    json_put_str(&webhook->body, "type", type);
-    json_put_time(&webhook->body, "timestamp", clock_wall_ns());
-    json_put_open(&webhook->body, "data", '{');
-    json_put_str(&webhook->body, "subject", subject);
+    json_put_open(&webhook->text, nullptr, '{');
+    json_put_str(&webhook->text, "type", type);
+    json_put_time(&webhook->text, "timestamp", clock_wall_ns());
+    json_put_open(&webhook->text, "data", '{');
+    json_put_text(&webhook->text, "subject", subject);
+}
+
+static void end_body(struct webhook *webhook)
+{
+    buffer_put_str(&webhook->text, "}}");
+    webhook->body_len = webhook->text.len;
 }
 
 void webhook_init_notice(struct webhook *webhook, const char *type, const char *pattern)
 {
-    begin_webhook(webhook, type, pattern);
-    buffer_put_str(&webhook->body, "}}");
+    begin_webhook(webhook, type, bytes_of_str(pattern));
+    end_body(webhook);
 }
 
-/* Returns why a value or a history was deleted, or nullptr if <msg> is data. An empty message in a history is data,
+/* Returns why a value or a history was deleted, or nullptr if <message> is data. An empty message in a history is data,
  * unless it is a rollup. A request is never stored, so its header would be its sender's. */
-static const char *find_deletion(natsMsg *msg, bool is_history)
+static const char *find_deletion(const struct nats_message *message,
+                                 const struct header_list *headers, bool is_history)
 {
-    const char *rollup = nullptr;
-    const char *reason = nullptr;
+    bool may_delete =
+        is_history ? header_list_get(headers, ROLLUP_HEADER) != nullptr : message->reply.len == 0;
 
-    if (payload_of(msg).len > 0)
-        return nullptr;
-    if (is_history ? natsMsgHeader_Get(msg, ROLLUP_HEADER, &rollup) == NATS_OK
-                   : natsMsg_GetReply(msg) == nullptr)
-        natsMsgHeader_Get(msg, LAST_VALUE_DELETED_HEADER, &reason);
-    return reason;
+    return message->payload.len == 0 && may_delete
+               ? header_list_get(headers, LAST_VALUE_DELETED_HEADER)
+               : nullptr;
 }
 
-void webhook_init_message(struct webhook *webhook, natsMsg *msg, const char *event_id)
+void webhook_init_message(struct webhook *webhook, const struct nats_message *message,
+                          struct bytes event_id)
 {
-    struct buffer *out = &webhook->body;
-    const char *reason = find_deletion(msg, event_id != nullptr);
+    HEADER_LIST_AUTO headers = header_list_read(message->headers);
+    const char *reason = find_deletion(message, &headers, event_id.len > 0);
+    struct buffer *out = &webhook->text;
 
-    begin_webhook(webhook, reason != nullptr ? "deleted" : "message", natsMsg_GetSubject(msg));
-    json_put_str_if(out, "event_id", event_id);
+    begin_webhook(webhook, reason != nullptr ? "deleted" : "message", message->subject);
+    json_put_text_if(out, "event_id", event_id);
     json_put_str_if(out, "reason", reason);
-    if (!headers_put_json(out, msg))
+    header_list_put_json(out, &headers);
+    if (headers.is_unreadable)
         json_put_flag(out, "headers_unreadable", true);
     if (reason == nullptr)
-        payload_put_json(out, msg);
-    buffer_put_str(out, "}}");
+        nats_payload_put_json(out, message->payload);
+    end_body(webhook);
+    header_list_put_trace_context(out, &headers);
+}
+
+void webhook_fini(struct webhook *webhook)
+{
+    buffer_fini(&webhook->text);
 }
 
 /* --- posting ---------------------------------------------------------------------------------- */
@@ -146,7 +163,7 @@ static void put_signature(struct buffer *out, const EVP_MAC_CTX *key, const stru
                           uint64_t seconds)
 {
     EVP_MAC_CTX *state = EVP_MAC_CTX_dup(key);
-    struct bytes body = buffer_bytes(&webhook->body);
+    struct bytes body = bytes_of(buffer_bytes(&webhook->text).data, webhook->body_len);
     char start[sizeof webhook->id + BYTES_U64_MAX + 2];
     int start_len = snprintf(start, sizeof start, "%s.%" PRIu64 ".", webhook->id, seconds);
     unsigned char mac[MAC_BYTES] = {};
@@ -162,9 +179,19 @@ static void put_signature(struct buffer *out, const EVP_MAC_CTX *key, const stru
         sodium_bin2base64(text, sizeof text, mac, sizeof mac, sodium_base64_VARIANT_ORIGINAL));
 }
 
-/* Returns nullptr when out of memory. */
-static struct curl_slist *new_http_headers(const struct webhook_endpoint *endpoint,
-                                           const struct webhook *webhook)
+/* Appends <line> to the <count> lines, unless --http-header has one of the same name. */
+static void add_own_header(const struct webhook_endpoint *endpoint, const char **lines,
+                           size_t *count, const char *line)
+{
+    for (size_t i = 0; i < endpoint->headers.count; i++) {
+        if (strncasecmp(endpoint->headers.items[i], line, strcspn(line, ":") + 1) == 0)
+            return;
+    }
+    lines[(*count)++] = line;
+}
+
+void webhook_post(const struct webhook_endpoint *endpoint, const struct webhook *webhook,
+                  struct transfer *t)
 {
     uint64_t seconds = clock_wall_ns() / CLOCK_NS_PER_SEC;
     char id[sizeof "webhook-id: " + sizeof webhook->id];
@@ -174,64 +201,57 @@ static struct curl_slist *new_http_headers(const struct webhook_endpoint *endpoi
     struct buffer signing = buffer_over(signatures, sizeof signatures - 1);
     /* Without the empty Expect, libcurl waits for "100 Continue" before it sends a large body. */
     const char *own[] = {id, timestamp, signatures, "Content-Type: application/json", "Expect:"};
-    constexpr size_t own_count = sizeof own / sizeof own[0];
-    struct curl_slist *list = nullptr;
+    const char *lines[ARGS_LIST_MAX + sizeof own / sizeof *own + 3] = {};
+    struct bytes text = buffer_bytes(&webhook->text);
+    size_t count = endpoint->headers.count;
 
     snprintf(id, sizeof id, "webhook-id: %s", webhook->id);
     snprintf(timestamp, sizeof timestamp, "webhook-timestamp: %" PRIu64, seconds);
     buffer_put_str(&signing, "webhook-signature:");
     for (size_t i = 0; i < endpoint->key_count; i++)
         put_signature(&signing, endpoint->keys[i], webhook, seconds);
-    for (size_t i = 0; i < own_count + endpoint->headers.count && !signing.has_failed; i++) {
-        struct curl_slist *longer = curl_slist_append(
-            list, i < own_count ? own[i] : endpoint->headers.items[i - own_count]);
-
-        if (longer == nullptr) {
-            curl_slist_free_all(list);
-            return nullptr;
-        }
-        list = longer;
-    }
-    return list;
+    memcpy(lines, endpoint->headers.items, count * sizeof *lines);
+    for (size_t i = 0; i < sizeof own / sizeof *own; i++)
+        add_own_header(endpoint, lines, &count, own[i]);
+    for (struct bytes rest = bytes_after(text, webhook->body_len); rest.len > 0;)
+        add_own_header(endpoint, lines, &count, bytes_take_until(&rest, '\0').data);
+    t->url = signing.has_failed ? nullptr : endpoint->url; /* for lack of memory */
+    t->post = bytes_of(text.data, webhook->body_len);
+    t->headers = lines;
+    t->ca_file = endpoint->ca_file;
+    t->timeout_ms = endpoint->timeout_ms;
+    t->uses_proxy = endpoint->uses_proxy;
+    transfer_start(t);
+    t->headers = nullptr;
 }
 
-struct webhook_result webhook_post(const struct webhook_endpoint *endpoint, CURL *curl,
-                                   const struct webhook *webhook, struct buffer *response)
+static bool is_about_message(long status, bool has_caller)
 {
-    struct curl_slist *headers = new_http_headers(endpoint, webhook);
-    struct webhook_result result = {.outcome = WEBHOOK_TRY_AGAIN};
-    CURLcode code = CURLE_OUT_OF_MEMORY;
-    curl_off_t retry_after_s = 0;
-    long status = 0;
+    if (has_caller)
+        return status < 500 && status != 408 && status != 429;
+    return status == 400 || status == 413 || status == 415 || status == 422;
+}
 
-    if (headers != nullptr) {
-        curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
-        curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)webhook->body.len);
-        curl_easy_setopt(curl, CURLOPT_POSTFIELDS, buffer_bytes(&webhook->body).data);
-        code = daemon_transfer(curl, endpoint->url, endpoint->ca_file, endpoint->timeout_ms,
-                               response, &status);
-        curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &retry_after_s);
-        curl_slist_free_all(headers);
-    }
-    result.http_status = status;
-    if (retry_after_s > 0)
-        result.retry_after_ms = retry_after_s < ARGS_DURATION_MS_MAX / 1000 ? retry_after_s * 1000
-                                                                            : ARGS_DURATION_MS_MAX;
+struct webhook_result webhook_read_result(const struct transfer *t, bool has_caller)
+{
+    struct webhook_result result = {.outcome = WEBHOOK_TRY_AGAIN, .http_status = t->status};
 
-    if (status >= 300) {
-        if (status < 500 && status != 408 && status != 429)
+    if (t->status >= 300) {
+        if (is_about_message(t->status, has_caller))
             result.outcome = WEBHOOK_REJECTED;
-        snprintf(result.error, sizeof result.error, "HTTP status %ld%s", status,
-                 status < 400 ? "; redirects are not followed, so use the final URL" : "");
-    } else if (status >= 200 && (code == CURLE_OK || response == nullptr)) {
+        else if (t->status == 410)
+            result.outcome = WEBHOOK_GONE;
+        snprintf(result.error, sizeof result.error, "HTTP status %ld%s", t->status,
+                 t->status < 400 ? "; redirects are not followed, so use the final URL" : "");
+    } else if (t->status >= 200 && (t->code == CURLE_OK || t->body.max == 0)) {
         result.outcome = WEBHOOK_DELIVERED;
-    } else if (response != nullptr && response->has_failed) {
+    } else if (t->body.has_failed) {
         result.outcome = WEBHOOK_REJECTED;
         snprintf(result.error, sizeof result.error, "the response exceeds max_payload, %zu bytes",
-                 response->max);
+                 t->body.max);
     } else {
-        snprintf(result.error, sizeof result.error, "%s%s", curl_easy_strerror(code),
-                 code == CURLE_PEER_FAILED_VERIFICATION
+        snprintf(result.error, sizeof result.error, "%s%s", libcurl.easy_strerror(t->code),
+                 t->code == CURLE_PEER_FAILED_VERIFICATION
                      ? "; --http-ca names a file with CA certificates"
                      : "");
     }

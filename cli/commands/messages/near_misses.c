@@ -225,16 +225,15 @@ static void read_answer(struct search *s, const json_t *answer)
 
 static void ask_servers(const struct tracer *t, struct search *s)
 {
-    const char *error;
     struct answers a;
 
     tracer_open_inbox(t, &a);
     a.timeout_ms = t->timeout_ms < NEAR_MISSES_WAIT_MS ? t->timeout_ms : NEAR_MISSES_WAIT_MS;
     answers_ask(&a, CONNZ_SUBJECT, "{\"subscriptions\":true}");
-    if (a.status == NATS_OK)
-        a.status = natsConnection_FlushTimeout(t->connection->nats, a.timeout_ms);
-    if (a.status == NATS_OK) /* the user may not ask */
-        a.status = natsConnection_GetLastError(t->connection->nats, &error);
+    if (a.status == CONNECTION_OK)
+        a.status = connection_flush(t->connection, a.timeout_ms);
+    if (a.status == CONNECTION_OK && *t->connection->denial != '\0') /* the user may not ask */
+        a.status = CONNECTION_DENIED;
     answers_ask(&a, CONNZ_SUBJECT, "{\"state\":1,\"sort\":\"stop\",\"limit\":100}");
     while (answers_next(&a, json_object_size(s->servers) > 0 ? ANSWERS_SILENCE_MS : a.timeout_ms))
         read_answer(s, a.last);

@@ -12,7 +12,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -42,6 +41,7 @@ struct publisher {
     struct connection connection;
     struct tracer tracer; /* for --confirm */
     struct template_message message;
+    uint64_t open_count; /* of the connection, at the first unconfirmed message */
     uint64_t message_count;
     uint64_t byte_count;
     uint64_t unconfirmed_count; /* the latest messages */
@@ -73,19 +73,19 @@ static enum command_status report_unconfirmed(struct publisher *p)
 static enum command_status confirm(struct publisher *p, bool is_last)
 {
     struct connection *c = &p->connection;
-    natsStatus s;
+    enum connection_result s;
 
     if (p->unconfirmed_count == 0)
         return COMMAND_DONE;
-    if (connection_was_interrupted(c, NATS_OK))
+    if (connection_was_interrupted(c, p->open_count))
         return report_unconfirmed(p);
-    s = natsConnection_FlushTimeout(c->nats, p->options->timeout_ms);
+    s = connection_flush(c, p->options->timeout_ms);
     p->confirm_ns = clock_now_ns() + CONFIRM_MS * CLOCK_NS_PER_MS;
-    if (connection_was_interrupted(c, s))
+    if (connection_was_interrupted(c, p->open_count))
         return report_unconfirmed(p);
-    if (s == NATS_OK)
+    if (s == CONNECTION_OK)
         p->unconfirmed_count = 0;
-    else if (s != NATS_TIMEOUT || is_last)
+    else if (s != CONNECTION_TIMED_OUT || is_last)
         return connection_failed(c, s, "confirm that the server received everything");
     return connection_was_denied(c) ? COMMAND_FAILED : COMMAND_DONE;
 }
@@ -95,17 +95,17 @@ static enum command_status send_one(struct publisher *p, struct bytes payload)
     const struct outgoing *out = &p->message.out;
     int64_t wait_ms = p->message_count > 0 ? p->options->interval_ms : 0;
     enum command_status status = COMMAND_DONE;
-    natsStatus s = NATS_OK;
+    enum connection_result s = CONNECTION_OK;
 
-    if (connection_is_lost() ||
+    if (connection_was_interrupted(&p->connection, p->open_count) ||
         clock_now_ns() + (uint64_t)wait_ms * CLOCK_NS_PER_MS >= p->confirm_ns)
         status = confirm(p, false);
     if (status != COMMAND_DONE)
         return status;
     if (wait_ms > 0)
-        nats_Sleep(wait_ms);
+        loop_sleep(wait_ms);
     if (p->unconfirmed_count == 0) {
-        connection_await(&p->connection);
+        p->open_count = connection_await(&p->connection);
         p->confirm_ns = clock_now_ns() + CONFIRM_MS * CLOCK_NS_PER_MS;
     }
     if (!fill_message(p, payload))
@@ -113,13 +113,16 @@ static enum command_status send_one(struct publisher *p, struct bytes payload)
     p->message_count++;
     p->byte_count += out->payload.len;
     p->unconfirmed_count++;
-    if (!p->options->confirms)
-        s = outgoing_publish(p->connection.nats, out, NULL);
-    else if ((status = trace_tree_run(&p->tracer, out, true, false)) == COMMAND_DONE)
+    if (!p->options->confirms) {
+        s = outgoing_publish(&p->connection, out, (struct bytes){});
+        connection_make_room(&p->connection, p->options->timeout_ms);
+    } else if ((status = trace_tree_run(&p->tracer, out, true, false)) == COMMAND_DONE) {
         p->unconfirmed_count = 0;
-    if ((s != NATS_OK || status != COMMAND_DONE) && connection_was_interrupted(&p->connection, s))
+    }
+    if ((s != CONNECTION_OK || status != COMMAND_DONE) &&
+        connection_was_interrupted(&p->connection, p->open_count))
         return report_unconfirmed(p);
-    return s == NATS_OK ? status : connection_failed(&p->connection, s, "publish");
+    return s == CONNECTION_OK ? status : connection_failed(&p->connection, s, "publish");
 }
 
 static enum command_status send_copies(struct publisher *p, struct bytes payload)
@@ -134,7 +137,7 @@ static enum command_status send_copies(struct publisher *p, struct bytes payload
 /* The longest line that can be published. */
 static size_t choose_line_max(const struct publisher *p)
 {
-    int64_t max = natsConnection_GetMaxPayload(p->connection.nats);
+    int64_t max = p->connection.client.info.max_payload;
 
     return max > 0 && max < PAYLOAD_BYTES_MAX ? (size_t)max : PAYLOAD_BYTES_MAX;
 }
@@ -145,12 +148,17 @@ static enum command_status read_more(struct publisher *p, struct buffer *input)
 {
     char *room = buffer_reserve(input, READ_BYTES);
     enum command_status status = COMMAND_DONE;
+    uint64_t confirm_ns = loop_after(CONFIRM_MS);
     ssize_t len;
 
     if (room == NULL)
         return report_failure(COMMAND_FAILED, "out of memory");
-    if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, CONFIRM_MS) == 0)
-        status = confirm(p, false);
+    while (status == COMMAND_DONE && !loop_run_for_file(STDIN_FILENO, EV_READ, confirm_ns)) {
+        if (clock_now_ns() >= confirm_ns) {
+            status = confirm(p, false);
+            confirm_ns = LOOP_NEVER;
+        }
+    }
     if (status != COMMAND_DONE)
         return status;
     len = TEMP_FAILURE_RETRY(read(STDIN_FILENO, room, READ_BYTES));

@@ -8,7 +8,6 @@
 #include "cli/client/outgoing.h"
 #include "cli/commands/messages/payload.h"
 #include "cli/commands/messages/template.h"
-#include "cli/print/headers.h"
 #include "cli/print/output.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
@@ -41,7 +40,8 @@ static_assert(offsetof(struct reply_options, common) == 0, "common comes first")
  * answers only there. */
 struct responder {
     const struct reply_options *options;
-    struct connection connection;
+    struct micro_service service;
+    struct micro_service_link link; /* has the connection, also without --service */
     struct buffer payload;
     struct template_message message; /* the next reply */
     struct buffer command;           /* the next command, with a NUL */
@@ -53,15 +53,16 @@ struct responder {
     uint64_t deadline_ns;        /* 0: none */
 };
 
-/* Waits until the connection is restored, because publishing would block. Returns false after a
+/* Waits until the connection is restored. Returns false after a
  * signal or --timeout. */
-static bool wait_for_server(const struct responder *r)
+static bool wait_for_server(struct responder *r)
 {
-    while (connection_is_lost()) {
+    while (connection_is_lost(&r->link.connection)) {
         if (interrupt_received() || (r->deadline_ns != 0 && clock_now_ns() >= r->deadline_ns))
             return false;
-        nats_Sleep(INTERRUPT_POLL_MS);
+        loop_run(loop_after(INTERRUPT_POLL_MS));
     }
+    connection_make_room(&r->link.connection, 0);
     return true;
 }
 
@@ -71,7 +72,7 @@ static void delay_reply(struct responder *r)
     int64_t left_ms = (int64_t)(random_next(&r->random) % ((uint64_t)r->options->sleep_ms + 1));
 
     for (; left_ms > 0 && !interrupt_received(); left_ms -= INTERRUPT_POLL_MS)
-        nats_Sleep(left_ms < INTERRUPT_POLL_MS ? left_ms : INTERRUPT_POLL_MS);
+        loop_sleep(left_ms < INTERRUPT_POLL_MS ? left_ms : INTERRUPT_POLL_MS);
 }
 
 /* Expands the templates for the reply to <request>. Returns false after reporting the error. */
@@ -96,34 +97,37 @@ static bool fill_reply(struct responder *r, struct bytes request)
 }
 
 /* Unsubscribes before the reply is sent. Otherwise a work queue would hand over the next job. */
-static void take_no_more(void *connection)
+static void stop_after_signal(struct responder *r)
 {
-    if (!connection_is_lost())
-        inbox_drain(connection);
+    if (interrupt_received())
+        listen_take_no_more(&r->link.connection);
 }
 
 /* Publishes the output of the command or, if it fails, the reason in the headers that microservices
  * use. */
-static natsStatus answer_with_command(struct responder *r, natsMsg *request, struct outgoing reply)
+static enum connection_result
+answer_with_command(struct responder *r, const struct nats_message *request, struct outgoing reply)
 {
     struct args_list headers = *reply.headers;
-    const struct shell_command command = {
+    struct shell_command command = {
         .command = r->command.len > 0 ? buffer_bytes(&r->command).data : r->options->command,
-        .subject = natsMsg_GetSubject(request),
-        .payload = payload_of(request),
+        .subject = request->subject.data,
+        .payload = request->payload,
         .needs_body_variable = r->uses_request,
         .timeout_ms = r->options->command_timeout_ms,
-        .on_interrupt = take_no_more,
-        .arg = &r->connection,
+        .output.max = (size_t)r->link.connection.client.info.max_payload,
     };
-    char error[SHELL_COMMAND_ERROR_SIZE] = "";
+    const char *error = command.error;
     char header[SHELL_COMMAND_ERROR_SIZE + 32];
     uint64_t begun_ns = clock_now_ns();
-    struct buffer output;
-    natsStatus s;
+    enum connection_result s;
 
-    buffer_init(&output, (size_t)natsConnection_GetMaxPayload(r->connection.nats));
-    if (!shell_command_run(&command, &output, error)) {
+    for (shell_command_start(&command); command.is_running;) {
+        stop_after_signal(r);
+        loop_run(loop_after(INTERRUPT_POLL_MS));
+    }
+    stop_after_signal(r);
+    if (*error != '\0') {
         report_error("%s", error);
         snprintf(header, sizeof header, "Nats-Service-Error: %s", error);
         if (headers.count > ARGS_LIST_MAX - 2)
@@ -131,56 +135,57 @@ static natsStatus answer_with_command(struct responder *r, natsMsg *request, str
         headers.items[headers.count++] = header;
         headers.items[headers.count++] = "Nats-Service-Error-Code: 500";
     }
-    micro_service_count(clock_now_ns() - begun_ns, *error != '\0' ? error : NULL);
+    micro_service_count(&r->service, clock_now_ns() - begun_ns, *error != '\0' ? error : NULL);
     reply.headers = &headers;
-    reply.payload = buffer_bytes(&output);
-    s = outgoing_publish(r->connection.nats, &reply, NULL);
-    buffer_fini(&output);
+    reply.payload = buffer_bytes(&command.output);
+    s = wait_for_server(r) ? outgoing_publish(&r->link.connection, &reply, (struct bytes){})
+                           : CONNECTION_LOST;
+    shell_command_fini(&command);
     return s;
 }
 
-static natsStatus answer(struct responder *r, natsMsg *request)
+static enum connection_result answer(struct responder *r, const struct nats_message *request)
 {
     struct outgoing reply = r->message.out;
     uint64_t begun_ns = clock_now_ns();
-    natsStatus s;
+    enum connection_result s;
 
-    reply.subject = natsMsg_GetReply(request);
+    reply.subject = request->reply.data;
     if (r->options->command != NULL)
         return answer_with_command(r, request, reply);
     if (r->options->is_echo)
-        reply.payload = payload_of(request);
-    s = outgoing_publish(r->connection.nats, &reply, r->options->is_echo ? request : NULL);
-    micro_service_count(clock_now_ns() - begun_ns, s != NATS_OK ? natsStatus_GetText(s) : NULL);
+        reply.payload = request->payload;
+    s = outgoing_publish(&r->link.connection, &reply,
+                         r->options->is_echo ? request->headers : (struct bytes){});
+    micro_service_count(&r->service, clock_now_ns() - begun_ns,
+                        s != CONNECTION_OK ? connection_explain(&r->link.connection, s) : NULL);
     return s;
 }
 
 static bool answer_request(const struct inbox_message *message, uint64_t number, void *arg)
 {
-    natsMsg *request = message->msg;
+    const struct nats_message *request = &message->parts;
     struct responder *r = arg;
-    const char *reply_to = natsMsg_GetReply(request);
-    natsStatus s;
+    enum connection_result s;
 
-    if (!output_message(&(struct output_message){.msg = request, .number = number, .rtt_ms = -1}))
+    if (!output_message(&(struct output_message){.parts = request, .number = number, .rtt_ms = -1}))
         return false;
-    if (reply_to == NULL || *reply_to == '\0') {
+    if (request->reply.len == 0) {
         r->unanswerable_count++;
         return true;
     }
     delay_reply(r);
-    if (interrupt_received())
-        take_no_more(&r->connection);
-    if (!wait_for_server(r) || !fill_reply(r, payload_of(request))) {
+    stop_after_signal(r);
+    if (!wait_for_server(r) || !fill_reply(r, request->payload)) {
         r->failed_count++;
         return true;
     }
     s = answer(r, request);
-    if (s != NATS_OK) {
-        connection_failed(&r->connection, s, "reply");
+    if (s != CONNECTION_OK) {
+        connection_failed(&r->link.connection, s, "reply");
         r->failed_count++;
         /* other requests may still be answered */
-        return !natsConnection_IsClosed(r->connection.nats);
+        return !connection_has_ended(&r->link.connection);
     }
     r->answered_count++;
     return true;
@@ -196,16 +201,17 @@ static const char *choose_queue(const struct reply_options *o)
 static enum command_status start_service(struct responder *r)
 {
     const struct reply_options *o = r->options;
-    const struct micro_service_options options = {
+
+    r->service.options = (struct micro_service_options){
         .name = o->service,
         .description = o->description != NULL ? o->description : "",
         .version = NATTER_RELEASE,
         .subject = o->subject,
         .queue = choose_queue(o),
     };
-    natsStatus s = o->service != NULL ? micro_service_start(&r->connection, &options) : NATS_OK;
-
-    return s == NATS_OK ? COMMAND_DONE : connection_failed(&r->connection, s, "start the service");
+    if (o->service != NULL && !micro_service_start(&r->link, &r->service))
+        return connection_failed(&r->link.connection, CONNECTION_NO_MEMORY, "start the service");
+    return COMMAND_DONE;
 }
 
 /* Waits until the server has received all replies. After a signal the server may be gone, as after "kill $(jobs -p)":
@@ -213,19 +219,17 @@ static enum command_status start_service(struct responder *r)
 static enum command_status confirm_replies(struct responder *r)
 {
     if (!interrupt_received())
-        return connection_confirm(&r->connection, CONNECTION_TIMEOUT_MS);
-    if (connection_is_lost())
-        return COMMAND_DONE;
-    natsConnection_FlushTimeout(r->connection.nats, CONNECTION_TIMEOUT_MS);
-    return connection_was_denied(&r->connection) ? COMMAND_FAILED : COMMAND_DONE;
+        return connection_confirm(&r->link.connection, CONNECTION_TIMEOUT_MS);
+    connection_flush(&r->link.connection, CONNECTION_TIMEOUT_MS);
+    return connection_was_denied(&r->link.connection) ? COMMAND_FAILED : COMMAND_DONE;
 }
 
 static enum command_status answer_requests(struct responder *r)
 {
     const struct reply_options *o = r->options;
     const struct args_list subjects = {.items = {o->subject}, .count = 1};
-    enum command_status status = daemon_connect_to_node(&r->connection, &o->common, "natter reply",
-                                                        CONNECTION_TO_LISTEN, o->timeout_ms);
+    enum command_status status = daemon_connect_to_node(
+        &r->link.connection, &o->common, "natter reply", CONNECTION_TO_LISTEN, o->timeout_ms);
 
     if (status != COMMAND_DONE)
         return status;
@@ -233,7 +237,7 @@ static enum command_status answer_requests(struct responder *r)
         r->deadline_ns = clock_now_ns() + (uint64_t)o->timeout_ms * CLOCK_NS_PER_MS;
     status = start_service(r);
     if (status == COMMAND_DONE) {
-        status = listen_run(&r->connection,
+        status = listen_run(&r->link.connection,
                             &(struct listen_options){.subjects = &subjects,
                                                      .queue = choose_queue(o),
                                                      .count = o->count,
@@ -254,7 +258,7 @@ static enum command_status answer_requests(struct responder *r)
         if (status == COMMAND_DONE)
             status = COMMAND_FAILED;
     }
-    connection_close(&r->connection);
+    connection_close(&r->link.connection);
     return status;
 }
 

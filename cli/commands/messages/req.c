@@ -10,11 +10,14 @@
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/random.h"
+#include "lib/nats/header_list.h"
+#include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct req_options {
@@ -30,15 +33,15 @@ struct req_options {
 };
 static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 
-/* Longest wait for a reply before checking the connection. */
-#define REQ_POLL_MS 100
-
 /* A node answers with the stored messages that match the payload: see docs/reference/protocol.md. */
 #define LAST_VALUE_SUBJECT "$SYS.REQ.LAST_VALUE"
 
 /* The one subscription for all replies. For several requests, its subject ends with a wildcard. */
 struct replies {
-    natsSubscription *sub;
+    struct inbox inbox;
+    uint64_t sid;
+    uint64_t tokens[32]; /* random; fetching them one by one would cost a system call each */
+    size_t token_count;
     char subject[CONNECTION_INBOX_SIZE];
 };
 
@@ -52,6 +55,7 @@ struct request {
     struct outgoing out;
     char inbox[CONNECTION_INBOX_SIZE];
     struct replies *replies;
+    uint64_t open_count; /* of the connection, when it was sent */
     uint64_t sent_ns;
     uint32_t reply_count;
     bool wants_all_values;  /* it asks for the last values of a pattern, which end with a status */
@@ -60,47 +64,50 @@ struct request {
     uint32_t in_time_count; /* replies received before that */
 };
 
-static natsStatus subscribe_to_replies(struct request *r)
+static bool subscribe_to_replies(struct request *r)
 {
     char *subject = r->replies->subject;
-    natsStatus s = connection_make_inbox(r->connection, NULL, subject);
 
-    if (s != NATS_OK)
-        return s;
+    if (!connection_make_inbox(r->connection, NULL, subject))
+        return false;
     if (r->options->count > 1) /* half of the 32 random digits remain */
         memcpy(subject + strlen(subject) - TOKEN_DIGITS, ".*", sizeof ".*");
-    return inbox_subscribe_briefly(r->connection, subject, &r->replies->sub);
+    r->replies->sid = inbox_subscribe(&r->replies->inbox, r->connection,
+                                      (struct nats_subscription){.subject = subject});
+    return r->replies->sid != 0;
 }
 
-static natsStatus send_request(struct request *r)
+static enum connection_result send_request(struct request *r)
 {
-    natsConnection *nats = r->connection->nats;
-    natsStatus s = r->replies->sub == NULL ? subscribe_to_replies(r) : NATS_OK;
-    uint64_t token;
+    struct replies *replies = r->replies;
 
-    if (s != NATS_OK)
-        return s;
-    memcpy(r->inbox, r->replies->subject, sizeof r->inbox);
+    if (replies->sid == 0 && !subscribe_to_replies(r))
+        return CONNECTION_NO_MEMORY;
+    memcpy(r->inbox, replies->subject, sizeof r->inbox);
     if (r->options->count > 1) {
         /* With a counter, a responder could forge the replies to later requests. */
-        if (!random_secure(&token, sizeof token))
-            return NATS_SYS_ERROR;
-        snprintf(strrchr(r->inbox, '*'), TOKEN_DIGITS + 1, "%0*" PRIx64, TOKEN_DIGITS, token);
+        size_t at = replies->token_count++ % (sizeof replies->tokens / sizeof *replies->tokens);
+
+        if (at == 0 && !random_secure(replies->tokens, sizeof replies->tokens))
+            return CONNECTION_NO_MEMORY;
+        snprintf(strrchr(r->inbox, '*'), TOKEN_DIGITS + 1, "%0*" PRIx64, TOKEN_DIGITS,
+                 replies->tokens[at]);
     }
     r->out.reply = r->inbox;
     r->sent_ns = clock_now_ns();
-    return outgoing_publish(nats, &r->out, NULL);
+    return outgoing_publish(r->connection, &r->out, (struct bytes){});
 }
 
-static bool print_reply(struct request *r, natsMsg *msg, uint64_t *printed)
+static bool print_reply(struct request *r, const struct nats_message *message, uint64_t *printed)
 {
     double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_PER_MS;
-    char heading[64];
+    char heading[64] = "";
 
-    snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
+    if (!r->options->common.is_raw)
+        snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
+    r->reply_count++;
     return output_message(&(struct output_message){
-               .msg = msg, .number = ++*printed, .heading = heading, .rtt_ms = rtt_ms}) &&
-           (inbox_waiting_count() > 0 || output_flush());
+        .parts = message, .number = ++*printed, .heading = heading, .rtt_ms = rtt_ms});
 }
 
 /* Reports the result after the time limit has passed. */
@@ -122,17 +129,18 @@ static enum command_status finish_after_timeout(const struct request *r)
     return COMMAND_TIMED_OUT;
 }
 
-/* Whether <msg> is the status 503. If so, reports it and sets <result>. natsSubscription_NextMsg() would discard its
- * headers. */
-static bool is_refusal(const struct request *r, natsMsg *msg, enum command_status *result)
+/* Whether <message> is the status 503. If so, reports it and sets <result>. */
+static bool is_refusal(const struct request *r, const struct nats_message *message,
+                       enum command_status *result)
 {
-    const char *reason = NULL;
+    struct bytes reason;
 
-    if (!natsMsg_IsNoResponders(msg))
+    if (!nats_message_is_no_responders(message))
         return false;
-    if (natsMsgHeader_Get(msg, "Nats-Job-Lost", &reason) == NATS_OK && reason != NULL) {
+    reason = headers_value(message->headers, bytes_of_str("\n" JOB_LOST_HEADER ":"));
+    if (reason.len > 0) {
         report_error("the job for '%s' has not run: %.*s", r->out.subject,
-                     (int)strspn(reason, "abcdefghijklmnopqrstuvwxyz_"), reason);
+                     (int)strspn(reason.data, "abcdefghijklmnopqrstuvwxyz_"), reason.data);
     } else {
         report_error("no subscribers for '%s'", r->out.subject);
     }
@@ -141,29 +149,31 @@ static bool is_refusal(const struct request *r, natsMsg *msg, enum command_statu
 }
 
 /* Whether all replies that arrived in time have been printed. Later ones may keep arriving. */
-static bool is_finished(struct request *r, uint64_t left_ms)
+static bool is_finished(struct request *r, uint64_t deadline_ns)
 {
-    if (left_ms > 0)
+    size_t waiting_count = r->replies->inbox.count;
+
+    if (clock_now_ns() < deadline_ns)
         return false;
     if (!r->is_late) {
-        r->in_time_count = r->reply_count + (uint32_t)inbox_waiting_count();
+        r->in_time_count = r->reply_count + (uint32_t)waiting_count;
         r->is_late = true;
     }
-    return r->reply_count >= r->in_time_count || inbox_waiting_count() == 0;
+    return r->reply_count >= r->in_time_count || waiting_count == 0;
 }
 
-/* Whether <msg> is the status that ends the answers to a request for last values. If so, reports it and sets
+/* Whether <message> is the status that ends the answers to a request for last values. If so, reports it and sets
  * <result>. */
-static bool ends_values(const struct request *r, natsMsg *msg, enum command_status *result)
+static bool ends_values(const struct request *r, const struct nats_message *message,
+                        enum command_status *result)
 {
-    const char *status = "";
-    const char *description = "";
+    bool may_end = message->payload.len == 0 && strcmp(r->out.subject, LAST_VALUE_SUBJECT) == 0;
+    HEADER_LIST_AUTO headers = header_list_read(may_end ? message->headers : (struct bytes){});
+    const char *status = header_list_get(&headers, "Status");
+    const char *description = header_list_get(&headers, "Description");
 
-    if (strcmp(r->out.subject, LAST_VALUE_SUBJECT) != 0 || natsMsg_GetDataLength(msg) > 0 ||
-        natsMsgHeader_Get(msg, "Nats-Subject", &status) == NATS_OK ||
-        natsMsgHeader_Get(msg, "Status", &status) != NATS_OK)
+    if (status == NULL || header_list_get(&headers, LAST_VALUE_SUBJECT_HEADER) != NULL)
         return false;
-    natsMsgHeader_Get(msg, "Description", &description);
     *result = strcmp(status, "204") == 0 ? COMMAND_DONE : COMMAND_FAILED;
     if (*result != COMMAND_DONE)
         report_error("no last value: %.8s %.80s", status, description != NULL ? description : "");
@@ -175,63 +185,59 @@ static bool ends_values(const struct request *r, natsMsg *msg, enum command_stat
 static enum command_status collect_replies(struct request *r, uint64_t *printed)
 {
     const struct req_options *o = r->options;
+    struct inbox *inbox = &r->replies->inbox;
     uint64_t deadline_ns = r->sent_ns + (uint64_t)o->timeout_ms * CLOCK_NS_PER_MS;
+    enum command_status result = COMMAND_DONE;
+    bool is_over = false;
 
-    while (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies) {
-        uint64_t now_ns = clock_now_ns();
-        uint64_t left_ms = now_ns < deadline_ns ? (deadline_ns - now_ns) / CLOCK_NS_PER_MS + 1 : 0;
-        bool is_lost = connection_was_interrupted(r->connection, NATS_OK);
-        bool has_ended = !is_lost && natsConnection_IsClosed(r->connection->nats);
-        enum command_status result;
-        natsMsg *msg;
+    while (!is_over && (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies)) {
+        struct inbox_message *message;
 
-        r->is_interrupted = is_lost && inbox_waiting_count() == 0;
-        if (r->is_interrupted)
-            return COMMAND_DONE;
-        if (is_finished(r, left_ms))
-            return finish_after_timeout(r);
-        msg = inbox_take(left_ms < REQ_POLL_MS ? (int64_t)left_ms : REQ_POLL_MS).msg;
-        if (msg == NULL) {
-            if (!output_flush())
-                return COMMAND_FAILED;
-            if (has_ended)
-                return connection_failed(r->connection, NATS_CONNECTION_CLOSED,
-                                         "wait for the reply");
+        if (inbox->count == 0 && !output_flush())
+            return COMMAND_FAILED;
+        if (inbox->count == 0) {
+            r->is_interrupted = connection_was_interrupted(r->connection, r->open_count);
+            if (r->is_interrupted)
+                return COMMAND_DONE;
+            if (connection_has_ended(r->connection))
+                return connection_failed(r->connection, CONNECTION_LOST, "wait for the reply");
             if (connection_was_denied(r->connection))
                 return COMMAND_FAILED;
-        } else if (strcmp(natsMsg_GetSubject(msg), r->inbox) != 0) {
-            natsMsg_Destroy(msg); /* a late reply to an earlier request */
-        } else if (is_refusal(r, msg, &result) || ends_values(r, msg, &result)) {
-            natsMsg_Destroy(msg);
-            return result;
-        } else {
-            bool is_printed = print_reply(r, msg, printed);
-
-            natsMsg_Destroy(msg);
-            if (!is_printed)
-                return COMMAND_FAILED;
-            r->reply_count++;
+            loop_run(deadline_ns);
         }
+        if (is_finished(r, deadline_ns))
+            return finish_after_timeout(r);
+        message = inbox_take(inbox);
+        /* Another subject is that of a late reply to an earlier request. */
+        if (message != NULL && bytes_equal_str(message->parts.subject, r->inbox)) {
+            is_over =
+                is_refusal(r, &message->parts, &result) || ends_values(r, &message->parts, &result);
+            if (!is_over && !print_reply(r, &message->parts, printed)) {
+                result = COMMAND_FAILED;
+                is_over = true;
+            }
+        }
+        free(message);
     }
-    return COMMAND_DONE;
+    return result;
 }
 
 /* Returns COMMAND_DONE also if r->is_interrupted. */
 static enum command_status request_once(struct request *r, uint64_t *printed)
 {
-    natsStatus s = send_request(r);
+    enum connection_result s = send_request(r);
     enum command_status status = COMMAND_DONE;
 
-    if (s == NATS_OK)
+    if (s == CONNECTION_OK)
         status = collect_replies(r, printed);
-    else if (connection_was_interrupted(r->connection, s))
+    else if (connection_was_interrupted(r->connection, r->open_count))
         r->is_interrupted = true;
     else
         status = connection_failed(r->connection, s, "send the request");
     if (status != COMMAND_FAILED && !output_flush())
         status = COMMAND_FAILED;
-    if (inbox_dropped_count() > 0)
-        status = listen_report_lost(inbox_dropped_count());
+    if (r->replies->inbox.dropped_count > 0)
+        status = listen_report_lost(r->replies->inbox.dropped_count);
     return status;
 }
 
@@ -239,7 +245,7 @@ static enum command_status request_all(const struct req_options *o, const struct
                                        struct template_message *message)
 {
     struct connection connection;
-    struct replies replies = {};
+    struct replies replies = {.inbox.bytes_max = INBOX_BYTES_MAX};
     uint64_t printed = 0;
     uint32_t interrupted_count = 0;
     enum connection_use use = o->count > 1 ? CONNECTION_TO_REQUEST_MANY : CONNECTION_TO_REQUEST;
@@ -248,12 +254,13 @@ static enum command_status request_all(const struct req_options *o, const struct
 
     if (status != COMMAND_DONE)
         return status;
+    output_share_loop();
     for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
         struct request r = {.options = o, .connection = &connection, .replies = &replies};
 
         if (i > 1 && o->interval_ms > 0)
-            nats_Sleep(o->interval_ms);
-        connection_await(&connection);
+            loop_sleep(o->interval_ms);
+        r.open_count = connection_await(&connection);
         if (!template_fill(message, given, i, NULL)) {
             status = COMMAND_FAILED;
             break;
@@ -267,18 +274,15 @@ static enum command_status request_all(const struct req_options *o, const struct
             report_error(
                 "request %" PRIu32 " or its replies may have been lost with the connection", i);
             interrupted_count++;
-            if (i < o->count)
-                connection_await(&connection);
         }
     }
-    connection_unsubscribe(&connection, replies.sub);
     if (status == COMMAND_DONE && interrupted_count > 0) {
         status =
             report_failure(COMMAND_FAILED, "%" PRIu32 " of %" PRIu32 " requests may have been lost",
                            interrupted_count, o->count);
     }
-    inbox_close();
     connection_close(&connection);
+    inbox_fini(&replies.inbox);
     return status;
 }
 

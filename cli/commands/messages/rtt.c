@@ -1,7 +1,6 @@
 /* natter rtt: measures the round trip to each address of a server. */
 #include "cli/base/report.h"
 #include "cli/client/connection.h"
-#include "cli/client/server_url.h"
 #include "cli/print/table.h"
 #include "lib/base/clock.h"
 #include "lib/base/secret.h"
@@ -49,10 +48,11 @@ static enum command_status measure(struct connection *c, uint64_t iterations, js
     int64_t max_ns = 0;
 
     for (uint64_t i = 0; i < iterations; i++) {
-        int64_t ns = 0;
-        natsStatus s = natsConnection_GetRTT(c->nats, &ns);
+        uint64_t begin_ns = clock_now_ns();
+        enum connection_result s = connection_flush(c, CONNECTION_TIMEOUT_MS);
+        int64_t ns = (int64_t)(clock_now_ns() - begin_ns);
 
-        if (s != NATS_OK)
+        if (s != CONNECTION_OK)
             return connection_failed(c, s, "measure the round trip");
         sum_ns += ns;
         min_ns = ns < min_ns ? ns : min_ns;
@@ -65,20 +65,20 @@ static enum command_status measure(struct connection *c, uint64_t iterations, js
 }
 
 /* Connects to one address with the credentials in the URL. Returns the result for this address. */
-static enum command_status measure_address(struct measurement *m, const struct server_url *url,
-                                           const char *host)
+static enum command_status measure_address(struct measurement *m, const char *text,
+                                           const struct url *url, const char *host)
 {
     struct command_common common = m->options->common;
-    char name[SERVER_URL_ADDRESS_SIZE];
-    char address[SERVER_URL_ADDRESS_SIZE];
+    char name[URL_ADDRESS_SIZE];
+    char address[URL_ADDRESS_SIZE];
     char *server;
     json_t *row;
     struct connection c;
     enum command_status status;
 
-    server_url_write_address(name, url->host, url->port);
-    server_url_write_address(address, host, url->port);
-    if (asprintf(&server, "%.*s%s", BYTES_ARG(url->login), address) < 0)
+    url_write_address(name, url->host, url->port);
+    url_write_address(address, host, url->port);
+    if (asprintf(&server, "%.*s%s", (int)(url->address.data - text), text, address) < 0)
         return report_failure(COMMAND_FAILED, "out of memory");
     common.server = server;
     common.tls_host = url->host;
@@ -100,14 +100,14 @@ static enum command_status measure_server(struct measurement *m, const char *tex
     enum command_status best = COMMAND_NO_SERVER;
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *addresses = NULL;
-    struct server_url url;
+    struct url url;
     int error;
 
-    if (!server_url_parse(&url, text)) {
+    if (!server_list_parse(text, &url)) {
         report_error("cannot read the server's address; write host, host:port or nats://host:port");
         return COMMAND_USAGE;
     }
-    error = getaddrinfo(url.host, url.port, &hints, &addresses);
+    error = getaddrinfo(url.host, NULL, &hints, &addresses);
     if (error != 0)
         return report_failure(COMMAND_NO_SERVER, "cannot resolve %s: %s", url.host,
                               gai_strerror(error));
@@ -118,7 +118,7 @@ static enum command_status measure_server(struct measurement *m, const char *tex
         if (getnameinfo(at->ai_addr, at->ai_addrlen, host, sizeof host, NULL, 0, NI_NUMERICHOST) !=
             0)
             continue;
-        status = measure_address(m, &url, host);
+        status = measure_address(m, text, &url, host);
         if (best != COMMAND_DONE)
             best = status;
     }
@@ -146,7 +146,7 @@ static enum command_status run_rtt(const void *options)
     m.rows = json_array();
     for (char *url = strtok_r(urls, ", \t", &rest); url != NULL;
          url = strtok_r(NULL, ", \t", &rest)) {
-        if (server_url_is_cut(url, rest)) {
+        if (url_is_cut(url, rest)) {
             report_error("cannot read the servers' addresses: begin each one with nats://, and "
                          "write %%2C for a comma in a password");
             status = COMMAND_USAGE;

@@ -6,12 +6,12 @@
 #include "cli/print/output.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
+#include "lib/nats/header_list.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
 #include <fnmatch.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -47,35 +47,32 @@ static bool split_filter(const char *filter, char key[256], const char **pattern
     return len > 0 && snprintf(key, 256, "%.*s", (int)len, filter) < 256;
 }
 
-static bool has_header(natsMsg *msg, const char *filter)
+static bool has_header(const struct nats_message *message, const char *filter)
 {
+    HEADER_LIST_AUTO list = header_list_read(message->headers);
     char key[256];
     const char *pattern;
-    const char **values = NULL;
-    int count = 0;
-    bool is_found = false;
 
-    if (!split_filter(filter, key, &pattern) ||
-        natsMsgHeader_Values(msg, key, &values, &count) != NATS_OK)
-        return false;
-    for (int i = 0; i < count && !is_found; i++)
-        is_found = pattern == NULL || fnmatch(pattern, values[i], 0) == 0;
-    free(values);
-    return is_found;
+    split_filter(filter, key, &pattern);
+    for (size_t i = 0; i < list.count; i++) {
+        if (bytes_equal_str(list.items[i].name, key) &&
+            (pattern == NULL || fnmatch(pattern, list.items[i].value.data, 0) == 0))
+            return true;
+    }
+    return false;
 }
 
-static bool is_wanted(natsMsg *msg, const void *arg)
+static bool is_wanted(const struct nats_message *message, const void *arg)
 {
     const struct subscriber *s = arg;
     const struct sub_options *o = s->options;
-    struct bytes subject = bytes_of_str(natsMsg_GetSubject(msg));
 
     for (size_t i = 0; i < o->ignored.count; i++) {
-        if (subject_matches(bytes_of_str(o->ignored.items[i]), subject))
+        if (subject_matches(bytes_of_str(o->ignored.items[i]), message->subject))
             return false;
     }
     for (size_t i = 0; i < o->headers.count; i++) {
-        if (!has_header(msg, o->headers.items[i]))
+        if (!has_header(message, o->headers.items[i]))
             return false;
     }
     return true;
@@ -120,7 +117,7 @@ static void write_time(const struct sub_options *o, uint64_t wall_ns, char out[C
 static bool print_message(const struct inbox_message *message, uint64_t number, void *arg)
 {
     struct subscriber *s = arg;
-    struct output_message shown = {.msg = message->msg,
+    struct output_message shown = {.parts = &message->parts,
                                    .number = number,
                                    .rtt_ms = -1,
                                    .hides_payload = s->options->is_headers_only};

@@ -36,21 +36,13 @@ static const struct table columns = {{
 }};
 
 /* Adds what the server has said in its INFO. */
-static void add_connection(json_t *info, natsConnection *nats)
+static void add_connection(json_t *info, const struct server_info *said)
 {
-    char server_id[NKEY_TEXT_LEN + 1] = "";
-    uint64_t id = 0;
-    char *ip = NULL;
-
-    natsConnection_GetClientID(nats, &id);
-    natsConnection_GetClientIP(nats, &ip);
-    natsConnection_GetConnectedServerId(nats, server_id, sizeof server_id);
     json_object_set_new(info, "client",
-                        json_pack("{s:I, s:s*, s:I}", "id", (json_int_t)id, "ip", ip, "max_payload",
-                                  (json_int_t)natsConnection_GetMaxPayload(nats)));
+                        json_pack("{s:I, s:s*, s:I}", "id", (json_int_t)said->client_id, "ip",
+                                  said->client_ip, "max_payload", (json_int_t)said->max_payload));
     if (json_object_get(info, "server") == NULL)
-        json_object_set_new(info, "server", json_pack("{s:s}", "id", server_id));
-    free(ip);
+        json_object_set_new(info, "server", json_pack("{s:s*}", "id", said->server_id));
 }
 
 static enum command_status run_account_info(const void *options)
@@ -69,7 +61,7 @@ static enum command_status run_account_info(const void *options)
     if (status == COMMAND_NO_RESPONDERS || status == COMMAND_TIMED_OUT)
         report_error("the server does not name the user and account; nats-server does since 2.10");
     info = status == COMMAND_DONE ? json_incref(json_array_get(answers, 0)) : json_object();
-    add_connection(info, connection.nats);
+    add_connection(info, &connection.client.info);
     connection_close(&connection);
     if (!o->common.is_json &&
         rows_name_tag(rows_find(info, "data"), "account", "account_name") == NULL)

@@ -5,16 +5,17 @@
 #include "cli/client/answers.h"
 #include "cli/client/connection.h"
 #include "cli/client/inbox.h"
-#include "cli/print/headers.h"
 #include "cli/print/output.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
 #include "cli/query/listing.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
+#include "lib/nats/header_list.h"
 
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define PING_SUBJECT "$SYS.REQ.SERVER.PING"
@@ -37,6 +38,8 @@ struct events_options {
 static_assert(offsetof(struct events_options, list.daemon.common) == 0, "common comes first");
 
 struct watcher {
+    struct connection connection;
+    struct inbox inbox;
     const struct events_options *options;
     json_t *servers;     /* by ID: {"name": ..., "heard_ms": ...} */
     size_t server_count; /* in the cluster, as one of them says */
@@ -173,7 +176,7 @@ static void find_lost_servers(struct watcher *w)
 
     json_object_foreach_safe(w->servers, next, id, known)
     {
-        if (connection_is_lost())
+        if (connection_is_lost(&w->connection))
             json_object_set_new(known, "heard_ms", json_integer(now_ms()));
         if (now_ms() - json_read_signed(known, "heard_ms") < LOST_MS)
             continue;
@@ -198,10 +201,10 @@ static void on_client(struct watcher *w, const struct event *event, json_t *data
     print_event(w, event, data);
 }
 
-static void on_message(struct watcher *w, natsMsg *msg)
+static void on_message(struct watcher *w, const struct nats_message *message)
 {
-    struct bytes subject = bytes_of_str(natsMsg_GetSubject(msg));
-    json_auto_t *data = json_read(payload_of(msg));
+    struct bytes subject = message->subject;
+    json_auto_t *data = json_read(message->payload);
     bool is_of_server = bytes_start_with(subject, bytes_of_str("$SYS.SERVER."));
 
     if (!json_is_object(data) || bytes_start_with(subject, bytes_of_str("$SYS.REQ.")))
@@ -220,20 +223,21 @@ static void on_message(struct watcher *w, natsMsg *msg)
         on_client(w, &connected, data);
 }
 
-static enum command_status watch(struct watcher *w, struct connection *c, natsSubscription *sub)
+static enum command_status watch(struct watcher *w)
 {
     json_int_t learned_ms = now_ms() + LEARN_SERVERS_MS;
     uint32_t wanted = w->options->list.limit;
 
     while (!interrupt_received() && (wanted == 0 || w->printed < wanted)) {
-        natsMsg *msg = NULL;
-        natsStatus s = natsSubscription_NextMsg(&msg, sub, INTERRUPT_POLL_MS);
+        struct inbox_message *message = inbox_take(&w->inbox);
 
-        if (s == NATS_OK)
-            on_message(w, msg);
-        natsMsg_Destroy(msg);
-        if (s != NATS_OK && s != NATS_TIMEOUT && s != NATS_SLOW_CONSUMER)
-            return connection_failed(c, s, "continue listening");
+        if (message != NULL)
+            on_message(w, &message->parts);
+        else if (connection_has_ended(&w->connection))
+            return connection_failed(&w->connection, CONNECTION_LOST, "continue listening");
+        else
+            loop_run(loop_after(INTERRUPT_POLL_MS));
+        free(message);
         if (!w->knows_servers &&
             (now_ms() >= learned_ms ||
              (w->server_count > 0 && json_object_size(w->servers) >= w->server_count))) {
@@ -249,49 +253,48 @@ static enum command_status watch(struct watcher *w, struct connection *c, natsSu
 }
 
 /* Subscribes, and makes all servers report at once. */
-static enum command_status start(struct connection *c, natsSubscription **sub)
+static enum command_status start(struct connection *c, struct inbox *inbox)
 {
     struct answers a = {.connection = c, .timeout_ms = PING_TIMEOUT_MS};
-    natsStatus s;
+    enum connection_result s;
 
     answers_open(&a, NULL);
     answers_ask(&a, PING_SUBJECT, "");
     answers_next(&a, PING_TIMEOUT_MS);
     s = a.status;
     answers_close(&a);
-    if (s == NATS_NO_RESPONDERS || s == NATS_TIMEOUT) {
+    if (s == CONNECTION_NO_RESPONDERS || s == CONNECTION_TIMED_OUT) {
         report_error("only users of the system account see events; log in with --user or --creds, "
                      "or ask a lookup daemon for past events with --since 1h");
         return COMMAND_FAILED;
     }
-    if (s == NATS_OK)
-        s = natsConnection_SubscribeSync(sub, c->nats, "$SYS.>");
-    if (s == NATS_OK)
-        s = natsSubscription_SetPendingLimits(*sub, -1, INBOX_BYTES_MAX);
-    if (s == NATS_OK)
-        s = natsConnection_PublishString(c->nats, PING_SUBJECT, "");
-    return s == NATS_OK ? connection_confirm(c, PING_TIMEOUT_MS)
-                        : connection_failed(c, s, "subscribe");
+    if (s == CONNECTION_OK &&
+        inbox_subscribe(inbox, c, (struct nats_subscription){.subject = "$SYS.>"}) == 0)
+        s = CONNECTION_NO_MEMORY;
+    if (s == CONNECTION_OK)
+        s = connection_publish(c, &(struct nats_message){.subject = bytes_of_str(PING_SUBJECT)});
+    return s == CONNECTION_OK ? connection_confirm(c, PING_TIMEOUT_MS)
+                              : connection_failed(c, s, "subscribe");
 }
 
 static enum command_status print_live_events(const struct events_options *o)
 {
-    struct watcher watcher = {.options = o, .servers = json_object()};
-    struct connection connection;
-    natsSubscription *sub = NULL;
+    struct watcher watcher = {
+        .options = o, .servers = json_object(), .inbox.bytes_max = INBOX_BYTES_MAX};
     enum command_status status;
 
-    status = connection_open(&connection, &o->list.daemon.common, "natter events",
+    status = connection_open(&watcher.connection, &o->list.daemon.common, "natter events",
                              CONNECTION_TO_LISTEN, 0);
     if (status != COMMAND_DONE)
         return status;
-    status = start(&connection, &sub);
+    status = start(&watcher.connection, &watcher.inbox);
     if (status == COMMAND_DONE) {
         interrupt_catch();
-        status = watch(&watcher, &connection, sub);
+        output_share_loop();
+        status = watch(&watcher);
     }
-    connection_unsubscribe(&connection, sub);
-    connection_close(&connection);
+    connection_close(&watcher.connection);
+    inbox_fini(&watcher.inbox);
     json_decref(watcher.servers);
     return status;
 }

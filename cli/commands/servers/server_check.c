@@ -31,7 +31,7 @@ static double seconds_since(uint64_t begin_ns)
 }
 
 /* Publishes a message to ourselves and waits for it. */
-static natsStatus send_to_self(struct connection *c, int64_t timeout_ms)
+static enum connection_result send_to_self(struct connection *c, int64_t timeout_ms)
 {
     struct answers a = {.connection = c, .timeout_ms = timeout_ms};
 
@@ -57,7 +57,7 @@ static enum command_status run_connection(const void *options)
     uint64_t begin_ns = clock_now_ns();
     struct connection connection;
     struct check check;
-    natsStatus s;
+    enum connection_result s;
 
     check_begin(&check, "CONNECTION");
     if (connection_open(&connection, &o->common, "natter check", CONNECTION_TO_REQUEST,
@@ -65,13 +65,13 @@ static enum command_status run_connection(const void *options)
         return COMMAND_CHECK_CRITICAL; /* check.c has reported the error */
     check_time(&check, "connect_time", seconds_since(begin_ns), &o->connect, "connected in");
     begin_ns = clock_now_ns();
-    s = natsConnection_FlushTimeout(connection.nats, o->timeout_ms);
-    if (s == NATS_OK) {
+    s = connection_flush(&connection, o->timeout_ms);
+    if (s == CONNECTION_OK) {
         check_time(&check, "rtt", seconds_since(begin_ns), &o->rtt, "round trip");
         begin_ns = clock_now_ns();
         s = send_to_self(&connection, o->timeout_ms);
     }
-    if (s == NATS_OK)
+    if (s == CONNECTION_OK)
         check_time(&check, "request_time", seconds_since(begin_ns), &o->request, "message");
     else
         connection_failed(&connection, s, "send a message to itself");

@@ -425,7 +425,7 @@ static enum command_status run_once(const struct top_options *o)
     if (status == COMMAND_DONE && t.rows == NULL)
         status = ask(&t);
     if (status == COMMAND_DONE && views[t.view].traffic == NULL) {
-        nats_Sleep(o->delay_ms);
+        loop_sleep(o->delay_ms);
         status = ask(&t);
     }
     if (status == COMMAND_DONE) {

@@ -205,10 +205,10 @@ static bool add_check(struct reader *r, json_t *given, json_t *checks)
     if (method != NULL && strcmp(method, "GET") != 0)
         return report_error("%s: service.check.method must be GET", r->path);
     if (tcp != NULL &&
-        (strchr(tcp, ':') == NULL || strchr(tcp, '/') != NULL || !health_check_is_target(tcp)))
+        (strchr(tcp, ':') == NULL || strchr(tcp, '/') != NULL || !transfer_is_url(tcp)))
         return report_error("%s: service.check.tcp must be HOST:PORT, with a numeric port",
                             r->path);
-    if (http != NULL && !health_check_is_target(http))
+    if (http != NULL && !transfer_is_url(http))
         return report_error("%s: service.check.http must be %s", r->path, HEALTH_CHECK_URL_RULES);
     return json_array_append(checks, check) == 0;
 }

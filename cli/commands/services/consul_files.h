@@ -17,7 +17,7 @@
  * or a file is invalid, after reporting the first error of each file. */
 json_t *consul_files_read(const char *dir, const char *address);
 
-/* Converts an element of "checks". The result points into <check>, and its <program> is never freed. Returns false if
+/* Converts an element of "checks". The result points into <check>, and the caller frees its <program>. Returns false if
  * memory runs out. */
 bool consul_files_get_check(const json_t *check, struct health_check *out);
 

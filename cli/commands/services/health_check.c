@@ -3,75 +3,71 @@
 #include "cli/base/escape.h"
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
-#include "cli/base/shell_command.h"
-#include "cli/client/micro_service.h"
-#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/text_file.h"
 #include "lib/base/utf8.h"
 
-#include <pthread.h>
+#include <stdio.h>
 
-#define OUTPUT_SIZE 200 /* of the text that says why a check fails */
+#define OUTPUT_SIZE HEALTH_CHECK_OUTPUT_SIZE
 #define HTTP_TOO_MANY_REQUESTS 429
 
-struct checker {
-    struct health_check check;
-    char failure[OUTPUT_SIZE]; /* empty: it passes */
-    bool has_warning;
-};
-
-static struct {
-    const char *label;
-    uint64_t patience_ms;
-    pthread_barrier_t first_results;
-    pthread_mutex_t lock; /* for the failures, and <is_failing> */
-    struct checker checkers[HEALTH_CHECKS_MAX];
-    bool is_failing;
-} health = {.lock = PTHREAD_MUTEX_INITIALIZER};
-
-bool health_check_is_target(const char *target)
+/* The first failing check gives the instance its reason. */
+static void tell_service(const struct health_checks *all)
 {
-    CURLU *url = curl_url();
-    bool is_valid =
-        url != NULL && curl_url_set(url, CURLUPART_URL, target, CURLU_GUESS_SCHEME) == CURLUE_OK;
+    bool was_failing = *all->service->failure != '\0';
+    const char *reason = "";
+    bool has_warning = false;
 
-    curl_url_cleanup(url);
-    return is_valid;
+    for (size_t i = 0; i < all->count && *reason == '\0'; i++) {
+        reason = all->items[i].failure;
+        has_warning |= all->items[i].has_warning;
+    }
+    micro_service_set_check(all->service, reason, has_warning);
+    if (*reason != '\0' && !was_failing)
+        report_error("the check of %s fails: %s", all->label, reason);
+    else if (*reason == '\0' && was_failing)
+        report_notice("the check of %s passes", all->label);
 }
 
-/* This function and the next return true if the failure is one that Consul takes for a warning. libcurl limits the time
- * for TCP and HTTP, including DNS. */
-static bool check_network(const struct health_check *c, char failure[OUTPUT_SIZE])
+/* <failure> is empty if the run has passed. <is_mild>: Consul would take it for a warning. */
+static void finish_run(struct checker *checker, const char *failure, bool is_mild)
 {
-    long http_status = 0;
-    CURL *curl = curl_easy_init();
-    CURLcode code;
+    const struct health_check *c = &checker->check;
+    struct health_checks *all = checker->all;
+    bool has_warning = is_mild && c->allows_warning;
+    bool has_passed = has_warning || *failure == '\0';
 
-    curl_easy_setopt(curl, CURLOPT_DEFAULT_PROTOCOL, "http");
-    curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, (long)(c->tcp != NULL));
-    curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 1L);
-    curl_easy_setopt(curl, CURLOPT_MAXREDIRS, 10L);
-    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, c->skips_verify ? 0L : 1L);
-    curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, c->skips_verify ? 0L : 2L);
-    if (c->ca_file !=
-        nullptr) /* it applies to all checks, and others may have public certificates */
-        daemon_trust_system_cas(curl);
-    code = daemon_transfer(curl, c->tcp != NULL ? c->tcp : c->url, c->ca_file, c->timeout_ms, NULL,
-                           &http_status);
-    curl_easy_cleanup(curl);
+    if (!checker->has_result && !has_passed && clock_now_ns() < all->patience_ns) {
+        loop_set_timer(&checker->timer, loop_after(INTERRUPT_POLL_MS));
+        return;
+    }
+    checker->failure_count = has_passed ? 0 : checker->failure_count + 1;
+    if (!checker->has_result || has_passed || checker->failure_count >= c->failures) {
+        snprintf(checker->failure, OUTPUT_SIZE, "%s", has_passed ? "" : failure);
+        checker->has_warning = has_warning;
+        all->awaited_count -= !checker->has_result;
+        checker->has_result = true;
+        tell_service(all);
+    }
+    loop_set_timer(&checker->timer, loop_after(c->interval_ms));
+}
+
+static void on_response(struct transfer *t)
+{
     /* The final status decides, even if the body never ends. */
-    if (http_status / 100 == 2 || http_status >= 400)
-        code = CURLE_OK;
+    CURLcode code = t->status / 100 == 2 || t->status >= 400 ? CURLE_OK : t->code;
+    char failure[OUTPUT_SIZE] = "";
+
     if (code == CURLE_COULDNT_CONNECT)
         snprintf(failure, OUTPUT_SIZE, "cannot connect");
     else if (code == CURLE_OPERATION_TIMEDOUT)
         snprintf(failure, OUTPUT_SIZE, "no answer in time");
     else if (code != CURLE_OK)
-        snprintf(failure, OUTPUT_SIZE, "%s", curl_easy_strerror(code));
-    else if (c->url != NULL && http_status / 100 != 2)
-        snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", http_status);
-    return code == CURLE_OK && http_status == HTTP_TOO_MANY_REQUESTS;
+        snprintf(failure, OUTPUT_SIZE, "%s", libcurl.easy_strerror(code));
+    else if (!t->only_connects && t->status / 100 != 2)
+        snprintf(failure, OUTPUT_SIZE, "HTTP status %ld", t->status);
+    finish_run(t->arg, failure, t->status == HTTP_TOO_MANY_REQUESTS);
 }
 
 /* Writes the first line of <output> that is not blank, if there is one. Tabs become spaces. */
@@ -98,98 +94,69 @@ static void write_first_line(struct bytes output, char failure[OUTPUT_SIZE])
 }
 
 /* The reason is the first line that the command has printed, or else how it has ended. */
-static bool check_command(const struct health_check *c, char failure[OUTPUT_SIZE])
+static void on_command_done(struct shell_command *command)
 {
-    int exit_status = 0;
-    const struct shell_command command = {.command = c->command,
-                                          .program = c->program,
-                                          .timeout_ms = c->timeout_ms,
-                                          .exit_status = &exit_status};
-    struct buffer output;
-
-    buffer_init(&output, (size_t)2 * OUTPUT_SIZE); /* so that a cut shows */
-    if (!shell_command_run(&command, &output, failure))
-        write_first_line(buffer_bytes(&output), failure);
-    buffer_fini(&output);
-    return exit_status == 1;
-}
-
-static bool passes(const struct health_check *c, char failure[OUTPUT_SIZE], bool *has_warning)
-{
-    *failure = '\0';
-    *has_warning = (c->tcp != NULL || c->url != NULL ? check_network : check_command)(c, failure) &&
-                   c->allows_warning;
-    if (*has_warning)
-        *failure = '\0';
-    return *failure == '\0';
-}
-
-/* The first failing check gives the instance its reason. */
-static void set_result(struct checker *checker, const char failure[OUTPUT_SIZE], bool has_warning)
-{
-    const char *reason = "";
-
-    pthread_mutex_lock(&health.lock);
-    memcpy(checker->failure, failure, OUTPUT_SIZE);
-    checker->has_warning = has_warning;
-    for (size_t i = 0; i < HEALTH_CHECKS_MAX && *reason == '\0'; i++) {
-        reason = health.checkers[i].failure;
-        has_warning |= health.checkers[i].has_warning;
-    }
-    micro_service_set_check(reason, has_warning);
-    if (*reason != '\0' && !health.is_failing)
-        report_error("the check of %s fails: %s", health.label, reason);
-    else if (*reason == '\0' && health.is_failing)
-        report_notice("the check of %s passes", health.label);
-    health.is_failing = *reason != '\0';
-    pthread_mutex_unlock(&health.lock);
-}
-
-/* <arg> is the thread's checker. */
-static void *keep_checking(void *arg)
-{
-    struct checker *checker = arg;
-    const struct health_check *c = &checker->check;
-    uint64_t deadline_ns = clock_now_ns() + health.patience_ms * CLOCK_NS_PER_MS;
     char failure[OUTPUT_SIZE];
-    uint64_t failures = 0;
-    bool has_warning;
 
-    while (!passes(c, failure, &has_warning) && clock_now_ns() < deadline_ns)
-        nats_Sleep(INTERRUPT_POLL_MS);
-    set_result(checker, failure, has_warning);
-    pthread_barrier_wait(&health.first_results);
-    for (;;) {
-        /* nats_Sleep() overflows at 72 minutes. */
-        nanosleep(&(struct timespec){c->interval_ms / 1000, c->interval_ms % 1000 * 1000000}, NULL);
-        failures = passes(c, failure, &has_warning) ? 0 : failures + 1;
-        if (failures == 0 || failures >= c->failures)
-            set_result(checker, failure, has_warning);
-    }
-    return NULL;
+    snprintf(failure, sizeof failure, "%s", command->error);
+    if (*failure != '\0')
+        write_first_line(buffer_bytes(&command->output), failure);
+    finish_run(command->arg, failure, command->exit_status == 1);
 }
 
-bool health_checks_start(const char *label, const struct health_check *checks, size_t count,
-                         uint64_t patience_ms)
+static void start_run(struct ev_loop *, ev_timer *timer, int)
 {
-    health.label = label;
-    health.patience_ms = patience_ms;
-    pthread_barrier_init(&health.first_results, NULL, (unsigned)count + 1);
-    for (size_t i = 0; i < count; i++) {
-        health.checkers[i].check = checks[i];
-        if (pthread_create(&(pthread_t){0}, NULL, keep_checking, &health.checkers[i]) != 0)
-            return report_error("cannot start a thread for a check of %s", label);
+    struct checker *checker = timer->data;
+    const struct health_check *c = &checker->check;
+
+    if (c->tcp == NULL && c->url == NULL) {
+        if (!shell_command_start(&checker->command))
+            on_command_done(&checker->command);
+        return;
     }
-    pthread_barrier_wait(&health.first_results);
-    return true;
+    checker->transfer = (struct transfer){
+        .url = c->tcp != NULL ? c->tcp : c->url,
+        .only_connects = c->tcp != NULL,
+        .follows_redirects = true,
+        .is_fresh = true,
+        .closes = true,
+        .skips_verify = c->skips_verify,
+        .ca_file = c->ca_file,
+        /* That file applies to all checks, and others may have public certificates. */
+        .trusts_system_cas = c->ca_file != NULL,
+        .timeout_ms = c->timeout_ms,
+        .on_done = on_response,
+        .arg = checker};
+    transfer_start(&checker->transfer);
 }
 
-bool health_checks_fail(void)
+void health_checks_start(struct health_checks *checks, struct micro_service *service)
 {
-    bool is_failing;
+    checks->service = service;
+    checks->patience_ns = loop_after(checks->patience_ms);
+    checks->awaited_count = checks->count;
+    for (size_t i = 0; i < checks->count; i++) {
+        struct checker *checker = &checks->items[i];
 
-    pthread_mutex_lock(&health.lock);
-    is_failing = health.is_failing;
-    pthread_mutex_unlock(&health.lock);
-    return is_failing;
+        checker->all = checks;
+        checker->command =
+            (struct shell_command){.command = checker->check.command,
+                                   .program = checker->check.program,
+                                   .timeout_ms = checker->check.timeout_ms,
+                                   .on_done = on_command_done,
+                                   .arg = checker,
+                                   .output.max = (size_t)2 * OUTPUT_SIZE}; /* so that a cut shows */
+        ev_init(&checker->timer, start_run);
+        checker->timer.data = checker;
+        loop_set_timer(&checker->timer, 0);
+    }
+}
+
+void health_checks_stop(struct health_checks *checks)
+{
+    for (size_t i = 0; i < checks->count; i++) {
+        ev_timer_stop(loop_get(), &checks->items[i].timer);
+        transfer_fini(&checks->items[i].transfer);
+        shell_command_fini(&checks->items[i].command);
+    }
 }

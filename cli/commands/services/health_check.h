@@ -1,16 +1,16 @@
 /* health_check: runs the health checks of a sidecar, and gives their result to micro_service.
  *
- * The instance passes while all of its checks pass. While a check runs, its previous result counts.
- *
- * Threads   Each check has a thread until the process ends, so a slow check delays no other one. */
+ * The instance passes while all of its checks pass. While a check runs, its previous result counts. A slow
+ * check delays no other one. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_HEALTH_CHECK_H
 #define NATTER_CLI_COMMANDS_SERVICES_HEALTH_CHECK_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "cli/base/shell_command.h"
+#include "cli/client/micro_service.h"
+#include "cli/query/transfer.h"
 
-#define HEALTH_CHECKS_MAX 32 /* of one instance */
+#define HEALTH_CHECK_OUTPUT_SIZE 200 /* of the text that says why a check fails */
+#define HEALTH_CHECKS_MAX 32         /* of one instance */
 
 /* Exactly one of the first four members is not NULL. */
 struct health_check {
@@ -30,17 +30,33 @@ struct health_check {
 #define HEALTH_CHECK_URL_RULES                                                                     \
     "a valid URL with a host; write a space as %20, and @ in a password as %40"
 
-/* Whether libcurl can parse <target> as the <url> or <tcp> of a check. Otherwise that check could never pass. */
-bool health_check_is_target(const char *target);
+/* Set <check>, and leave the rest zero. */
+struct checker {
+    struct health_check check;
+    struct health_checks *all;
+    char failure[HEALTH_CHECK_OUTPUT_SIZE]; /* empty: it passes */
+    bool has_warning;
+    bool has_result;
+    uint64_t failure_count; /* in a row */
+    ev_timer timer;
+    struct transfer transfer;
+    struct shell_command command;
+};
 
-/* Starts up to HEALTH_CHECKS_MAX checks, and waits until each has its first result. A check is repeated for up to
- * <patience_ms> before that result is a failure. Changes are reported on standard error, with <label>. Call it once,
- * after curl_global_init(). All texts must live as long as the process. Returns false if a thread cannot be started,
- * after reporting that; then end the process. */
-bool health_checks_start(const char *label, const struct health_check *checks, size_t count,
-                         uint64_t patience_ms);
+/* Set the first four members, and leave the others zero. */
+struct health_checks {
+    const char *label; /* for the changes that are reported on standard error */
+    struct checker *items;
+    size_t count;
+    int64_t patience_ms; /* a check is repeated for so long before its first result is a failure */
 
-/* Whether a check fails at the moment. Any thread. */
-bool health_checks_fail(void);
+    struct micro_service *service;
+    uint64_t patience_ns;
+    size_t awaited_count; /* of checks without a result */
+};
+
+/* Neither argument may move until health_checks_stop(). */
+void health_checks_start(struct health_checks *checks, struct micro_service *service);
+void health_checks_stop(struct health_checks *checks);
 
 #endif

@@ -2,23 +2,15 @@
 #include "cli/base/interrupt.h"
 #include "cli/base/report.h"
 #include "cli/base/supervisor.h"
-#include "cli/client/micro_service.h"
-#include "cli/commands/services/consul_files.h"
 #include "cli/commands/services/kubernetes/syncer.h"
 #include "cli/commands/services/sidecar_pool.h"
-#include "cli/commands/services/standby.h"
-#include "cli/query/daemon.h"
-#include "lib/base/clock.h"
-#include "lib/json/read.h"
 
 #include <assert.h>
 #include <signal.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
-#define RECONNECT_NS (5 * CLOCK_NS_PER_SEC) /* without any connection, before it starts over */
-/* A lookup daemon lists an instance only after it has asked it, about 0.2 s after the registration. */
-#define LISTING_NS CLOCK_NS_PER_SEC
 
 struct register_options {
     struct command_common common;
@@ -41,182 +33,46 @@ struct register_options {
 };
 static_assert(offsetof(struct register_options, common) == 0, "common comes first");
 
-struct registration {
-    const struct register_options *options;
-    const char *label; /* of the instance, in messages */
-    struct micro_service_options service;
-    struct health_check checks[HEALTH_CHECKS_MAX];
-    size_t check_count;
-};
-
-/* The server's refusals on one connection. */
-struct refusals {
-    uint64_t seen; /* for micro_service_is_refused() */
-    bool has_warned;
-};
-
-/* --- staying registered ----------------------------------------------------------------------- */
-
-/* Reports and returns true if the server has refused $SRV.PING.NAME.ID. Other refusals are reported once:
- * a user may be denied other subjects, or the answers, and is still registered. */
-static bool is_refused(const struct registration *r, struct connection *c,
-                       struct refusals *refusals)
+/* The end of the process closes all connections at once, and the kernel ends the checks. */
+static void leave(int)
 {
-    const char *name = r->service.name;
-    const char *text = NULL;
-
-    if (connection_is_lost() || natsConnection_GetLastError(c->nats, &text) != NATS_NOT_PERMITTED)
-        return false;
-    if (micro_service_is_refused(c, &refusals->seen)) {
-        report_error(
-            "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
-            name);
-        return true;
-    }
-    if (!refusals->has_warned)
-        report_error("some requests about %s will get no reply: %s", name, text);
-    refusals->has_warned = true;
-    return false;
-}
-
-/* Returns when the connection is of no more use: false if the server refuses an instance that has never been
- * registered. A later refusal comes from a change of permissions, which may be undone. */
-static bool serve(const struct registration *r, struct connection *c)
-{
-    static bool was_registered;
-    struct refusals refusals = {};
-    uint64_t connected_ns = clock_now_ns();
-    uint64_t take_over_ns; /* UINT64_MAX: never, or it is done */
-    natsStatus s = micro_service_start(c, &r->service);
-
-    if (s != NATS_OK) {
-        connection_failed(c, s, "register");
-        return true;
-    }
-    natsConnection_FlushTimeout(c->nats, CONNECTION_TIMEOUT_MS);
-    if (is_refused(r, c, &refusals))
-        return was_registered;
-    was_registered = true;
-    report_skip_repeats(false);
-    report_notice("registered %s as instance %s", r->label, micro_service_id());
-    micro_service_refresh(c);
-    standby_start(c, r->options->syncs_kubernetes ? 0 : r->options->connections - 1);
-    take_over_ns = r->options->config_dir != NULL ? clock_now_ns() + LISTING_NS : UINT64_MAX;
-    while (!connection_has_ended()) {
-        nats_Sleep(INTERRUPT_POLL_MS);
-        if (r->options->syncs_kubernetes)
-            syncer_refresh(c);
-        micro_service_refresh(c);
-        if (is_refused(r, c, &refusals))
-            break;
-        if (clock_now_ns() >= take_over_ns && !connection_is_lost()) {
-            sidecar_pool_take_over();
-            take_over_ns = UINT64_MAX;
-        }
-        /* libnats does not ask a lookup daemon. Starting over does, but ends the standbys. */
-        if (!connection_is_lost() || standby_is_connected())
-            connected_ns = clock_now_ns();
-        else if (clock_now_ns() > connected_ns + RECONNECT_NS && c->options.lookupd != NULL)
-            natsConnection_Close(c->nats);
-    }
-    return true;
-}
-
-/* The end of the process closes the connection at once, even if a check or libnats is blocked. */
-static void leave(int number)
-{
-    (void)number;
     _exit(COMMAND_DONE);
 }
 
-/* <arg> is a struct registration. Returns only after an error that another attempt would not cure. */
+/* <arg> is the sidecar. Returns only after an error that another attempt would not cure. */
 static enum command_status stay_registered(const void *arg)
 {
-    const struct registration *r = arg;
-    char name[100];
-    bool is_allowed = true;
+    struct sidecar *s = (struct sidecar *)(uintptr_t)arg;
+    const struct register_options *o = (const struct register_options *)s->common;
+    enum command_status status;
 
-    snprintf(name, sizeof name, "natter register %s", r->service.name);
     signal(SIGINT, leave);
     signal(SIGTERM, leave);
-    curl_global_init(CURL_GLOBAL_DEFAULT);
-    if (!health_checks_start(r->label, r->checks, r->check_count,
-                             r->options->program.count > 0 ? START_MS : 0))
-        return COMMAND_FAILED;
-    if (r->options->config_dir != NULL && health_checks_fail())
-        sidecar_pool_take_over(); /* the service must not stay listed with its old checks */
-    while (is_allowed) {
-        struct connection c;
-        enum command_status status;
-
-        report_skip_repeats(true);
-        status = daemon_connect_to_node(&c, &r->options->common, name, CONNECTION_TO_REGISTER, 0);
-        if (status == COMMAND_USAGE)
-            return status;
-        if (status == COMMAND_DONE) {
-            is_allowed = serve(r, &c);
-            standby_stop();
-            if (is_allowed && r->options->syncs_kubernetes)
-                syncer_disconnect();
-            connection_close(&c);
-        }
-        if (is_allowed)
-            nats_Sleep(CONNECTION_RECONNECT_WAIT_MS);
+    sidecar_start(s);
+    while ((status = sidecar_advance(s)) == COMMAND_DONE) {
+        if (o->syncs_kubernetes)
+            syncer_refresh(&s->service,
+                           s->registered_ns != 0 ? &s->links[0].link.connection : NULL);
+        loop_run(loop_after(INTERRUPT_POLL_MS));
     }
-    return COMMAND_FAILED;
+    sidecar_stop(s);
+    return status;
 }
 
-/* Static, because other threads use it until the process ends. */
-static struct registration *make_registration(const struct register_options *o, const char *label,
-                                              const char *name, json_t *metadata)
+static enum command_status register_directory(const struct register_options *o,
+                                              const struct sidecar *model)
 {
-    static struct registration r;
-
-    r.options = o;
-    r.label = label;
-    r.service = (struct micro_service_options){
-        .name = name, .description = o->description, .version = o->version, .metadata = metadata};
-    return &r;
-}
-
-/* --- --config-dir ----------------------------------------------------------------------------- */
-
-static json_t *read_directory(const void *options)
-{
-    const struct register_options *o = options;
-    json_t *services = consul_files_read(o->config_dir, o->address);
-    size_t count = json_object_size(services);
-
-    if (services != NULL)
-        report_notice("%s has %zu service%s", o->config_dir, count, REPORT_PLURAL(count));
-    return services;
-}
-
-static enum command_status register_from_file(const char *id, const json_t *service,
-                                              const void *options)
-{
-    struct registration *r = make_registration(options, id, json_read_text(service, "name"),
-                                               json_object_get(service, "metadata"));
-    const json_t *checks = json_object_get(service, "checks");
-
-    r->check_count = json_array_size(checks);
-    for (size_t i = 0; i < r->check_count; i++) {
-        if (!consul_files_get_check(json_array_get(checks, i), &r->checks[i]))
-            return report_failure(COMMAND_FAILED, "out of memory");
-        r->checks[i].ca_file = r->options->check.ca_file;
-    }
-    return stay_registered(r);
-}
-
-static enum command_status register_directory(const struct register_options *o)
-{
+    const struct sidecar_pool_options pool = {o->config_dir, o->address, o->check.ca_file, model};
     json_auto_t *services = NULL;
 
-    if (!o->validates)
-        return sidecar_pool_run(
-            &(struct sidecar_pool_options){read_directory, register_from_file, o});
-    services = read_directory(o);
-    return services != NULL ? COMMAND_DONE : COMMAND_USAGE;
+    if (o->validates) {
+        services = sidecar_pool_read(&pool);
+        return services != NULL ? COMMAND_DONE : COMMAND_USAGE;
+    }
+    signal(SIGINT, leave);
+    signal(SIGTERM, leave);
+    signal(SIGQUIT, leave);
+    return sidecar_pool_run(&pool);
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -283,11 +139,11 @@ static bool check_options(const struct register_options *o)
         report_error("--version and --description take text in UTF-8");
     else if (count_checks(o) > 1)
         report_error("use only one of --check-tcp, --check-http and --check");
-    else if (o->connections > 1 + STANDBY_MAX)
-        report_error("--connections takes a number from 1 to %d", 1 + STANDBY_MAX);
+    else if (o->connections > SIDECAR_CONNECTIONS_MAX)
+        report_error("--connections takes a number from 1 to %zu", SIDECAR_CONNECTIONS_MAX);
     else if (o->checks_tcp && o->port == 0)
         report_error("--check-tcp needs --port");
-    else if (o->check.url != NULL && !health_check_is_target(o->check.url))
+    else if (o->check.url != NULL && !transfer_is_url(o->check.url))
         report_error("--check-http takes %s", HEALTH_CHECK_URL_RULES);
     else if (o->check.ca_file != NULL && access(o->check.ca_file, R_OK) != 0)
         report_error("--check-ca: cannot read %s", o->check.ca_file);
@@ -324,34 +180,34 @@ static enum command_status run_register(const void *options)
 {
     const struct register_options *o = options;
     const char *host = o->address != NULL ? o->address : "localhost";
-    struct registration *r;
-    char tcp[300];
+    struct checker checker = {.check = o->check};
+    struct sidecar s = {
+        .common = &o->common,
+        .connection_count = o->syncs_kubernetes ? 1 : o->connections,
+        .service.options = {.name = o->name, .description = o->description, .version = o->version},
+        .checks = {o->name, &checker, (size_t)count_checks(o),
+                   o->program.count > 0 ? START_MS : 0}};
+    json_auto_t *metadata = NULL;
+    enum command_status status;
+    char tcp[URL_ADDRESS_SIZE];
 
     if (!check_kubernetes_options(o) || !check_options(o))
         return COMMAND_USAGE;
     if (o->config_dir != NULL)
-        return register_directory(o);
-    r = make_registration(o, o->name, o->name, make_metadata(o));
-    if (r->service.metadata == NULL)
+        return register_directory(o, &s);
+    s.service.options.metadata = metadata = make_metadata(o);
+    if (metadata == NULL)
         return COMMAND_USAGE;
-    snprintf(tcp, sizeof tcp, strchr(host, ':') != NULL ? "[%.255s]:%u" : "%.255s:%u", host,
-             o->port);
-    r->checks[0] = o->check;
-    r->checks[0].tcp = o->checks_tcp ? tcp : NULL;
-    r->check_count = (size_t)count_checks(o);
-    /* Returning would free what the threads of the check and the syncer still use. */
-    if (o->syncs_kubernetes) {
-        enum command_status status = syncer_start(&o->syncer, o->name);
-
-        if (status != COMMAND_DONE)
-            _exit((int)status);
-    }
+    url_write_address(tcp, host, (uint16_t)o->port);
+    checker.check.tcp = o->checks_tcp ? tcp : NULL;
+    if (o->syncs_kubernetes && (status = syncer_start(&o->syncer, o->name)) != COMMAND_DONE)
+        return status;
     if (o->program.count == 0)
-        _exit((int)stay_registered(r));
+        return stay_registered(&s);
     _exit(supervisor_run(&(struct supervisor_options){.program = &o->program,
                                                       .stop_delay_ms = o->stop_delay_ms,
                                                       .assist = stay_registered,
-                                                      .arg = r}));
+                                                      .arg = &s}));
 }
 
 #define FIELD(name) offsetof(struct register_options, name)
@@ -420,7 +276,7 @@ const struct command command_register = {
                "SIGTERM or Ctrl-C the instance is deregistered first, and COMMAND gets the\n"
                "signal after --stop-delay, so that load balancers have stopped sending requests.\n"
                "\n"
-               "With --config-dir, it runs one sidecar for each service, and SIGHUP rereads the\n"
+               "With --config-dir, it registers the services of the files. SIGHUP rereads the\n"
                "files. --address then applies to the services that have none.\n"
                "\n"
                "With --kubernetes, it registers the endpoints of the Services that have the\n"
@@ -440,7 +296,7 @@ const struct command command_register = {
         &(const struct register_options){
             .version = "0.0.0",
             .description = "",
-            .connections = 1 + STANDBY_MAX,
+            .connections = SIDECAR_CONNECTIONS_MAX,
             .check = {.failures = 1, .interval_ms = 1000, .timeout_ms = 5000},
             .syncer.server.period_ms = SYNCER_DEFAULT_PERIOD_MS,
             .stop_delay_ms = 3000},

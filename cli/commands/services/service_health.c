@@ -1,14 +1,15 @@
 #include "cli/commands/services/service_health.h"
 
 #include "cli/base/escape.h"
+#include "cli/base/loop.h"
 #include "cli/base/report.h"
-#include "cli/base/time_limit.h"
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
 #include "lib/base/clock.h"
 #include "lib/json/read.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 /* --- tables ----------------------------------------------------------------------------------- */
 
@@ -124,7 +125,7 @@ static bool print_addresses(const json_t *document)
 struct follower {
     const struct service_options *options;
     const struct listing *listing;
-    bool is_waiting;
+    ev_timer wait_limit; /* active while it waits for a healthy instance */
     bool has_failed;
     json_t *shown; /* what the last output stood for; NULL: there was none */
 };
@@ -168,34 +169,34 @@ static bool take_list(void *arg, json_t *document)
     struct follower *f = arg;
     const struct service_options *o = f->options;
 
-    if (f->is_waiting) {
+    if (ev_is_active(&f->wait_limit)) {
         if (!has_healthy_instance(document))
             return true;
-        time_limit_clear();
-        f->is_waiting = false;
+        ev_timer_stop(loop_get(), &f->wait_limit);
     }
     f->has_failed =
         o->watches ? !print_change(f, document) : !listing_print(f->listing, &o->list, document);
     return o->watches && !f->has_failed;
 }
 
-static void report_timeout(void *arg)
+static void on_wait_limit(struct ev_loop *, ev_timer *timer, int)
 {
-    const struct follower *f = arg;
+    const struct follower *f = timer->data;
 
     report_error("'%.120s' has no healthy instance after --wait-timeout", f->options->name);
+    _exit(COMMAND_TIMED_OUT); /* nothing has been printed yet */
 }
 
 static enum command_status follow(struct listing *listing, const struct service_options *o)
 {
-    struct follower f = {.options = o, .listing = listing, .is_waiting = o->waits};
+    struct follower f = {.options = o, .listing = listing, .wait_limit.data = &f};
     enum command_status status;
 
-    if (o->waits && !time_limit_set(o->wait_timeout_ms, COMMAND_TIMED_OUT, report_timeout, &f))
-        return report_failure(COMMAND_FAILED, "out of memory");
+    ev_init(&f.wait_limit, on_wait_limit);
+    if (o->waits)
+        loop_set_timer(&f.wait_limit, loop_after(o->wait_timeout_ms));
     status = listing_follow(listing, &o->list, take_list, &f);
-    if (f.is_waiting)
-        time_limit_clear();
+    ev_timer_stop(loop_get(), &f.wait_limit);
     json_decref(f.shown);
     return f.has_failed ? COMMAND_FAILED : status;
 }

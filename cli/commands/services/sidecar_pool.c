@@ -1,178 +1,176 @@
 #include "cli/commands/services/sidecar_pool.h"
 
+#include "cli/base/interrupt.h"
 #include "cli/base/report.h"
-#include "cli/base/supervisor.h"
-#include "lib/base/clock.h"
-#include "lib/base/minmax.h"
+#include "cli/commands/services/consul_files.h"
+#include "lib/base/system_file.h"
 #include "lib/json/read.h"
 
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
-#define BACKOFF_NS_MAX (32 * CLOCK_NS_PER_SEC)
-#define TAKEOVER_SIGNAL SIGRTMIN /* it is queued, so the signals of several children do not merge */
+/* A lookup daemon lists an instance only after it has asked it, about 0.2 s after the registration. */
+constexpr uint64_t LISTING_NS = CLOCK_NS_PER_SEC;
 
-struct child {
-    const char *id; /* a key of the pool's services */
-    pid_t pid;      /* 0: it is not running */
-    pid_t
-        predecessor; /* runs the service as it was before a reload, until <pid> takes over; 0: none */
-    uint64_t start_ns; /* when it has started, or will */
-    uint64_t backoff_ns;
+struct member {
+    struct member *next;
+    struct member *predecessor; /* runs the service as it was before a reload; may be nullptr */
+    json_t *service;
+    struct sidecar sidecar;
+    char id[];
 };
 
 struct pool {
     const struct sidecar_pool_options *options;
-    sigset_t earlier_mask;
-    json_t *services;
-    struct child *children; /* one for each service, and then one without an id */
+    struct member *members;
 };
 
-static void end_processes(struct child *child)
+/* Also ends its predecessor. Accepts nullptr. */
+static void end_member(struct member *m)
 {
-    supervisor_end_child(&child->pid);
-    supervisor_end_child(&child->predecessor);
-}
+    while (m != nullptr) {
+        struct member *predecessor = m->predecessor;
 
-/* Moves the processes of <old> that go on running to <next>, which replaces it. */
-static void inherit(struct child *next, struct child *old, bool is_unchanged)
-{
-    /* A child that has not taken over yet leaves the service to its own predecessor. */
-    pid_t *serving = old->predecessor > 0 ? &old->predecessor : &old->pid;
-
-    if (is_unchanged) {
-        *next = *old;
-        old->pid = old->predecessor = 0;
-    } else {
-        next->predecessor = *serving;
-        *serving = 0;
+        sidecar_stop(&m->sidecar);
+        for (size_t i = 0; i < m->sidecar.checks.count; i++)
+            free((void *)(uintptr_t)m->sidecar.checks.items[i].check.program);
+        free(m->sidecar.checks.items);
+        json_decref(m->service);
+        free(m);
+        m = predecessor;
     }
 }
 
-/* Whether the service <id> of the new <services> is that of <old> with another id. */
-static bool is_renamed(const struct pool *p, const struct child *old, const json_t *services,
-                       const char *id)
+static struct member *start_member(const struct sidecar_pool_options *o, const char *id,
+                                   json_t *service)
 {
-    return json_object_get(services, old->id) == NULL && json_object_get(p->services, id) == NULL &&
-           strcmp(json_read_text(json_object_get(p->services, old->id), "name"),
-                  json_read_text(json_object_get(services, id), "name")) == 0;
+    const json_t *checks = json_object_get(service, "checks");
+    struct checker *checkers = calloc(json_array_size(checks) + 1, sizeof *checkers);
+    struct member *m = calloc(1, sizeof *m + strlen(id) + 1);
+    size_t count = json_array_size(checks);
+
+    report_need_memory(checkers != nullptr && m != nullptr);
+    for (size_t i = 0; i < count; i++) {
+        report_need_memory(consul_files_get_check(json_array_get(checks, i), &checkers[i].check));
+        checkers[i].check.ca_file = o->ca_file;
+    }
+    memcpy(m->id, id, strlen(id) + 1);
+    m->service = json_incref(service);
+    m->sidecar.common = o->model->common;
+    m->sidecar.connection_count = o->model->connection_count;
+    m->sidecar.service.options = o->model->service.options;
+    m->sidecar.service.options.name = json_read_text(service, "name");
+    m->sidecar.service.options.metadata = json_object_get(service, "metadata");
+    m->sidecar.checks = (struct health_checks){.label = m->id, .items = checkers, .count = count};
+    sidecar_start(&m->sidecar);
+    return m;
 }
 
-/* Takes over <services>, which may be NULL. Kills the children of removed services. */
-static bool replace_services(struct pool *p, json_t *services)
+/* Removes the member that runs the service <id> of the new <services>, perhaps under an id that is gone. */
+static struct member *take_member(struct member **list, const json_t *services, const char *id)
 {
-    struct child *children =
-        services != NULL ? calloc(json_object_size(services) + 1, sizeof *children) : NULL;
-    struct child *next = children;
+    const char *name = json_read_text(json_object_get(services, id), "name");
+    struct member **found = nullptr;
+    struct member *taken;
 
-    if (children == NULL) {
-        json_decref(services);
-        return services != NULL && report_error("out of memory");
+    for (struct member **at = list; *at != nullptr; at = &(*at)->next) {
+        if (strcmp((*at)->id, id) == 0 ||
+            (found == nullptr && json_object_get(services, (*at)->id) == nullptr &&
+             strcmp((*at)->sidecar.service.options.name, name) == 0))
+            found = at;
     }
-    for (void *at = json_object_iter(services); at != NULL;
-         at = json_object_iter_next(services, at), next++) {
-        const char *id = json_object_iter_key(at);
+    if (found == nullptr)
+        return nullptr;
+    taken = *found;
+    *found = taken->next;
+    return taken;
+}
 
-        for (struct child *old = p->children; old != NULL && old->id != NULL; old++) {
-            if (strcmp(old->id, id) == 0) {
-                inherit(next, old,
-                        json_equal(json_object_get(p->services, id), json_object_iter_value(at)));
-            } else if (next->predecessor == 0 && is_renamed(p, old, services, id)) {
-                inherit(next, old, false);
-            }
+json_t *sidecar_pool_read(const struct sidecar_pool_options *options)
+{
+    json_t *services = consul_files_read(options->dir, options->address);
+    size_t count = json_object_size(services);
+
+    if (services != nullptr)
+        report_notice("%s has %zu service%s", options->dir, count, REPORT_PLURAL(count));
+    return services;
+}
+
+static bool load_services(struct pool *p)
+{
+    json_auto_t *services = nullptr;
+    struct member *former = p->members;
+    const char *id;
+    json_t *service;
+
+    report_skip_repeats(false);
+    services = sidecar_pool_read(p->options);
+    if (services == nullptr)
+        return false;
+    p->members = nullptr;
+    json_object_foreach(services, id, service)
+    {
+        struct member *old = take_member(&former, services, id);
+        bool is_same =
+            old != nullptr && strcmp(old->id, id) == 0 && json_equal(old->service, service);
+        struct member *m = is_same ? old : start_member(p->options, id, service);
+
+        if (!is_same && old != nullptr && old->predecessor != nullptr) {
+            /* One that has not taken over yet leaves the service to its own predecessor. */
+            m->predecessor = old->predecessor;
+            old->predecessor = nullptr;
+            end_member(old);
+        } else if (!is_same) {
+            m->predecessor = old;
         }
-        next->id = id;
+        m->next = p->members;
+        p->members = m;
     }
-    for (struct child *old = p->children; old != NULL && old->id != NULL; old++)
-        end_processes(old);
-    free(p->children);
-    json_decref(p->services);
-    p->children = children;
-    p->services = services;
+    for (struct member *next; former != nullptr; former = next) {
+        next = former->next;
+        end_member(former);
+    }
     return true;
 }
 
-static void schedule_restart(struct child *child, const char *reason)
+static void on_hangup(struct ev_loop *, ev_signal *watcher, int)
 {
-    uint64_t now_ns = clock_now_ns();
-
-    if (child->backoff_ns == 0 || now_ns - child->start_ns >= BACKOFF_NS_MAX)
-        child->backoff_ns = CLOCK_NS_PER_SEC;
-    else
-        child->backoff_ns = min_of(2 * child->backoff_ns, BACKOFF_NS_MAX);
-    child->start_ns = now_ns + child->backoff_ns;
-    child->pid = 0;
-    supervisor_end_child(&child->predecessor);
-    report_error("the sidecar of %s %s; trying again in %d s", child->id, reason,
-                 (int)(child->backoff_ns / CLOCK_NS_PER_SEC));
+    if (!load_services(watcher->data))
+        report_error("the reload has failed; the running services stay as they are");
 }
 
-static void start_if_due(const struct pool *p, struct child *child)
+static void advance_member(struct member *m)
 {
-    if (child->pid != 0 || clock_now_ns() < child->start_ns)
+    const struct sidecar *s = &m->sidecar;
+    bool has_failed = sidecar_advance(&m->sidecar) != COMMAND_DONE;
+
+    if (m->predecessor == nullptr)
         return;
-    child->start_ns = clock_now_ns();
-    child->pid = supervisor_fork(SIGKILL);
-    if (child->pid < 0) {
-        schedule_restart(child, "cannot start");
-    } else if (child->pid == 0) {
-        signal(SIGHUP, SIG_IGN); /* `killall -HUP natter` is meant for the parent */
-        sigprocmask(SIG_SETMASK, &p->earlier_mask, NULL);
-        _exit((int)p->options->run(child->id, json_object_get(p->services, child->id),
-                                   p->options->arg));
-    }
-}
-
-void sidecar_pool_take_over(void)
-{
-    kill(getppid(), TAKEOVER_SIGNAL);
-}
-
-/* As the first process of a container, natter also inherits the processes of checks. */
-static void reap_children(const struct pool *p)
-{
-    for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG)) > 0;) {
-        for (struct child *child = p->children; child->id != NULL; child++) {
-            if (child->predecessor == pid)
-                child->predecessor = 0;
-            else if (child->pid == pid)
-                schedule_restart(child, "has ended");
-        }
+    sidecar_advance(&m->predecessor->sidecar);
+    /* After a failure, the service must not stay listed with its old checks. */
+    if (has_failed || *s->service.failure != '\0' ||
+        (s->registered_ns != 0 && clock_now_ns() >= s->registered_ns + LISTING_NS &&
+         connection_is_open(&s->links[0].link.connection))) {
+        end_member(m->predecessor);
+        m->predecessor = nullptr;
     }
 }
 
 enum command_status sidecar_pool_run(const struct sidecar_pool_options *options)
 {
-    const int numbers[] = {SIGCHLD, SIGHUP, SIGTERM, SIGINT, SIGQUIT, TAKEOVER_SIGNAL};
     struct pool p = {.options = options};
-    sigset_t signals;
-    siginfo_t sender = {0};
-    int number = 0;
+    ev_signal hangup = {.data = &p};
 
-    sigemptyset(&signals);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        sigaddset(&signals, numbers[i]);
-    signal(SIGCHLD, SIG_DFL);
-    sigprocmask(SIG_BLOCK, &signals, &p.earlier_mask);
-    if (!replace_services(&p, options->read(options->arg)))
+    system_file_raise_limit();
+    ev_signal_init(&hangup, on_hangup, SIGHUP);
+    ev_signal_start(loop_get(), &hangup);
+    if (!load_services(&p)) {
+        ev_signal_stop(loop_get(), &hangup);
         return COMMAND_USAGE;
-    while (number != SIGTERM && number != SIGINT && number != SIGQUIT) {
-        if (number == SIGHUP && !replace_services(&p, options->read(options->arg)))
-            report_error("the reload has failed; the running services stay as they are");
-        reap_children(&p);
-        for (struct child *child = p.children; child->id != NULL; child++) {
-            if (number == TAKEOVER_SIGNAL && sender.si_pid == child->pid)
-                supervisor_end_child(&child->predecessor);
-            start_if_due(&p, child);
-        }
-        number = sigtimedwait(&signals, &sender, &(struct timespec){.tv_sec = 1});
     }
-    for (struct child *child = p.children; child->id != NULL; child++)
-        end_processes(child);
-    free(p.children);
-    json_decref(p.services);
-    return COMMAND_DONE;
+    for (;;) {
+        for (struct member *m = p.members; m != nullptr; m = m->next)
+            advance_member(m);
+        loop_run(loop_after(INTERRUPT_POLL_MS));
+    }
 }

@@ -1,34 +1,24 @@
-/* sidecar_pool: runs one sidecar per service, each in a child process.
+/* sidecar_pool: runs one sidecar for each service in a directory of Consul's files.
  *
- * The children are forked without exec, so no option or secret is passed on a command line. A child that ends is
- * started again after a second, and that delay doubles up to 32 s unless the child has lived that long. The kernel
- * kills the children when natter ends.
- *
- *     SIGHUP                     reads the services again, and starts a new child for each that has changed. The old
- *                                child runs until the new one takes over, or ends
- *     SIGTERM, SIGINT, SIGQUIT   kill all children, which deregisters their instances
- *
- * Threads   The main thread, before libnats or libcurl is used. Blocks those signals for good. */
+ * SIGHUP reads the files again, and starts a new sidecar for each service that has changed. The old one runs until
+ * lookup daemons have had time to list the new one, or until a check of the new one fails. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_SIDECAR_POOL_H
 #define NATTER_CLI_COMMANDS_SERVICES_SIDECAR_POOL_H
 
-#include "cli/base/command.h"
-
-#include <jansson.h>
+#include "cli/commands/services/sidecar.h"
 
 struct sidecar_pool_options {
-    /* Returns a new object that maps ids to services with a "name", or NULL after reporting an error. */
-    json_t *(*read)(const void *arg);
-    /* Runs in the child, and returns its exit status. The arguments live as long as the child. */
-    enum command_status (*run)(const char *id, const json_t *service, const void *arg);
-    const void *arg;
+    const char *dir;
+    const char *address; /* for services that have none; may be nullptr */
+    const char *ca_file; /* for all checks; may be nullptr */
+    /* The options that all sidecars have: the connections, the version and the description. */
+    const struct sidecar *model;
 };
 
-/* Returns COMMAND_DONE after a stop signal, or COMMAND_USAGE if the first read fails. After a later read has failed,
- * the children keep running. */
-enum command_status sidecar_pool_run(const struct sidecar_pool_options *options);
+/* Reads the files, and reports the number of services. Returns the result of consul_files_read(). */
+json_t *sidecar_pool_read(const struct sidecar_pool_options *options);
 
-/* Only in a child: kills the child that it replaces, if there is one. */
-void sidecar_pool_take_over(void);
+/* Returns only if the first read fails. After a later read has failed, the sidecars keep running. */
+enum command_status sidecar_pool_run(const struct sidecar_pool_options *options);
 
 #endif

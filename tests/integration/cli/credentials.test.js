@@ -44,7 +44,7 @@ async function credentialsOf(args, env = {}, nonces = ["abc"]) {
     return JSON.parse(JSON.stringify({ user, pass, auth_token, nkey, jwt, sig }));
 }
 
-function isSignedBy(sig, key) {
+function isSignedBy(sig, key, nonce = "abc") {
     const bits = [...key]
         .map((c) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567".indexOf(c).toString(2).padStart(5, "0"))
         .join("");
@@ -52,7 +52,7 @@ function isSignedBy(sig, key) {
     const der = Buffer.concat([Buffer.from("302a300506032b6570032100", "hex"), raw.subarray(1, 33)]);
     return crypto.verify(
         null,
-        "abc",
+        nonce,
         crypto.createPublicKey({ key: der, format: "der", type: "spki" }),
         Buffer.from(sig, "base64url"),
     );
@@ -165,15 +165,16 @@ test("--creds can have a password or a token beside it, for an auth callout", as
     }
 });
 
-test("natter connects again if libnats cannot send the signature", async () => {
+test("a signature that begins with a NUL is sent like any other", async () => {
     const creds = write("nul.creds", `-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------\n${seed}\n`);
     for (const args of [
         ["--nkey", write("nul.nk", seed)],
         ["--creds", creds],
     ]) {
-        const nonces = ["WBJGqb5hBSDNC0A", "abc"]; // the signature of this nonce begins with a NUL
-        const { sig } = await credentialsOf((host) => ["-s", host, ...args], {}, nonces);
-        assert.ok(isSignedBy(sig, publicKey));
+        const nonces = ["WBJGqb5hBSDNC0A"];
+        const { sig } = await credentialsOf((host) => ["-s", host, ...args], {}, [...nonces]);
+        assert.equal(Buffer.from(sig, "base64url")[0], 0);
+        assert.ok(isSignedBy(sig, publicKey, nonces[0]));
     }
 });
 

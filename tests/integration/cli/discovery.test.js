@@ -44,6 +44,24 @@ test("the next node is used if the best one is down", async (t) => {
     await succeeds(["pub", "a", "b", "--lookupd", (await fakeLookupd(() => ({ urls }))).url]);
 });
 
+test("a reconnect asks the daemon again, and uses the known nodes while it fails", async (t) => {
+    const lines = [];
+    const [first, second] = [await fakeServer(() => undefined), await fakeServer((line) => void lines.push(line))];
+    let answer = { urls: [first.url] };
+    const daemon = await fakeLookupd(() => answer);
+    const sub = start(["sub", "a", "--lookupd", daemon.url]);
+    t.after(() => sub.signalled("SIGTERM").finally(second.close));
+    await sub.says("stderr", /listening on/);
+    answer = { urls: [second.url] };
+    first.close();
+    await until(() => lines.includes("SUB a 1"), "it has subscribed at the new node");
+
+    answer = refusal(503, "BUSY");
+    second.hangUp();
+    await until(() => lines.filter((line) => line === "SUB a 1").length === 2, "it has subscribed there again");
+    assert.doesNotMatch(sub.stderr, /503/);
+});
+
 test("register keeps asking the daemons, and reports their failure once", async (t) => {
     const { node } = await fakeCluster(t);
     const daemon = await fakeLookupd(() => (daemon.requests.length <= 4 ? refusal(503, "BUSY") : { urls: [node.url] }));
@@ -102,8 +120,7 @@ test("TLS options require TLS of the nodes", async (t) => {
         key("server.key"),
     ]);
     const { url } = await fakeLookupd(() => ({ urls: [`nats://localhost:${broker.port}`] }));
-    // Several times, because a double free in the exit handlers of libnats and OpenSSL crashed every second run.
-    for (let i = 0; i < 5; i++) await succeeds([...pub, url]);
+    await succeeds([...pub, url]);
     await broker.stop();
 });
 

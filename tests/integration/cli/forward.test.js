@@ -38,27 +38,33 @@ function hpub(subject, lines, payload) {
 }
 
 // Starts an HTTP server. It collects the <hooks> whose signature is valid. <answer> gets each one and the response, and
-// returns a status, or [status, body, headers].
+// returns a status, or [status, body, headers]. Gaps go to answerGap() instead, and only <all> has them.
 async function endpoint(t, answer = () => 204, tls = null) {
-    const hooks = [];
+    const [hooks, all] = [[], []];
     const server = tls ? https.createServer(tls) : http.createServer();
     server.on("request", async (request, response) => {
         const raw = await buffer(request).catch(() => null);
         if (raw === null) return;
         const { url, method, headers } = request;
         const hook = { ...new Webhook(SECRET).verify(raw, headers), id: headers["webhook-id"], at: performance.now() };
-        hooks.push(Object.assign(hook, { url, method, headers, raw }));
-        const [status, body, more] = [await answer(hook, response)].flat();
+        const isGap = hook.type === "gap";
+        all.push(Object.assign(hook, { url, method, headers, raw }));
+        if (!isGap) hooks.push(hook);
+        const [status, body, more] = [await (isGap ? to.answerGap : answer)(hook, response)].flat();
         response.writeHead(status, more).end(body);
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     t.after(() => server.close().closeAllConnections());
-    return {
+    const to = {
         hooks,
+        all,
+        answerGap: () => 204,
+        sequence: () => all.map(({ type, data }) => data.payload ?? type).join(),
         url: `${tls ? "https" : "http"}://127.0.0.1:${server.address().port}/hook?key=1`,
         payloads: () => hooks.filter(({ type }) => type === "message").map(({ data }) => data.payload),
         has: (count) => until(() => hooks.length >= count, `${count} webhooks arrive`),
     };
+    return to;
 }
 
 // An endpoint that answers only after its release().
@@ -68,7 +74,7 @@ async function blockedEndpoint(t) {
 }
 
 async function forward(t, server, subject, to, ...args) {
-    const env = { NATS_URL: server.url, NATTER_WEBHOOK_SECRET: SECRET };
+    const env = { NATS_URL: server.url, NATTER_WEBHOOK_SECRET: SECRET, ...to.env };
     const program = start(["forward", subject, to.url, ...args], { env });
     t.after(() => {
         program.child.kill("SIGKILL");
@@ -86,6 +92,7 @@ async function assertTotals(program, status, expected) {
     assert.deepEqual([program.status, Object.fromEntries(totals)], [status, expected], program.stderr);
 }
 
+const peakKb = ({ child }) => Number(fs.readFileSync(`/proc/${child.pid}/status`, "utf8").match(/HWM:\s*(\d+)/)[1]);
 const resumeOption = (program) => program.stderr.match(/--after=\S+/)[0];
 
 after(endAll);
@@ -109,7 +116,7 @@ describe("on one node", { skip }, () => {
             hpub("form./x?a=%0d%0aX-Evil:1#@b", ["Tag: 1", "Host: other", "Tag: 2", "webhook-id: forged"], text) +
                 pub("form.binary", "\0\xff\n") +
                 pub("form.empty", "") +
-                hpub("form.odd", ["Empty:"], "x") +
+                hpub("form.odd", ["Empty:", "Tenant: red"], "x") +
                 pub("form.large", "y".repeat(1 << 20)),
         );
         await to.has(5);
@@ -123,7 +130,7 @@ describe("on one node", { skip }, () => {
                 },
                 { subject: "form.binary", payload_base64: "AP8K" },
                 { subject: "form.empty", payload: "" },
-                { subject: "form.odd", headers_unreadable: true, payload: "x" },
+                { subject: "form.odd", headers: { Empty: [""], Tenant: ["red"] }, payload: "x" },
                 { subject: "form.large", payload: "y".repeat(1 << 20) },
             ],
         );
@@ -174,6 +181,8 @@ describe("on one node", { skip }, () => {
             [SECRET, [url, "--http-header", "A: 1\r\nB: 2"], /invalid header/],
             [SECRET, [url, "--after", "a.b"], /needs an event id/],
             [SECRET, [url, "--after", "a", "--queue", "q"], /either --after or --queue/],
+            [SECRET, [url, "--state", file("state"), "--queue", "q"], /either --state or --queue/],
+            [SECRET, [url, "--state", writeFile("notes", "my notes\n")], /contains no event id/],
             [SECRET, [url, "--concurrency", "257"], /at most 256/],
         ]) {
             const env = { NATS_URL: node.url, NATTER_WEBHOOK_SECRET: secret };
@@ -213,17 +222,168 @@ describe("on one node", { skip }, () => {
         await assertTotals(program, 0, { delivered: 100 });
     });
 
-    test("it gives up after --retry-for, and at once after 4xx or a redirect", async (t) => {
+    test("it gives up after --retry-for, or at once for the content, and a gap follows each time", async (t) => {
         const elsewhere = await endpoint(t);
         const to = await endpoint(t, ({ data }) => [Number(data.payload), "", { Location: elsewhere.url }]);
         const program = await forward(t, node, "lost", to, "--retry-for", "300ms");
-        await publish("lost", ["404", "307", "302", "500", "200"]);
+        const statuses = ["400", "413", "415", "422", "307", "500"];
+        await publish("lost", [...statuses, "200"]);
         await until(() => to.payloads().includes("200"));
-        assert.match(to.payloads().join(), /^404,307,302,(500,){1,4}200$/);
-        await assertTotals(program, 1, { delivered: 1, "given up": 4 });
-        for (const [i, { id, data }] of to.hooks.slice(0, 4).entries())
-            assert.ok(program.stderr.includes(`gave up ${id} on lost, ${i + 1} in total: HTTP status ${data.payload}`));
-        assert.equal(elsewhere.hooks.length, 0);
+        assert.match(to.sequence(), /^400,gap,413,gap,415,gap,422,gap,(307,){1,4}gap,(500,){1,4}gap,200$/);
+        await assertTotals(program, 1, { delivered: 1, "given up": 6 });
+        for (const [i, status] of statuses.entries()) {
+            const { id } = to.hooks.find(({ data }) => data.payload === status);
+            assert.ok(program.stderr.includes(`gave up ${id} on lost, ${i + 1} in total: HTTP status ${status}`));
+        }
+        assert.equal(elsewhere.all.length, 0);
+    });
+
+    test("answers about the endpoint lose no message and no job", async (t) => {
+        for (const [subject, ...args] of [["chat.restart"], ["jobs.restart", "--queue", "workers"]]) {
+            const statuses = [404, 409, 401];
+            const to = await endpoint(t, () => statuses.shift() ?? 204);
+            const program = await forward(t, node, subject.replace("jobs.restart", "jobs.>"), to, ...args);
+            await publish(subject, numbers(3));
+            await until(() => to.payloads().includes("2"));
+            assert.deepEqual(to.payloads(), ["0", "0", "0", "0", "1", "2"]);
+            await assertTotals(program, 0, { delivered: 3 });
+        }
+    });
+
+    test("a caller gets 404 and 410 at once, and the forwarder goes on", async (t) => {
+        const to = await endpoint(t, ({ data }) => Number(data.payload));
+        const program = await forward(t, node, "caller", to);
+        for (const status of ["404", "410"])
+            assert.deepEqual(JSON.parse((await request("caller", status)).stdout).headers["Nats-Service-Error-Code"], [
+                status,
+            ]);
+        await assertTotals(program, 1, { "given up": 2 });
+        assert.equal(to.sequence(), "404,410");
+    });
+
+    test("410 stops the forwarder, and --after resumes with that message", async (t) => {
+        const gone = await endpoint(t, ({ data }) => (data.payload === "0" ? 204 : 410));
+        const first = await forward(t, node, "chat.gone", gone);
+        await publish("chat.gone", numbers(4));
+        assert.match(`${(await first.ends()).status} ${first.stderr}`, /^1 [^]*has answered 410 Gone/);
+        assert.deepEqual(gone.payloads(), ["0", "1"]);
+        const to = await endpoint(t);
+        await forward(t, node, "chat.gone", to, resumeOption(first));
+        await to.has(3);
+        assert.equal(to.sequence(), "1,2,3");
+    });
+
+    test("nothing is posted before Retry-After, even after --retry-for", async (t) => {
+        const to = await endpoint(t, ({ data }) => (data.payload === "0" ? [429, "", { "Retry-After": "2" }] : 204));
+        await forward(t, node, "patient", to, "--retry-for", "100ms");
+        await publish("patient", numbers(3));
+        await until(() => to.payloads().includes("2"));
+        assert.equal(to.sequence(), "0,gap,1,2");
+        assert.ok(to.all[1].at - to.all[0].at >= 1990);
+    });
+
+    test("a gap that fails holds up later messages only once, and the position stays before it", async (t) => {
+        const to = await endpoint(t, ({ data }) => (data.payload % 2 ? 400 : 204));
+        const first = await forward(t, node, "chat.owed", to, "--retry-for", "500ms");
+        await until(() => to.sequence() === "gap");
+        to.answerGap = () => 500;
+        await publish("chat.owed", numbers(5));
+        await until(() => to.payloads().includes("4"));
+        await assertTotals(first, 1, { delivered: 3, "given up": 2 });
+        const next = await endpoint(t);
+        await forward(t, node, "chat.owed", next, resumeOption(first));
+        await next.has(4);
+        assert.equal(next.sequence(), "1,2,3,4");
+    });
+
+    test("--state resumes after SIGKILL, and a forwarder without a position begins with a gap", async (t) => {
+        const state = ["--state", file("position")];
+        const stuck = await endpoint(t, ({ data }) => (data.payload < 2 ? 204 : new Promise(() => {})));
+        const first = await forward(t, node, "chat.state", stuck, ...state);
+        await publish("chat.state", numbers(4));
+        await stuck.has(3);
+        assert.equal(stuck.sequence(), "gap,0,1,2");
+        const env = { NATS_URL: node.url, NATTER_WEBHOOK_SECRET: SECRET };
+        assert.match((await run(["forward", "chat.state", stuck.url, ...state], { env })).stderr, /another forwarder/);
+        await first.signalled("SIGKILL");
+        await publish("chat.state", ["4"]);
+        const to = await endpoint(t);
+        await forward(t, node, "chat.state", to, ...state);
+        await to.has(3);
+        assert.equal(to.sequence(), "2,3,4");
+    });
+
+    test("all last values follow a reset, however many more there are than room", async (t) => {
+        const subjects = numbers(3000).map((number) => `prices.many.${number}`);
+        await client.ask(subjects.map((subject) => pub(subject, "x".repeat(1000))).join(""));
+        const to = await endpoint(t);
+        const program = await forward(t, node, "prices.many.*", to, "--max-pending", "100kb", "--concurrency", "8");
+        await to.has(3001);
+        assert.equal(new Set(to.hooks.map(({ data }) => data.subject)).size, 3001);
+        await assertTotals(program, 0, { delivered: 3001 });
+        await client.ask(subjects.map((subject) => pub(subject, "")).join(""));
+    });
+
+    test("--max-pending bounds the memory in a flood of tiny messages, and a gap follows", async (t) => {
+        const to = await blockedEndpoint(t);
+        const program = await forward(t, node, "tiny", to, "--max-pending", "1mb", "--http-timeout", "1m");
+        await publish("tiny", ["first"]);
+        await to.has(1);
+        const startKb = peakKb(program);
+        for (let i = 0; i < 5; i++) await client.ask(pub("tiny", "x").repeat(100_000));
+        await program.says("stderr", /49\d{4} in total: the backlog is full/);
+        if (!process.env.NATTER_SANITIZED) assert.ok(peakKb(program) - startKb < 4000, `${peakKb(program)} kB`);
+        to.release();
+        await until(() => to.all.at(-1).type === "gap");
+    });
+
+    test("it uses the proxy of the environment, except for this machine", async (t) => {
+        const [proxy, local] = [await endpoint(t), await endpoint(t)];
+        const env = { http_proxy: new URL(proxy.url).origin, no_proxy: "", NO_PROXY: "" };
+        await forward(t, node, "proxied", { url: "http://backend.invalid/hook", env });
+        await forward(t, node, "proxied", { url: local.url, env });
+        await publish("proxied", ["x"]);
+        await Promise.all([proxy.has(1), local.has(1)]);
+        assert.deepEqual(
+            proxy.hooks.map(({ url }) => url),
+            ["http://backend.invalid/hook"],
+        );
+    });
+
+    test("--http-header replaces a header, and only a valid trace context becomes headers", async (t) => {
+        const headers = [];
+        const to = await endpoint(t, (_, { req }) => (headers.push(req.headersDistinct), 204));
+        await forward(t, node, "traced", to, "--http-header", "content-type: application/vnd.shop+json");
+        const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+        const cases = [
+            [[`Traceparent: ${parent}`, "tracestate: a=1, b@c=2"], [parent], ["a=1, b@c=2"]],
+            [[`traceparent: ${parent}`, "tracestate: a=1\rX-Evil: 1"], [parent], undefined],
+            [[`traceparent: ${parent}x`, "tracestate: a=1"], undefined, undefined],
+            [[`traceparent: ${parent.replace(/\w{32}/, "0".repeat(32))}`], undefined, undefined],
+        ];
+        await client.ask(cases.map(([lines]) => hpub("traced", lines, "x")).join(""));
+        await until(() => headers.length === cases.length);
+        assert.deepEqual(
+            headers.map((found) => [found["content-type"], found.traceparent, found.tracestate]),
+            cases.map(([, ...expected]) => [["application/vnd.shop+json"], ...expected]),
+        );
+    });
+
+    test("a response that begins with a folded header does no harm", async (t) => {
+        let count = 0;
+        const server = http.createServer(async (request) => {
+            await buffer(request);
+            request.socket.end(`HTTP/1.1 204 \r\n${count++ % 2 ? " folded\r\n" : ""}Connection: close\r\nA: b\r\n\r\n`);
+        });
+        await once(server.listen(0, "127.0.0.1"), "listening");
+        t.after(() => server.close());
+        const url = `http://127.0.0.1:${server.address().port}/`;
+        // glibc then overwrites memory that is freed.
+        const env = { MALLOC_PERTURB_: "165", GLIBC_TUNABLES: "glibc.malloc.tcache_count=0" };
+        const program = await forward(t, node, "folded", { url, env }, "--retry-for", "1ms");
+        await publish("folded", numbers(20));
+        await until(() => count >= 20 || program.status !== undefined);
+        assert.match((await program.signalled("SIGTERM")).stderr, /natter: delivered \d+/);
     });
 
     test("--concurrency posts so many messages at a time", async (t) => {
@@ -240,12 +400,10 @@ describe("on one node", { skip }, () => {
     test("a full backlog drops and counts messages, also if their size is in the headers", async (t) => {
         const to = await blockedEndpoint(t);
         const program = await forward(t, node, "flood", to, "--max-pending", "1mb", "--http-timeout", "1m");
-        const peakKb = () =>
-            Number(fs.readFileSync(`/proc/${program.child.pid}/status`, "utf8").match(/HWM:\s*(\d+)/)[1]);
-        const startKb = peakKb();
+        const startKb = peakKb(program);
         for (let i = 0; i < 100; i++) await client.ask(hpub("flood", [`Big: ${"x".repeat(50000)}`], "").repeat(20));
         await program.says("stderr", /dropped \d+ messages?, 19\d\d in total: the backlog is full/);
-        if (!process.env.NATTER_SANITIZED) assert.ok(peakKb() - startKb < 50000, "it has not kept the 100 MB");
+        if (!process.env.NATTER_SANITIZED) assert.ok(peakKb(program) - startKb < 50000, "it has not kept the 100 MB");
         program.child.kill("SIGTERM");
         await program.says("stderr", /stopping/);
         to.release();
@@ -273,7 +431,8 @@ describe("on one node", { skip }, () => {
         for (const number of numbers(19, 1)) await publish("short.a", [number]);
         gapped.release();
         await until(() => gapped.payloads().includes("19"));
-        assert.deepEqual(gapped.hooks.find(({ type }) => type === "gap").data, { subject: "short.a" });
+        assert.deepEqual(gapped.all.findLast(({ type }) => type === "gap").data, { subject: "short.a" });
+        assert.match(gapped.sequence(), /^gap,0,(\d+,)*gap,/);
         assert.match(`${(await late.signalled("SIGTERM")).status} ${late.stderr}`, /^1 [^]*gap 1: [^]* gaps 1,/);
     });
 

@@ -407,7 +407,7 @@ test("a user without permission is told so, and its program keeps running", asyn
     await strict.stop();
 });
 
-test("it logs in again after libnats has given up", async () => {
+test("it logs in again after its password was refused", async () => {
     const file = path.join(folder, "password.conf");
     fs.writeFileSync(file, "authorization { user: web, password: right }");
     const node = await Broker.start(undefined, ["-c", file]);

@@ -40,8 +40,12 @@ async function stats(name) {
 const listed = (name) => until(() => stats(name), `${name} is registered`);
 const unlisted = (name) => until(async () => (await stats(name)) === null, `${name} has left`);
 const checkOf = async (name) => (await listed(name)).endpoints[0].data;
-const childrenOf = ({ child: { pid } }) =>
-    fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? [];
+
+/** The ports of all instances of a service. */
+async function portsOf(name) {
+    const args = ["req", `$SRV.PING.${name}`, "", "--raw", "--replies", "0", "--timeout", "1s", ...login];
+    return [...(await broker.run(args)).stdout.matchAll(/"port":"(\d+)"/g)].map(([, port]) => port).join();
+}
 
 test("files of real deployments are valid, and each gets at most one warning", async () => {
     const patroni = (role) => ({
@@ -222,9 +226,9 @@ test("the sidecars log in without showing the password, and have the metadata of
     );
     assert.deepEqual((await listed("full")).metadata, { address: "db.example", port: "5432", tags: "a,b", "k=": "v" });
     assert.deepEqual((await listed("bare")).metadata, { address: "10.0.0.7" });
-    assert.equal(childrenOf(program).length, 2);
-    for (const pid of childrenOf(program))
-        assert.doesNotMatch(fs.readFileSync(`/proc/${pid}/cmdline`, "utf8"), /SECRET/);
+    const { pid } = program.child;
+    assert.equal(fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"), "", "one process serves them all");
+    assert.doesNotMatch(fs.readFileSync(`/proc/${pid}/cmdline`, "utf8"), /SECRET/);
 });
 
 test("each check has its own interval and timeout, and one that hangs delays no other", async (t) => {
@@ -323,7 +327,7 @@ test("SIGHUP touches only the services that have changed, and none if a file is 
     const ids = async (...names) => Promise.all(names.map(async (name) => (await listed(name)).id));
     const first = await ids("same", "changed", "removed");
     write(dir, { "a.json": { services: [{ name: "added" }, { name: "changed", port: 2 }] }, "b.json": "{" });
-    for (const pid of [...childrenOf(program), program.child.pid]) process.kill(pid, "SIGHUP");
+    program.child.kill("SIGHUP");
     await program.says("stderr", /b\.json:1: .*\n.*the running services stay/);
     assert.deepEqual(await ids("same", "changed", "removed"), first);
     assert.equal(await stats("added"), null);
@@ -332,12 +336,11 @@ test("SIGHUP touches only the services that have changed, and none if a file is 
     program.child.kill("SIGHUP");
     await listed("added");
     await unlisted("removed");
-    await until(() => childrenOf(program).length === 3, "the old sidecar has ended");
-    await until(async () => (await stats("changed"))?.metadata.port === "2", "it has the new port");
+    await until(async () => (await portsOf("changed")) === "2", "only the new sidecar is left");
     assert.deepEqual(await ids("same"), [first[0]]);
 });
 
-test("after a reload, the old sidecar stays until the new one has a result or ends", async (t) => {
+test("after a reload, the old sidecar stays until the new one has a result", async (t) => {
     const dir = newFolder();
     const files = (port, script) =>
         write(dir, {
@@ -360,34 +363,12 @@ test("after a reload, the old sidecar stays until the new one has a result or en
         await until(() => fs.existsSync(path.join(dir, `ran${port}`)), "the new check runs");
     }
     await listed("relay");
-    const [first] = childrenOf(program);
     await reload(2, "sleep 600");
     await reload(3, "until [ -e fail ]; do sleep 0.05; done; exit 2");
-    assert.equal(childrenOf(program).length, 2);
     assert.equal((await stats("relay")).metadata.port, "1");
     write(dir, { fail: "" });
-    await until(
-        async () => !childrenOf(program).includes(first) && (await checkOf("relay")).check === "failing",
-        "it fails",
-    );
-
-    const [third] = childrenOf(program);
-    await reload(4, "sleep 600");
-    process.kill(
-        childrenOf(program).find((pid) => pid !== third),
-        "SIGKILL",
-    );
-    await unlisted("relay");
-});
-
-test("a sidecar that crashes is restarted with a growing delay", async (t) => {
-    const program = register(t, write(newFolder(), { "a.json": { service: { name: "fragile" } } }));
-    for (const seconds of [1, 2]) {
-        const { id } = await listed("fragile");
-        process.kill(childrenOf(program)[0], "SIGKILL");
-        await program.says("stderr", new RegExp(`the sidecar of fragile has ended; trying again in ${seconds} s`));
-        await until(async () => (await listed("fragile")).id !== id, "it is back");
-    }
+    await until(async () => (await portsOf("relay")) === "3", "the failing sidecar has taken over");
+    assert.equal((await checkOf("relay")).check, "failing");
 });
 
 for (const [signal, status] of [
@@ -411,7 +392,7 @@ for (const [signal, status] of [
         );
         await Promise.all(["one", "two"].map(listed));
         const pid = await until(() => fs.readFileSync(path.join(dir, "pid"), "utf8").trim(), "the check hangs");
-        assert.equal((await program.signalled(signal)).status, status); // the children share its standard error
+        assert.equal((await program.signalled(signal)).status, status);
         await Promise.all(["one", "two"].map(unlisted));
         await until(
             () => !fs.existsSync(`/proc/${pid}`) || /\) Z /.test(fs.readFileSync(`/proc/${pid}/stat`, "utf8")),

@@ -25,7 +25,6 @@ test("a responder cannot guess the inbox of the next request", async () => {
     const reply = await broker.listen(["reply", "guess", "yes", "-n", "3"]);
     await broker.run(["req", "guess", "x", "--count", "3"]);
     await reply.ends();
-    // The inboxes of libnats begin with the same twelve characters, and end in a counter.
     assert.equal(new Set(reply.stdout.match(/(?<=_INBOX\.\w+\.)\w{12}/g)).size, 3);
 });
 
@@ -51,6 +50,26 @@ test("a request without subscribers exits with 4 at once", async () => {
     assert.equal(req.status, 4);
     assert.equal(req.stdout, "");
     assert.equal(req.stderr, "natter: no subscribers for 'nobody.home'\n");
+});
+
+const DROPPED = `-ERR 'Permissions Violation for Publish to subject "a", dropped (queue_full): the queue is full'\r\n`;
+
+test("a dropped message fails pub, means no responders to req, and does not end reply", async (t) => {
+    let inbox;
+    const server = await fakeServer((line) => {
+        const [operation, subject, reply] = line.split(/ +/);
+        if (line.startsWith("SUB ask ")) return "MSG ask 1 a 0\r\n\r\nMSG ask 1 a 0\r\n\r\n";
+        if (operation === "PUB" && subject === "a") return ((inbox = reply), DROPPED);
+        if (line === "request") return `HMSG ${inbox} 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`;
+    });
+    t.after(() => server.close());
+    const outcomeOf = async (...args) => {
+        const { status, stderr } = await run([...args, "-s", server.url]);
+        return [status, /dropped \(queue_full\)/.test(stderr)];
+    };
+    assert.deepEqual(await outcomeOf("pub", "a", "x"), [1, true]);
+    assert.deepEqual(await outcomeOf("req", "a", "request"), [4, false]);
+    assert.deepEqual(await outcomeOf("reply", "ask", "x", "-n", "2"), [0, true]);
 });
 
 test("a request without a reply exits with 5", async () => {

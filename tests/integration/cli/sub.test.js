@@ -9,7 +9,7 @@ const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { after, before, test } = require("node:test");
 const { connectLine, endAll, newFolder, programs, until } = require("../../support/harness");
-const { Broker, Program, runOnTerminal } = require("../../support/harness/cli.js");
+const { Broker, Program, SILENCE, fakeServer, runOnTerminal } = require("../../support/harness/cli.js");
 
 let broker;
 
@@ -54,7 +54,7 @@ test("--raw prints the payload bytes and a line break", async () => {
     assert.deepEqual(sub.out, Buffer.concat([bytes, Buffer.from("\n")]));
 });
 
-test("messages that libnats cannot read do not end the command", async () => {
+test("unusual headers do not end the command", async () => {
     const sub = await broker.listen(["sub", "odd.>", "-j", "-n", "3"]);
     const socket = connect(broker.port, "127.0.0.1");
     socket.on("error", () => {});
@@ -75,6 +75,35 @@ test("messages that libnats cannot read do not end the command", async () => {
         sub.stdout,
         /^{"subject":"odd.one",.*"payload":""}\n{"subject":"odd.one",.*"payload":"empty"}\n{.*"payload":"a\\u009b31m"}\n$/,
     );
+});
+
+test("a header without a value does not swallow the next one", async (t) => {
+    const block = "NATS/1.0\r\ntracestate: \r\nTenant: red\r\nFolded: a\r\n b\r\nLast:\r\n\r\n";
+    const message = `HMSG a 1 ${block.length} ${block.length}\r\n${block}\r\n`;
+    const server = await fakeServer((line) => (line.startsWith("SUB ") ? message : undefined));
+    t.after(() => server.close());
+    const { stdout } = await broker.run(["sub", "a", "-j", "-n", "1", "-s", server.url]);
+    assert.deepEqual(JSON.parse(stdout).headers, { Folded: ["a b"], Last: [""], Tenant: ["red"], tracestate: [""] });
+});
+
+test("sub leaves a node that hangs within 15 s", async (t) => {
+    let hangs = false;
+    const hung = await fakeServer(() => (hangs ? SILENCE : undefined));
+    t.after(() => hung.close());
+    const sub = await broker.listen(["sub", "a", "-s", `${hung.url},${broker.url}`]);
+    const begin = performance.now();
+    hangs = true;
+    await sub.says("stderr", /lost the connection/);
+    assert.ok(performance.now() - begin < 15_000);
+    await sub.says("stderr", new RegExp(`reconnected to 127.0.0.1:${broker.port}`));
+    await sub.signalled("SIGTERM");
+});
+
+test("sub has one thread, and has not loaded libcurl", { skip: process.env.NATTER_SANITIZED }, async () => {
+    const sub = await broker.listen(["sub", "lean"]);
+    assert.match(readFileSync(`/proc/${sub.child.pid}/status`, "utf8"), /^Threads:\s+1$/m);
+    assert.doesNotMatch(readFileSync(`/proc/${sub.child.pid}/maps`, "utf8"), /libcurl|libnats/);
+    await sub.signalled("SIGTERM");
 });
 
 test("--json prints one object on each line, also for binary payloads", async () => {

@@ -10,7 +10,7 @@ const path = require("node:path");
 const { after, before, test } = require("node:test");
 const tls = require("node:tls");
 const { endAll, makeKeys, newFolder, programs, until } = require("../../support/harness");
-const { Program, run, start, startLookupd } = require("../../support/harness/cli.js");
+const { Broker, Program, run, start, startLookupd } = require("../../support/harness/cli.js");
 
 const folder = newFolder();
 const key = (name) => path.join(folder, name);
@@ -201,7 +201,7 @@ async function serverWith(name, hasInfo) {
 }
 
 const diallers = {
-    libnats: [true, (address) => ["pub", "a", "x", "-s", `tls://${address}`]],
+    "NATS servers": [true, (address) => ["pub", "a", "x", "-s", `tls://${address}`]],
     bench: [true, (address) => ["bench", "pub", "a", "-n", "1", "-s", `tls://${address}`]],
     "lookup daemons": [false, (address) => ["nodes", "--lookupd", `https://${address}`]],
     "monitoring ports": [false, (address) => ["server", "list", "--http", `https://${address}`]],
@@ -336,6 +336,16 @@ test("the TLS files of variables and contexts do not prevent a request to a daem
     }
 });
 
+test("tls:// works with a server that only offers TLS", async (t) => {
+    const files = `cert_file: "${key("server.pem")}", key_file: "${key("server.key")}"`;
+    const config = path.join(folder, "offered.conf");
+    fs.writeFileSync(config, `allow_non_tls: true, tls { ${files} }`);
+    const broker = await Broker.start(undefined, ["-c", config]);
+    t.after(() => broker.stop());
+    const result = await run(["pub", "a", "x", "-s", `tls://127.0.0.1:${broker.port}`, ...ca]);
+    assert.equal(result.status, 0, result.stderr);
+});
+
 test("--tlsca can name a certificate that is not a root", async () => {
     const server = await stoppingTlsServer("127.0.0.1:1");
     const result = await run(["pub", "a", "x", "-s", server.address, "--tlsca", key("server.pem")]);
@@ -369,7 +379,7 @@ for (const count of [1, 2]) {
         const shown = { cert: fs.readFileSync(key("attacker.pem")), key: fs.readFileSync(key("attacker.key")) };
         const servers = [];
         let heard = "";
-        // Each server advertises the next one, because libnats expects the given name only for the first step.
+        // Each server advertises the next one, so the given name must count at every step.
         for (let i = 0; i < 3; i++) {
             servers.push(
                 await listen((socket) => {

@@ -140,7 +140,7 @@ test("help shows defaults", async () => {
 test("--version shows the versions of natter and its libraries", async () => {
     const version = await run(["--version"]);
     assert.equal(version.status, 0);
-    assert.match(version.stdout, /^natter \d+\.\d+\.\d+ \(libnats \d+\.\d+\.\d+\)\n(  \S+ \d+(\.\d+)+\n)+$/);
+    assert.match(version.stdout, /^natter \d+\.\d+\.\d+\n(  \S+ \d+(\.\d+)+\n)+$/);
     assert.match(version.stdout, /^  libcurl .*^  OpenSSL /ms);
 });
 

@@ -8,7 +8,7 @@ const { once } = require("node:events");
 const fs = require("node:fs");
 const net = require("node:net");
 const nats = require("nats");
-const { file, programs, spawnChild, until, withCluster, writeFile } = require("../../support/harness");
+const { file, programs, spawnChild, startProcess, until, withCluster, writeFile } = require("../../support/harness");
 
 const startNodes = (cluster, names, lines = "") =>
     Promise.all(
@@ -217,11 +217,11 @@ it(
     withCluster(async (cluster, t) => {
         const daemon = await cluster.daemon();
         const node = await startReloadable(cluster, "a");
-        register(t, "-s", node.url);
+        const sidecar = startProcess(t, programs.natter, ["register", "web", "-s", node.url]);
         await shows(daemon, "ok", /^/);
         const expectNoLoss = watch(daemon, 1);
         await node.reloadAndWait(["$SRV.*.web.*"]);
-        await spreads([node], "2"); // it has checked that it may still register
+        await sidecar.logs("some requests about web will get no reply");
         await spreads([node], "1", /STATS/);
         await expectNoLoss();
     }),

@@ -236,6 +236,7 @@ async function fakeServer(script, more = {}) {
     await once(server, "listening");
     return {
         url: `nats://127.0.0.1:${server.address().port}`,
+        hangUp: () => sockets.forEach((socket) => socket.destroy()),
         close() {
             sockets.forEach((socket) => socket.destroy());
             server.close();

@@ -152,7 +152,7 @@ BEGIN {
 
     layer("deploy/bundle", base)
 
-    load = layer("cli/load", base)
+    load = layer("cli/load", nats)
     cli = layer("cli/base", nats)
     cli = layer("cli/print", cli)
     cli = layer("cli/client", cli " lib/jwt")

@@ -121,25 +121,3 @@ Test(daemon_url, invalid_escapes_are_rejected)
     cr_expect_not(is_rejected("http://me:secret%40@a"));
     cr_expect_not(is_rejected("http://a/100%"));
 }
-
-Test(daemon_url, escapes_special_characters)
-{
-    struct buffer out;
-
-    buffer_init(&out, SIZE_MAX);
-    daemon_url_put_escaped(&out, bytes_of("aZ09-._~ /?&=%+\0\xc3\xbc", 18));
-    cr_expect(bytes_equal_str(buffer_bytes(&out), "aZ09-._~%20%2F%3F%26%3D%25%2B%00%C3%BC"));
-    buffer_fini(&out);
-}
-
-Test(daemon_url, leaves_out_missing_arguments)
-{
-    struct buffer out;
-
-    buffer_init(&out, SIZE_MAX);
-    daemon_url_put_argument(&out, "account", "A&B");
-    daemon_url_put_argument(&out, "cluster", NULL);
-    daemon_url_put_argument(&out, "prefix", "");
-    cr_expect(bytes_equal_str(buffer_bytes(&out), "account=A%26B&prefix=&"));
-    buffer_fini(&out);
-}

@@ -1,10 +1,10 @@
 #include "cli/commands/services/kubernetes/api_watch.h"
 
 #include "cli/base/report.h"
-#include "cli/query/daemon.h"
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "lib/base/text_file.h"
+#include "lib/base/url.h"
 #include "lib/json/read.h"
 #include "lib/json/scan.h"
 
@@ -14,29 +14,21 @@
 constexpr size_t BODY_BYTES_MAX = (size_t)64 << 20;
 constexpr size_t TOKEN_BYTES_MAX = (size_t)64 << 10;
 constexpr uint64_t PAUSE_MS_MIN = 250; /* from the start of one request to the next, except pages */
-constexpr uint64_t RETRY_AFTER_S_MAX = 60;
-
-/* The state of a watch's thread. */
-struct client {
-    struct api_watch *watch;
-    CURL *curl;
-    struct buffer body;   /* of a page or an error, or the incomplete line of a watch */
-    size_t scanned_bytes; /* of that line */
-    char version[128];    /* the resourceVersion of the copy; empty: it must be listed */
-    char error[sizeof(struct api_watch){}.error]; /* of the current attempt */
-};
+constexpr uint64_t RETRY_AFTER_MS_MAX = 60'000;
+constexpr uint64_t LIST_PERIODS = 18; /* from one list to the next: three minutes by default */
+constexpr uint64_t LIST_MS_MAX = 300'000;
 
 /* Notes the first error of an attempt, and returns false. */
-[[gnu::format(printf, 2, 3)]] static bool fail(struct client *c, const char *format, ...)
+[[gnu::format(printf, 2, 3)]] static bool fail(struct api_watch *watch, const char *format, ...)
 {
     va_list arguments;
 
-    if (c->error[0] != '\0')
+    if (watch->failure[0] != '\0')
         return false;
     va_start(arguments, format);
-    vsnprintf(c->error, sizeof c->error, format, arguments);
+    vsnprintf(watch->failure, sizeof watch->failure, format, arguments);
     va_end(arguments);
-    for (char *at = c->error; *at != '\0'; at++) {
+    for (char *at = watch->failure; *at != '\0'; at++) {
         if ((unsigned char)*at < ' ' || (unsigned char)*at > '~')
             *at = '?';
     }
@@ -44,12 +36,9 @@ struct client {
 }
 
 /* <status> is the API's object of that kind, or nullptr. */
-static bool fail_with_status(struct client *c, long code, const json_t *status)
+static bool fail_with_status(struct api_watch *watch, long code, const json_t *status)
 {
-    /* 504 means that the version is too new, as after etcd was restored from a backup. */
-    if (code == 410 || code == 504)
-        c->version[0] = '\0';
-    return fail(c, "status %ld %s", code, json_read_text(status, "message"));
+    return fail(watch, "status %ld %s", code, json_read_text(status, "message"));
 }
 
 /* --- the copy --------------------------------------------------------------------------------- */
@@ -78,14 +67,12 @@ static void replace_objects(struct api_watch *watch, json_t *objects)
     const char *key;
     json_t *object;
 
-    pthread_mutex_lock(&watch->lock);
     json_object_foreach(watch->objects, key, object)
         note_change(watch, object, json_object_get(objects, key));
     json_object_foreach(objects, key, object)
         note_change(watch, json_object_get(watch->objects, key), object);
     json_decref(watch->objects);
     watch->objects = json_incref(objects);
-    pthread_mutex_unlock(&watch->lock);
 }
 
 static void update_object(struct api_watch *watch, const json_t *object, bool is_deleted)
@@ -94,218 +81,217 @@ static void update_object(struct api_watch *watch, const json_t *object, bool is
     json_auto_t *reduced = is_deleted ? nullptr : watch->reduce(object);
     const char *key = json_string_value(name);
 
-    pthread_mutex_lock(&watch->lock);
     note_change(watch, json_object_get(watch->objects, key), reduced);
     if (reduced != nullptr)
         json_object_set(watch->objects, key, reduced);
     else
         json_object_del(watch->objects, key);
-    pthread_mutex_unlock(&watch->lock);
-}
-
-/* --- requests --------------------------------------------------------------------------------- */
-
-static bool set_token(struct client *c)
-{
-    const char *file = c->watch->server->token_file;
-    const char *reason = "it is empty";
-    TEXT_FILE_AUTO char *token = nullptr;
-
-    if (file == nullptr)
-        return true;
-    token = text_file_read(file, TOKEN_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
-    if (token != nullptr)
-        token[strcspn(token, " \t\r\n")] = '\0';
-    if (token == nullptr || *token == '\0')
-        return fail(c, "cannot read %s: %s", file, reason);
-    curl_easy_setopt(c->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
-    return curl_easy_setopt(c->curl, CURLOPT_XOAUTH2_BEARER, token) == CURLE_OK ||
-           fail(c, "out of memory");
-}
-
-/* Sends a GET with <query>, and with the parameter <name> unless <value> is nullptr. True for a complete 200. */
-static bool send_request(struct client *c, const char *query, const char *name, const char *value,
-                         curl_xferinfo_callback progress)
-{
-    const struct api_server *server = c->watch->server;
-    struct bytes base = bytes_of_str(server->url);
-    struct buffer text;
-    CURLcode code;
-    long status = 0;
-    char *url;
-
-    buffer_fini(&c->body);
-    c->scanned_bytes = 0;
-    if (!set_token(c))
-        return false;
-    base.len -= bytes_end_with(base, "/");
-    buffer_init(&text, SIZE_MAX);
-    buffer_printf(&text, "%.*s%s?", BYTES_ARG(base), c->watch->path);
-    daemon_url_put_argument(&text, "labelSelector", c->watch->selector);
-    daemon_url_put_argument(&text, name, value);
-    buffer_put_str(&text, query);
-    url = buffer_finish(&text);
-    curl_easy_setopt(c->curl, CURLOPT_NOPROGRESS, progress == nullptr ? 1L : 0L);
-    curl_easy_setopt(c->curl, CURLOPT_XFERINFOFUNCTION, progress);
-    curl_easy_setopt(c->curl, CURLOPT_XFERINFODATA, c);
-    code = daemon_transfer(c->curl, url, server->ca_file, server->period_ms * 3 / 2, &c->body,
-                           &status);
-    free(url);
-    if (c->body.has_failed)
-        return fail(c, "the response is too long");
-    if (code != CURLE_OK)
-        return fail(c, "%s", curl_easy_strerror(code));
-    if (status != 200) {
-        json_auto_t *explanation = json_read(buffer_bytes(&c->body));
-
-        return fail_with_status(c, status, explanation);
-    }
-    return true;
 }
 
 /* --- listing and watching --------------------------------------------------------------------- */
 
 /* Adds the items of a page to <objects>, and returns its metadata, or nullptr if it is no list. Only one item at a time
  * becomes a tree, because a tree takes many times the memory of its text. */
-static json_t *read_page(struct client *c, json_t *objects)
+static json_t *read_page(struct api_watch *watch, json_t *objects)
 {
     struct bytes members[2], rest, item;
 
-    json_scan_members(buffer_bytes(&c->body), (const char *const[]){"metadata", "items", nullptr},
-                      members);
+    json_scan_members(buffer_bytes(&watch->transfer.body),
+                      (const char *const[]){"metadata", "items", nullptr}, members);
     for (rest = json_scan_inside(members[1], '['); json_scan_next(&rest, &item);) {
         json_auto_t *object = json_read(item);
         json_auto_t *key = make_key(object);
 
         if (object == nullptr)
             return nullptr;
-        json_object_set_new(objects, json_string_value(key), c->watch->reduce(object));
+        json_object_set_new(objects, json_string_value(key), watch->reduce(object));
     }
     return members[1].len > 0 ? json_read(members[0]) : nullptr;
 }
 
-static bool list_objects(struct client *c)
-{
-    json_auto_t *objects = json_object();
-    json_auto_t *metadata = nullptr;
-    const char *next = nullptr;
-
-    do {
-        if (!send_request(c, "limit=100", "continue", next, nullptr))
-            return false;
-        json_decref(metadata);
-        metadata = read_page(c, objects);
-        if (*json_read_text(metadata, "resourceVersion") == '\0')
-            return fail(c, "the response is no list of Kubernetes");
-        next = json_read_text(metadata, "continue");
-    } while (*next != '\0');
-    snprintf(c->version, sizeof c->version, "%s", json_read_text(metadata, "resourceVersion"));
-    replace_objects(c->watch, objects);
-    return true;
-}
-
-static bool apply_event(struct client *c, struct bytes line)
+static bool apply_event(struct api_watch *watch, struct bytes line)
 {
     json_auto_t *event = json_read(line);
     const json_t *object = json_object_get(event, "object");
     const char *type = json_read_text(event, "type");
 
-    /* An error has no version, and neither has an invalid line. So the next attempt lists the objects. */
-    snprintf(c->version, sizeof c->version, "%s",
+    snprintf(watch->version, sizeof watch->version, "%s",
              json_read_text(json_object_get(object, "metadata"), "resourceVersion"));
     if (strcmp(type, "ERROR") == 0)
-        return fail_with_status(c, (long)json_read_signed(object, "code"), object);
-    if (c->version[0] == '\0')
-        return fail(c, "the response is no event of Kubernetes");
+        return fail_with_status(watch, (long)json_read_signed(object, "code"), object);
+    if (watch->version[0] == '\0')
+        return fail(watch, "the response is no event of Kubernetes");
     if (strcmp(type, "BOOKMARK") != 0)
-        update_object(c->watch, object, strcmp(type, "DELETED") == 0);
+        update_object(watch, object, strcmp(type, "DELETED") == 0);
     return true;
 }
 
-/* Takes the complete lines from the body, each of which is an event. libcurl calls this as data arrives, and ends the
- * request unless the result is 0. */
-static int apply_events(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t)
+/* Takes the complete lines from the body of a watch, each of which is an event. */
+static bool apply_events(struct transfer *t)
 {
-    struct client *c = arg;
-    long status = 0;
+    struct api_watch *watch = t->arg;
 
-    curl_easy_getinfo(c->curl, CURLINFO_RESPONSE_CODE, &status);
-    while (status == 200 && c->scanned_bytes < c->body.len) {
-        struct bytes text = buffer_bytes(&c->body);
-        const char *end = memchr(text.data + c->scanned_bytes, '\n', text.len - c->scanned_bytes);
+    while (t->status == 200 && watch->scanned_bytes < t->body.len) {
+        struct bytes text = buffer_bytes(&t->body);
+        const char *end =
+            memchr(text.data + watch->scanned_bytes, '\n', text.len - watch->scanned_bytes);
 
-        c->scanned_bytes = end == nullptr ? text.len : 0;
+        watch->scanned_bytes = end == nullptr ? text.len : 0;
         if (end == nullptr)
             break;
-        if (!apply_event(c, bytes_of(text.data, (size_t)(end - text.data))))
-            return 1;
-        buffer_take(&c->body, (size_t)(end + 1 - text.data));
+        if (!apply_event(watch, bytes_of(text.data, (size_t)(end - text.data))))
+            return false;
+        buffer_take(&t->body, (size_t)(end + 1 - text.data));
     }
-    return 0;
+    return true;
 }
 
-static bool watch_objects(struct client *c)
+/* --- requests --------------------------------------------------------------------------------- */
+
+static void on_response(struct transfer *t);
+
+static void end_attempt(struct api_watch *watch)
 {
-    char query[80];
+    bool has_succeeded = *watch->failure == '\0';
+    uint64_t retry_after_ms = min_of((uint64_t)watch->transfer.retry_after_ms, RETRY_AFTER_MS_MAX);
 
-    /* Bookmarks keep the version recent while the selected objects do not change. */
-    snprintf(query, sizeof query, "watch=1&allowWatchBookmarks=true&timeoutSeconds=%lld",
-             (long long)c->watch->server->period_ms / 1000);
-    return send_request(c, query, "resourceVersion", c->version, apply_events) &&
-           apply_events(c, 0, 0, 0, 0) == 0 &&
-           (c->body.len == 0 || fail(c, "the last event is incomplete"));
-}
-
-static void record_attempt(struct client *c, bool has_succeeded)
-{
-    struct api_watch *watch = c->watch;
-
-    /* Only this thread writes watch->error. */
-    if (strcmp(watch->error, c->error) != 0 && has_succeeded)
+    if (strcmp(watch->error, watch->failure) != 0 && has_succeeded)
         report_notice("can read %s again", watch->path);
-    else if (strcmp(watch->error, c->error) != 0)
-        report_error("cannot read %s from Kubernetes, and will retry: %s", watch->path, c->error);
-    pthread_mutex_lock(&watch->lock);
+    else if (strcmp(watch->error, watch->failure) != 0)
+        report_error("cannot read %s from Kubernetes, and will retry: %s", watch->path,
+                     watch->failure);
+    memcpy(watch->error, watch->failure, sizeof watch->error);
+    json_decref(watch->listed);
+    watch->listed = nullptr;
+    transfer_fini(&watch->transfer);
     if (has_succeeded)
         watch->confirmed_ns = clock_now_ns();
-    memcpy(watch->error, c->error, sizeof c->error);
-    pthread_mutex_unlock(&watch->lock);
-    c->error[0] = '\0';
+    else
+        *watch->version = '\0';
+    watch->backoff_ms = has_succeeded
+                            ? PAUSE_MS_MIN
+                            : min_of(2 * watch->backoff_ms, (uint64_t)watch->server->period_ms / 2);
+    loop_set_timer(&watch->timer, max_of(watch->start_ns + watch->backoff_ms * CLOCK_NS_PER_MS,
+                                         has_succeeded ? 0 : loop_after((int64_t)retry_after_ms)));
 }
 
-static void *keep_watching(void *arg)
+/* Sends a GET with <query>, and with the parameter <name> unless <value> is nullptr. */
+static void send_request(struct api_watch *watch, const char *query, const char *name,
+                         const char *value)
 {
-    struct client c = {.watch = arg, .curl = curl_easy_init()};
-    uint64_t backoff_ms = PAUSE_MS_MIN;
+    const struct api_server *server = watch->server;
+    struct bytes base = bytes_of_str(server->url);
+    struct buffer text = {.max = SIZE_MAX};
+    const char *reason = "it is empty";
+    TEXT_FILE_AUTO char *token = nullptr;
+    char *url;
 
-    buffer_init(&c.body, BODY_BYTES_MAX);
-    for (;;) {
-        uint64_t start_ns = clock_now_ns();
-        bool has_succeeded = c.version[0] == '\0' ? list_objects(&c) : watch_objects(&c);
-        uint64_t taken_ms = (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
-        uint64_t pause_ms;
-        curl_off_t retry_after_s = 0;
-
-        record_attempt(&c, has_succeeded);
-        backoff_ms = has_succeeded
-                         ? PAUSE_MS_MIN
-                         : min_of(2 * backoff_ms, (uint64_t)c.watch->server->period_ms / 2);
-        pause_ms = backoff_ms - min_of(taken_ms, backoff_ms);
-        if (!has_succeeded) {
-            curl_easy_getinfo(c.curl, CURLINFO_RETRY_AFTER, &retry_after_s);
-            pause_ms = max_of(pause_ms, min_of((uint64_t)retry_after_s, RETRY_AFTER_S_MAX) * 1000);
-            /* A new handle neither reuses a dead HTTP/2 connection, nor the CA certificates that it has cached. */
-            curl_easy_cleanup(c.curl);
-            c.curl = curl_easy_init();
+    transfer_fini(&watch->transfer);
+    watch->scanned_bytes = 0;
+    if (server->token_file != nullptr) {
+        token = text_file_read(server->token_file, TOKEN_BYTES_MAX, TEXT_FILE_REGULAR, &reason);
+        if (token != nullptr)
+            token[strcspn(token, " \t\r\n")] = '\0';
+        if (token == nullptr || *token == '\0') {
+            fail(watch, "cannot read %s: %s", server->token_file, reason);
+            end_attempt(watch);
+            return;
         }
-        nats_Sleep((int64_t)pause_ms);
     }
-    return nullptr;
+    base.len -= bytes_end_with(base, "/");
+    buffer_printf(&text, "%.*s%s?", BYTES_ARG(base), watch->path);
+    url_put_argument(&text, "labelSelector", watch->selector);
+    url_put_argument(&text, name, value);
+    buffer_put_str(&text, query);
+    url = buffer_finish(&text);
+    watch->transfer = (struct transfer){
+        .url = url,
+        .token = token,
+        .ca_file = server->ca_file,
+        .timeout_ms = server->period_ms * 3 / 2,
+        /* After a failure, other connections may be dead too, or the CA may have been renewed. */
+        .is_fresh = watch->transfer.code != CURLE_OK,
+        .on_data = watch->listed == nullptr ? apply_events : nullptr,
+        .on_done = on_response,
+        .arg = watch,
+        .body.max = BODY_BYTES_MAX};
+    transfer_start(&watch->transfer);
+    free(url);
 }
 
-bool api_watch_start(struct api_watch *watch)
+/* Returns false if it has asked for a further page. */
+static bool take_page(struct api_watch *watch)
 {
-    pthread_mutex_init(&watch->lock, nullptr);
+    json_auto_t *metadata = read_page(watch, watch->listed);
+    const char *version = json_read_text(metadata, "resourceVersion");
+    const char *next = json_read_text(metadata, "continue");
+
+    if (*version == '\0') {
+        fail(watch, "the response is no list of Kubernetes");
+    } else if (*next != '\0') {
+        send_request(watch, "limit=100", "continue", next);
+        return false;
+    } else {
+        snprintf(watch->version, sizeof watch->version, "%s", version);
+        replace_objects(watch, watch->listed);
+        watch->list_ns = loop_after(
+            (int64_t)min_of(LIST_PERIODS * (uint64_t)watch->server->period_ms, LIST_MS_MAX));
+    }
+    return true;
+}
+
+static void on_response(struct transfer *t)
+{
+    struct api_watch *watch = t->arg;
+
+    if (t->body.has_failed) {
+        fail(watch, "the response is too long");
+    } else if (t->code != CURLE_OK) {
+        fail(watch, "%s", libcurl.easy_strerror(t->code));
+    } else if (t->status != 200) {
+        json_auto_t *explanation = json_read(buffer_bytes(&t->body));
+
+        fail_with_status(watch, t->status, explanation);
+    } else if (watch->listed == nullptr) {
+        if (t->body.len > 0)
+            fail(watch, "the last event is incomplete");
+    } else if (!take_page(watch)) {
+        return;
+    }
+    end_attempt(watch);
+}
+
+static void begin_attempt(struct ev_loop *, ev_timer *timer, int)
+{
+    struct api_watch *watch = timer->data;
+    char query[80];
+
+    watch->start_ns = clock_now_ns();
+    *watch->failure = '\0';
+    if (*watch->version == '\0' || watch->start_ns >= watch->list_ns) {
+        watch->listed = json_object();
+        send_request(watch, "limit=100", "continue", nullptr);
+        return;
+    }
+    /* Bookmarks keep the version recent while the selected objects do not change. */
+    snprintf(query, sizeof query, "watch=1&allowWatchBookmarks=true&timeoutSeconds=%lld",
+             (long long)watch->server->period_ms / 1000);
+    send_request(watch, query, "resourceVersion", watch->version);
+}
+
+void api_watch_start(struct api_watch *watch)
+{
     watch->changed = json_object();
-    return pthread_create(&(pthread_t){}, nullptr, keep_watching, watch) == 0;
+    watch->backoff_ms = PAUSE_MS_MIN;
+    ev_init(&watch->timer, begin_attempt);
+    watch->timer.data = watch;
+    loop_set_timer(&watch->timer, 0);
+}
+
+void api_watch_stop(struct api_watch *watch)
+{
+    ev_timer_stop(loop_get(), &watch->timer);
+    transfer_fini(&watch->transfer);
+    json_decref(watch->listed);
+    json_decref(watch->changed);
 }

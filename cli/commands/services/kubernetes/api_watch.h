@@ -4,17 +4,18 @@
  *     GET PATH?watch=1&resourceVersion=...      streams the changes for one period, and is then repeated
  *
  * The API server ends each watch after its period, so a watch that lasts half as long again has gone silent. After a
- * failure the copy stays as it is, and the request is repeated. If the server no longer has the changes since the last
- * version (410 Gone), the objects are listed again. See https://kubernetes.io/docs/reference/using-api/api-concepts/.
+ * failure the copy stays as it is, until the objects have been listed again. They are also listed every few minutes: a
+ * server whose etcd was restored from a backup accepts a watch from a version that it has not reached, and sends
+ * nothing. See https://kubernetes.io/docs/reference/using-api/api-concepts/.
  *
- * Threads   Each watch has a thread until the process ends. Hold <lock> to use the results.
  * Limits    A page or an event has at most 64 MiB. A longer one counts as a failure. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_KUBERNETES_API_WATCH_H
 #define NATTER_CLI_COMMANDS_SERVICES_KUBERNETES_API_WATCH_H
 
+#include "cli/base/loop.h"
+#include "cli/query/transfer.h"
+
 #include <jansson.h>
-#include <pthread.h>
-#include <stdint.h>
 
 struct api_server {
     const char *url;
@@ -28,19 +29,30 @@ struct api_watch {
     const char *path;     /* such as "/api/v1/services" */
     const char *selector; /* of labels */
     /* Returns what to keep of an object, or nullptr to ignore it. The result is an object whose "service" is
-     * "NAMESPACE/NAME", and is never changed. Runs on the watch's thread. */
+     * "NAMESPACE/NAME", and is never changed. */
     json_t *(*reduce)(const json_t *object);
 
     /* The results. */
-    pthread_mutex_t lock;
     json_t *objects; /* by "NAMESPACE/NAME"; nullptr until the first list is complete */
     json_t *changed; /* has a key for the "service" of each change, until the reader clears it */
     uint64_t confirmed_ns; /* when the server last ended a list or a watch properly */
     char error[200];       /* why the latest request has failed, in printable ASCII; or empty */
+
+    /* The rest is for api_watch.c. */
+    struct transfer transfer; /* its body is a page, an error, or the incomplete line of a watch */
+    size_t scanned_bytes;     /* of that line */
+    json_t *listed;           /* the pages so far; nullptr: it is not listing */
+    char version[128];        /* the resourceVersion of the copy; empty: it must be listed */
+    uint64_t list_ns;         /* when it is listed in any case */
+    char failure[200];        /* of the current attempt */
+    uint64_t start_ns;        /* of that attempt */
+    uint64_t backoff_ms;
+    ev_timer timer;
 };
 
-/* Set the members above the results first, and call curl_global_init(). <watch> must live as long as the process.
- * Failures of requests are reported on standard error. Returns false if the thread cannot be started. */
-bool api_watch_start(struct api_watch *watch);
+/* Set the members above the results first. <watch> must not move until api_watch_stop(), which keeps <objects>.
+ * Failures of requests are reported on standard error. */
+void api_watch_start(struct api_watch *watch);
+void api_watch_stop(struct api_watch *watch);
 
 #endif

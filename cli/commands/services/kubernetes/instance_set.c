@@ -1,205 +1,114 @@
 #include "cli/commands/services/kubernetes/instance_set.h"
 
-#include "cli/client/connection.h"
-#include "lib/base/buffer.h"
-#include "lib/base/table.h"
+#include "cli/base/report.h"
 #include "lib/nats/micro.h"
 
-#include <pthread.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-struct entry {
-    json_t *answer;
-    natsSubscription *requests;
-    natsSubscription *ping;
-    char key[];
-};
+/* The positions in the array of an instance. */
+enum { ANSWER, REQUESTS_SID, PING_SID };
 
-static struct {
-    pthread_mutex_t lock; /* for <entries> and their answers; only the main thread changes them */
-    struct table entries;
-    /* Arrays of natsSubscription *. libnats 3.4 can still be adding a message to one that has ended, until it has read
-     * a later PONG. */
-    struct buffer checks;
-    struct buffer ended;
-    size_t confirmed_checks; /* the first ones of <checks>, which the server has processed */
-    bool has_changed;
-} set = {.lock = PTHREAD_MUTEX_INITIALIZER, .checks.max = SIZE_MAX, .ended.max = SIZE_MAX};
-
-static bool has_key(const void *item, const void *key)
+static void answer_request(void *arg, const struct nats_message *request)
 {
-    return strcmp(((const struct entry *)item)->key, key) == 0;
-}
-
-static uint32_t hash_key(const char *key)
-{
-    return bytes_hash(bytes_of_str(key));
-}
-
-static struct entry *find_entry(const char *key)
-{
-    return table_find(&set.entries, hash_key(key), has_key, key);
-}
-
-/* Runs on a thread of libnats. */
-static void answer_request(natsConnection *nats, natsSubscription *, natsMsg *msg, void *)
-{
-    struct bytes key = bytes_of_str(natsMsg_GetSubject(msg));
+    struct instance_set *set = arg;
+    struct bytes key = request->subject;
     const char *type = bytes_skip(&key, "$SRV.STATS.")       ? "stats"
                        : bytes_skip(&key, "$SRV.INFO.")      ? "info"
                        : bytes_skip(&key, MICRO_PING_PREFIX) ? "ping"
                                                              : nullptr;
-    const struct entry *entry;
-    struct buffer text;
+    const char *answer = json_string_value(
+        json_array_get(json_object_getn(set->instances, key.data, key.len), ANSWER));
+    struct buffer text = {.max = SIZE_MAX};
 
-    buffer_init(&text, SIZE_MAX);
-    pthread_mutex_lock(&set.lock);
-    if (type != nullptr && (entry = find_entry(key.data)) != nullptr) {
-        BUFFER_FORMAT(&text, "{\"type\":\"io.nats.micro.v1.%_response\",%", bytes_of_str(type),
-                      bytes_of_str(json_string_value(entry->answer) + 1));
-    }
-    pthread_mutex_unlock(&set.lock);
-    if (text.len > 0 && !text.has_failed && natsMsg_GetReply(msg) != nullptr)
-        natsConnection_Publish(nats, natsMsg_GetReply(msg), text.data, (int)text.len);
+    if (type == nullptr || answer == nullptr || request->reply.len == 0)
+        return;
+    BUFFER_FORMAT(&text, "{\"type\":\"io.nats.micro.v1.%_response\",%", bytes_of_str(type),
+                  bytes_of_str(answer + 1));
+    if (!text.has_failed)
+        connection_publish(set->connection, &(struct nats_message){.subject = request->reply,
+                                                                   .payload = buffer_bytes(&text)});
     buffer_fini(&text);
-    natsMsg_Destroy(msg);
 }
 
-static void ignore_message(natsConnection *, natsSubscription *, natsMsg *msg, void *)
+static void ignore_message(void *, const struct nats_message *)
 {
-    natsMsg_Destroy(msg);
 }
 
-static bool subscribe_to(natsSubscription **sub, natsConnection *nats, const char *prefix,
-                         const char *key, natsMsgHandler handler)
+static json_int_t subscribe_to(struct instance_set *set, const char *prefix, const char *key,
+                               nats_message_fn *handle)
 {
     char subject[512];
+    uint64_t sid;
 
     snprintf(subject, sizeof subject, "%s%s", prefix, key);
-    return natsConnection_Subscribe(sub, nats, subject, handler, nullptr) == NATS_OK;
+    sid = nats_client_subscribe(&set->connection->client,
+                                &(struct nats_subscription){subject, .handle = handle, .arg = set});
+    report_need_memory(sid != 0);
+    return (json_int_t)sid;
 }
 
-static void push_subscription(struct buffer *array, natsSubscription *sub)
+static void unsubscribe(struct instance_set *set, const json_t *sid)
 {
-    buffer_put(array, bytes_of((const char *)&sub, sizeof sub));
+    nats_client_unsubscribe(&set->connection->client, (uint64_t)json_integer_value(sid));
 }
 
-/* Returns false if the array is empty. */
-static bool take_subscription(struct buffer *array, natsSubscription **sub)
+void instance_set_init(struct instance_set *set, struct connection *c)
 {
-    if (array->len == 0)
-        return false;
-    memcpy(sub, buffer_bytes(array).data, sizeof *sub);
-    buffer_take(array, sizeof *sub);
-    return true;
+    *set =
+        (struct instance_set){.connection = c, .instances = json_object(), .checks = json_array()};
 }
 
-static void end_subscription(natsSubscription *sub)
+void instance_set_fini(struct instance_set *set)
 {
-    natsSubscription_Unsubscribe(sub);
-    push_subscription(&set.ended, sub);
-    set.has_changed = true;
+    json_decref(set->instances);
+    json_decref(set->checks);
+    json_decref(set->sent_checks);
+    *set = (struct instance_set){};
 }
 
-static bool add_entry(natsConnection *nats, const char *key, json_t *answer)
+void instance_set_put(struct instance_set *set, const char *key, json_t *answer)
 {
-    struct entry *entry = calloc(1, sizeof *entry + strlen(key) + 1);
-    bool is_added;
+    json_t *instance = json_object_get(set->instances, key);
+    json_int_t requests_sid, sid;
 
-    if (entry == nullptr)
-        return false;
-    memcpy(entry->key, key, strlen(key) + 1);
-    entry->answer = answer;
-    pthread_mutex_lock(&set.lock);
-    is_added = table_add(&set.entries, hash_key(key), entry);
-    pthread_mutex_unlock(&set.lock);
-    if (!is_added) {
-        free(entry);
-        return false;
-    }
-    json_incref(answer);
-    return subscribe_to(&entry->requests, nats, "$SRV.*.", key, answer_request) &&
-           subscribe_to(&entry->ping, nats, MICRO_PING_PREFIX, key, ignore_message);
-}
-
-bool instance_set_put(natsConnection *nats, const char *key, json_t *answer)
-{
-    struct entry *entry = find_entry(key);
-    natsSubscription *check = nullptr;
-
-    if (entry != nullptr && json_equal(entry->answer, answer))
-        return true;
-    set.has_changed = true;
-    if (entry == nullptr)
-        return add_entry(nats, key, answer);
-    pthread_mutex_lock(&set.lock);
-    json_decref(entry->answer);
-    entry->answer = json_incref(answer);
-    pthread_mutex_unlock(&set.lock);
-    if (!subscribe_to(&check, nats, MICRO_CHECK_PREFIX, key, ignore_message))
-        return false;
-    push_subscription(&set.checks, check);
-    return !set.checks.has_failed;
-}
-
-static void free_entry(struct entry *entry)
-{
-    end_subscription(entry->ping);
-    end_subscription(entry->requests);
-    json_decref(entry->answer);
-    free(entry);
-}
-
-void instance_set_remove(const char *key)
-{
-    struct entry *entry = find_entry(key);
-
-    if (entry == nullptr)
+    set->has_changed = true;
+    if (instance != nullptr) {
+        json_array_set(instance, ANSWER, answer);
+        sid = subscribe_to(set, MICRO_CHECK_PREFIX, key, ignore_message);
+        json_array_append_new(set->checks, json_integer(sid));
         return;
-    pthread_mutex_lock(&set.lock);
-    table_remove(&set.entries, hash_key(key), entry);
-    pthread_mutex_unlock(&set.lock);
-    free_entry(entry);
+    }
+    requests_sid = subscribe_to(set, "$SRV.*.", key, answer_request);
+    sid = subscribe_to(set, MICRO_PING_PREFIX, key, ignore_message);
+    json_object_set_new(set->instances, key, json_pack("[O, I, I]", answer, requests_sid, sid));
 }
 
-static void destroy_subscriptions(struct buffer *array)
+void instance_set_remove(struct instance_set *set, const char *key)
 {
-    for (natsSubscription *sub; take_subscription(array, &sub);)
-        natsSubscription_Destroy(sub);
-    buffer_fini(array);
+    const json_t *instance = json_object_get(set->instances, key);
+
+    unsubscribe(set, json_array_get(instance, PING_SID));
+    unsubscribe(set, json_array_get(instance, REQUESTS_SID));
+    json_object_del(set->instances, key);
+    set->has_changed = true;
 }
 
-bool instance_set_commit(natsConnection *nats)
+bool instance_set_commit(struct instance_set *set)
 {
-    natsSubscription *sub;
+    struct nats_client *client = &set->connection->client;
 
-    /* They have lasted since the previous call, so the node cannot cancel their announcement against their end. */
-    for (; set.confirmed_checks > 0 && take_subscription(&set.checks, &sub); set.confirmed_checks--)
-        end_subscription(sub);
-    if (!set.has_changed)
-        return true;
-    if (natsConnection_FlushTimeout(nats, CONNECTION_TIMEOUT_MS) != NATS_OK)
+    if (client->pong_count < set->ping)
         return false;
-    set.has_changed = false;
-    destroy_subscriptions(&set.ended);
-    set.confirmed_checks = set.checks.len / sizeof(natsSubscription *);
-    return true;
-}
-
-void instance_set_clear(void)
-{
-    struct table entries;
-    struct entry *entry;
-
-    pthread_mutex_lock(&set.lock);
-    entries = set.entries;
-    set.entries = (struct table){};
-    pthread_mutex_unlock(&set.lock);
-    for (uint32_t at = 0; (entry = table_next(&entries, &at)) != nullptr;)
-        free_entry(entry);
-    table_fini(&entries);
-    destroy_subscriptions(&set.checks);
-    set.confirmed_checks = 0;
-    destroy_subscriptions(&set.ended);
+    /* They have lasted since an earlier call, so the node cannot cancel their announcement against their end. */
+    for (size_t i = 0; i < json_array_size(set->sent_checks); i++)
+        unsubscribe(set, json_array_get(set->sent_checks, i));
+    json_decref(set->sent_checks);
+    set->sent_checks = nullptr;
+    if (!set->has_changed)
+        return true;
+    set->has_changed = false;
+    set->sent_checks = set->checks;
+    set->checks = json_array();
+    set->ping = nats_client_ping(client);
+    return false;
 }

@@ -1,17 +1,15 @@
 #include "cli/commands/services/kubernetes/syncer.h"
 
+#include "cli/base/interrupt.h"
 #include "cli/base/report.h"
-#include "cli/client/micro_service.h"
 #include "cli/commands/services/kubernetes/endpoints.h"
 #include "cli/commands/services/kubernetes/instance_set.h"
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
 #include "lib/json/read.h"
 
-#include <curl/curl.h>
 #include <errno.h>
 #include <netinet/in.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -31,17 +29,18 @@ static struct {
 
     json_t
         *registered; /* the instances of each Service on the connection; nullptr: it has no list */
-    bool has_subscribed;
+    struct instance_set set; /* without a connection until there is one */
+    uint64_t refresh_ns;
     uint64_t announce_ns;
-    _Atomic uint64_t cluster_id;        /* see identify_cluster() */
-    _Atomic uint64_t confirmed_ns;      /* of the older watch; 0: there is no list yet */
-    _Atomic uint64_t outdated_until_ns; /* another replica has a much newer list */
+    uint64_t cluster_id;        /* see identify_cluster() */
+    uint64_t confirmed_ns;      /* of the older watch; 0: there is no list yet */
+    uint64_t outdated_until_ns; /* another replica has a much newer list */
 } syncer = {.ready_fd = -1};
 
 /* --- the age of the list ---------------------------------------------------------------------- */
 
 /* Sets syncer.confirmed_ns, and the result of the syncer's own check. */
-static void review_age(void)
+static void review_age(struct micro_service *own)
 {
     struct api_watch *const watches[] = {&syncer.services, &syncer.slices};
     uint64_t confirmed_ns = UINT64_MAX;
@@ -49,18 +48,16 @@ static void review_age(void)
     char failure[sizeof error + 64] = "";
 
     for (size_t i = 0; i < sizeof watches / sizeof watches[0]; i++) {
-        pthread_mutex_lock(&watches[i]->lock);
         confirmed_ns = min_of(confirmed_ns, watches[i]->confirmed_ns);
         if (watches[i]->error[0] != '\0')
             memcpy(error, watches[i]->error, sizeof error);
-        pthread_mutex_unlock(&watches[i]->lock);
     }
     syncer.confirmed_ns = confirmed_ns;
     if (confirmed_ns == 0 || clock_now_ns() - confirmed_ns > STALE_PERIODS * syncer.period_ns) {
         snprintf(failure, sizeof failure, "the list of Kubernetes endpoints is %s%s%s",
                  confirmed_ns == 0 ? "missing" : "stale", *error != '\0' ? ": " : "", error);
     }
-    micro_service_set_check(failure, false);
+    micro_service_set_check(own, failure, false);
 }
 
 /* The syncers of two Kubernetes clusters may have been given the same name, and must not displace each other. Each
@@ -72,42 +69,33 @@ static void identify_cluster(void)
     syncer.cluster_id = bytes_digest(bytes_of_str(json_read_text(slice, "uid")), 0);
 }
 
-/* Gets "CLUSTER_ID AGE_NS". Runs on a thread of libnats, also for the syncer's own messages. */
-static void compare_ages(natsConnection *, natsSubscription *, natsMsg *msg, void *)
+/* Gets "CLUSTER_ID AGE_NS". The syncer's own messages arrive here, too. */
+static void compare_ages(void *, const struct nats_message *message)
 {
     uint64_t confirmed_ns = syncer.confirmed_ns;
     uint64_t now_ns = clock_now_ns();
-    struct bytes text = bytes_of(natsMsg_GetData(msg), (size_t)natsMsg_GetDataLength(msg));
+    struct bytes text = message->payload;
     uint64_t cluster_id, age_ns;
 
     if (confirmed_ns != 0 && text.len > 0 && bytes_take_u64(&text, UINT64_MAX, &cluster_id) &&
         cluster_id == syncer.cluster_id && bytes_take_u64(&text, INT64_MAX, &age_ns) &&
         now_ns - confirmed_ns > age_ns + STALE_PERIODS * syncer.period_ns)
         syncer.outdated_until_ns = now_ns + syncer.period_ns;
-    natsMsg_Destroy(msg);
 }
 
-static bool exchange_ages(struct connection *c)
+static void announce_age(struct connection *c)
 {
     uint64_t now_ns = clock_now_ns();
-    natsSubscription *sub = nullptr;
     char age[48];
 
-    if (!syncer.has_subscribed) {
-        if (natsConnection_Subscribe(&sub, c->nats, syncer.age_subject, compare_ages, nullptr) !=
-            NATS_OK)
-            return false;
-        connection_keep(c, sub);
-        syncer.has_subscribed = true;
-    }
     /* Only a replica that serves its list may displace another one. */
     if (syncer.registered != nullptr && now_ns >= syncer.announce_ns) {
         snprintf(age, sizeof age, "%llu %llu", (unsigned long long)syncer.cluster_id,
                  (unsigned long long)(now_ns - syncer.confirmed_ns));
-        natsConnection_PublishString(c->nats, syncer.age_subject, age);
+        connection_publish(c, &(struct nats_message){.subject = bytes_of_str(syncer.age_subject),
+                                                     .payload = bytes_of_str(age)});
         syncer.announce_ns = now_ns + syncer.period_ns / AGES_PER_PERIOD;
     }
-    return true;
 }
 
 /* --- starting --------------------------------------------------------------------------------- */
@@ -210,10 +198,8 @@ enum command_status syncer_start(const struct syncer_options *options, const cha
                                        .path = "/apis/discovery.k8s.io/v1/endpointslices",
                                        .selector = ENDPOINTS_SLICE_LABEL,
                                        .reduce = endpoints_reduce_slice};
-    curl_global_init(CURL_GLOBAL_DEFAULT);
-    if (!api_watch_start(&syncer.services) || !api_watch_start(&syncer.slices))
-        return report_failure(COMMAND_FAILED, "cannot start a thread");
-    review_age();
+    api_watch_start(&syncer.services);
+    api_watch_start(&syncer.slices);
     return COMMAND_DONE;
 }
 
@@ -227,8 +213,6 @@ static json_t *take_changes(bool wants_all)
     const char *key;
     json_t *value;
 
-    pthread_mutex_lock(&syncer.services.lock);
-    pthread_mutex_lock(&syncer.slices.lock);
     identify_cluster();
     json_object_update(syncer.services.changed,
                        wants_all ? syncer.services.objects : syncer.slices.changed);
@@ -250,13 +234,11 @@ static json_t *take_changes(bool wants_all)
     }
     json_object_clear(syncer.services.changed);
     json_object_clear(syncer.slices.changed);
-    pthread_mutex_unlock(&syncer.slices.lock);
-    pthread_mutex_unlock(&syncer.services.lock);
     return changes;
 }
 
 /* Both map keys to answers, and may be nullptr. */
-static bool replace_instances(natsConnection *nats, json_t *before, json_t *after)
+static void replace_instances(json_t *before, json_t *after)
 {
     const char *key;
     json_t *answer;
@@ -268,18 +250,17 @@ static bool replace_instances(natsConnection *nats, json_t *before, json_t *afte
         /* The set keeps its reference to an unchanged answer, so share that one. */
         if (json_equal(known, answer))
             json_object_set(after, key, known);
-        else if (!instance_set_put(nats, key, answer))
-            return false;
+        else
+            instance_set_put(&syncer.set, key, answer);
     }
     json_object_foreach(before, key, answer)
     {
         if (json_object_get(after, key) == nullptr)
-            instance_set_remove(key);
+            instance_set_remove(&syncer.set, key);
     }
-    return true;
 }
 
-static bool register_changes(natsConnection *nats)
+static void register_changes(void)
 {
     bool is_first = syncer.registered == nullptr;
     json_auto_t *changes = take_changes(is_first);
@@ -298,53 +279,60 @@ static bool register_changes(natsConnection *nats)
             service != nullptr
                 ? endpoints_make_instances(service, json_object_get(change, "slices"))
                 : nullptr;
+        json_t *before = json_object_get(syncer.registered, key);
 
-        if (!replace_instances(nats, json_object_get(syncer.registered, key), instances))
-            return false;
+        if (service != nullptr && json_object_size(instances) == 0 &&
+            (before == nullptr || json_object_size(before) > 0))
+            report_notice("the Service %s has no instances, because no EndpointSlice has an IP "
+                          "address%s for it",
+                          key, json_object_get(service, "port") != nullptr ? " and its port" : "");
+        replace_instances(before, instances);
         if (instances != nullptr)
             json_object_set(syncer.registered, key, instances);
         else
             json_object_del(syncer.registered, key);
     }
-    return true;
 }
 
-static void withdraw_instances(natsConnection *nats)
+static void withdraw_instances(void)
 {
     const char *key;
     json_t *instances;
 
     report_notice("withdrawing the endpoints, because another replica has a newer list");
-    json_object_foreach(syncer.registered, key, instances)(void)
-        replace_instances(nats, instances, nullptr);
+    json_object_foreach(syncer.registered, key, instances) replace_instances(instances, nullptr);
     json_decref(syncer.registered);
     syncer.registered = nullptr;
 }
 
-void syncer_refresh(struct connection *c)
+void syncer_refresh(struct micro_service *own, struct connection *c)
 {
     bool serves;
 
+    if (c == nullptr) {
+        instance_set_fini(&syncer.set);
+        json_decref(syncer.registered);
+        syncer.registered = nullptr;
+    }
+    if (clock_now_ns() < syncer.refresh_ns)
+        return; /* changes are registered in batches */
+    syncer.refresh_ns = loop_after(INTERRUPT_POLL_MS);
     for (int fd; syncer.ready_fd >= 0 && (fd = accept(syncer.ready_fd, nullptr, nullptr)) >= 0;)
         close(fd);
-    review_age();
-    if (connection_is_lost())
+    review_age(own);
+    if (c == nullptr || !connection_is_open(c))
         return;
+    if (syncer.set.connection == nullptr) {
+        instance_set_init(&syncer.set, c);
+        nats_client_subscribe(
+            &c->client, &(struct nats_subscription){syncer.age_subject, .handle = compare_ages});
+    }
     serves = syncer.confirmed_ns != 0 && clock_now_ns() >= syncer.outdated_until_ns;
     if (!serves && syncer.registered != nullptr)
-        withdraw_instances(c->nats);
-    if (!exchange_ages(c) || (serves && !register_changes(c->nats))) {
-        report_error("cannot register the endpoints; connecting again");
-        natsConnection_Close(c->nats);
-    } else if (instance_set_commit(c->nats) && serves && syncer.ready_fd >= 0) {
+        withdraw_instances();
+    announce_age(c);
+    if (serves)
+        register_changes();
+    if (instance_set_commit(&syncer.set) && serves && syncer.ready_fd >= 0)
         listen(syncer.ready_fd, SOMAXCONN);
-    }
-}
-
-void syncer_disconnect(void)
-{
-    instance_set_clear();
-    json_decref(syncer.registered);
-    syncer.registered = nullptr;
-    syncer.has_subscribed = false;
 }

@@ -9,11 +9,11 @@
  * lost the API server would keep removed endpoints listed. So each publishes the age of its list on $SRV.AGE.NAME, and
  * withdraws its instances while another list is newer by more than the time in which a list becomes stale.
  *
- * Threads   The main thread. There is one syncer in a process. */
+ * There is one syncer in a process. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_KUBERNETES_SYNCER_H
 #define NATTER_CLI_COMMANDS_SERVICES_KUBERNETES_SYNCER_H
 
-#include "cli/client/connection.h"
+#include "cli/client/micro_service.h"
 #include "cli/commands/services/kubernetes/api_watch.h"
 
 #define SYNCER_DEFAULT_PERIOD_MS 10000
@@ -25,13 +25,11 @@ struct syncer_options {
 };
 
 /* Checks the options, and starts to watch. <name> is that of the syncer's own service. Both must live as long as the
- * process. Reports errors; end the process with _exit() after one. */
+ * process. Reports errors. */
 enum command_status syncer_start(const struct syncer_options *options, const char *name);
 
-/* Brings the instances on <c> up to date. Call it regularly. It closes the connection if that is of no use any more. */
-void syncer_refresh(struct connection *c);
-
-/* Forgets the instances on a connection that has been closed, so that the next one gets them all. */
-void syncer_disconnect(void);
+/* Brings the syncer's own check, and the instances on <c>, up to date. Call it after each turn of the loop. <c> is
+ * nullptr from the end of one connection until the service is registered on the next, which then gets all instances. */
+void syncer_refresh(struct micro_service *own, struct connection *c);
 
 #endif
