@@ -10,6 +10,7 @@
 /* On this subject, a node tells its daemons that an instance has left by itself. They do not subscribe to it, so no
  * client can do that. */
 #define MICRO_DEREGISTRATION_SUBJECT "$SYS.LOOKUPD.GOODBYE"
+#define MICRO_CLOSED "closed" /* its last word, if the client has not unsubscribed */
 
 /* An instance that may be connected to several nodes has this member in its answer to $SRV.STATS. It is
  * the server ID of its first connection. The others are standby connections. */
@@ -21,7 +22,8 @@
 #define MICRO_ZONE "zone"
 
 /* True in the answer to $SRV.STATS if several processes may register the same instance. It then stays until the last of
- * them deregisters it, however long the others take to answer. */
+ * them deregisters it, however long the others take to answer. If that one only closes its connection, the
+ * instance waits for it to restart. */
 #define MICRO_REPLICATED "replicated"
 
 /* A daemon leaves out the metadata beyond these limits, and says so. */

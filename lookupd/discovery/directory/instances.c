@@ -58,6 +58,9 @@ static uint64_t find_lease_end(const struct instance *instance)
     /* A new instance has no lease, and becomes silent when its first questions remain unanswered. */
     if (instance->renewed_ns == 0)
         return instance->unanswered_ns != 0 ? instance->unanswered_ns : UINT64_MAX;
+    /* The end of a syncer says nothing about its pods. */
+    if (instance->deregistered_ns != 0 && instance->grace_ns == INSTANCES_RESTART_NS)
+        return instance->deregistered_ns + INSTANCES_RESTART_NS;
     if (instance->deregistered_ns == 0 ||
         (instance->stats.is_replicated && instance->is_subscribed))
         return end_ns;
@@ -454,7 +457,7 @@ static void lose_subscription(struct registry *registry, struct instance *instan
         instance->deregistered_ns = 0;
 }
 
-/* <text> is "<seconds> $SRV.PING.NAME.ID". */
+/* <text> is "<seconds> $SRV.PING.NAME.ID[ closed]". */
 static void instances_deregister(struct registry *registry, const struct member *member,
                                  struct bytes account, struct bytes text)
 {
@@ -470,6 +473,8 @@ static void instances_deregister(struct registry *registry, const struct member 
     if (instance == NULL || (instance->stats.first_node == 0 && !instance->stats.is_replicated &&
                              instance->node != member->watcher_state))
         return;
+    if (instance->stats.is_replicated && bytes_equal_str(bytes_trim(text), MICRO_CLOSED))
+        seconds = INSTANCES_RESTART_NS / CLOCK_NS_PER_SEC;
     deregister(registry, instance, seconds);
     prompt(registry, instance, SLOT_NS);
     if (is_gone(registry, instance))

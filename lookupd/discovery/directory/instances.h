@@ -29,6 +29,8 @@
 #define INSTANCES_DELAY_NS (100 * CLOCK_NS_PER_MS)
 /* More than two intervals, so one question may be lost. The next sweep ends the lease within ten seconds. */
 #define INSTANCES_LEASE_NS (9500 * CLOCK_NS_PER_MS)
+/* A replicated instance outlasts the connection of the process that has registered it by so long. */
+#define INSTANCES_RESTART_NS (30 * CLOCK_NS_PER_SEC)
 /* An instance is asked at so many nodes at a time. A sidecar uses three, and one more may have a stale connection. */
 #define INSTANCES_QUESTIONS_MAX 4
 /* After the first node has registered, the others follow within this time: they try at least once a second. */

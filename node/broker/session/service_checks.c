@@ -203,10 +203,11 @@ static void send_deregistration(struct task *task, struct shard *home)
 }
 
 /* Does nothing unless <sub> registers an instance. <seconds> is one digit. */
-static void deregister(struct client *c, const struct subscription *sub, int seconds)
+static void deregister(struct client *c, const struct subscription *sub, int seconds,
+                       const char *suffix)
 {
     struct bytes subject = subscription_pattern(sub);
-    size_t size = subject.len + sizeof "0 ";
+    size_t size = subject.len + sizeof "0 " + strlen(suffix);
     struct deregistration *deregistration;
 
     if (!c->account->has_cluster || subject.len > INSTANCE_MAX ||
@@ -218,6 +219,7 @@ static void deregister(struct client *c, const struct subscription *sub, int sec
     deregistration->payload = buffer_over(deregistration->memory, size);
     buffer_printf(&deregistration->payload, "%d ", seconds);
     buffer_put(&deregistration->payload, subject);
+    buffer_put_str(&deregistration->payload, suffix);
     if (c->peer.shard->index == SHARD_HOME)
         send_deregistration(&deregistration->task, c->peer.shard);
     else
@@ -227,7 +229,7 @@ static void deregister(struct client *c, const struct subscription *sub, int sec
 void service_checks_unsubscribed(struct client *c, const struct subscription *sub)
 {
     if (c->has_service)
-        deregister(c, sub, 0);
+        deregister(c, sub, 0, "");
 }
 
 void service_checks_closed(struct client *c)
@@ -242,5 +244,5 @@ void service_checks_closed(struct client *c)
     c->has_service = false;
     was_asked = c->must_move || broker_asks_to_move(c->peer.shard->broker, c->peer.cid);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
-        deregister(c, sub, was_asked ? 1 : 0);
+        deregister(c, sub, was_asked ? 1 : 0, " " MICRO_CLOSED);
 }

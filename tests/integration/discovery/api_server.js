@@ -99,6 +99,15 @@ class ApiServer {
         this.#change(object, undefined);
     }
 
+    /** Returns to the state of an earlier version, as etcd does from a backup. Open watches hear nothing of it. */
+    restore(version) {
+        const kept = this.changes.slice(0, version);
+        const { watches } = this;
+        Object.assign(this, { watches: new Set(), objects: new Map(), changes: [] });
+        for (const { before, after } of kept) this.#change(after ?? before, after);
+        this.watches = watches;
+    }
+
     /** Writes an event in two pieces, as a network may deliver it. */
     send({ response }, type, object) {
         const line = `${JSON.stringify({ type, object })}\n`;
@@ -163,6 +172,10 @@ class ApiServer {
         if (Number(query.resourceVersion) < this.oldestVersion) {
             this.send(watch, "ERROR", { kind: "Status", metadata: {}, code: 410, message: "too old resource version" });
             response.end();
+            return;
+        }
+        if (Number(query.resourceVersion) > this.changes.length) {
+            setTimeout(() => response.end(), query.timeoutSeconds * 1000).unref();
             return;
         }
         for (const change of this.changes.slice(Number(query.resourceVersion))) this.#announce(watch, change);

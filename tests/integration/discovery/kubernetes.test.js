@@ -327,6 +327,60 @@ describe("the syncer", { concurrency: 6 }, () => {
         assert.deepEqual(await summary(daemon, "gone_web"), ["10.0.0.1 8080 ok"]);
     });
 
+    for (const [name, when] of [
+        ["failed", "after the request that has failed"],
+        ["unnoticed", "in the end, if no request has failed"],
+    ]) {
+        it(`lists again after etcd is restored: ${when}`, async (t) => {
+            const api = await startApi(t, service(`${name}/web`), slice(`${name}/web`, ["10.0.0.1"]));
+            const backup = api.changes.length;
+            api.put(slice(`${name}/web`, ["10.0.0.2"]));
+            if (name === "unnoticed")
+                api.intercept = ({ kind, query }) =>
+                    void (kind === "EndpointSlice" && query.watch && api.restore(backup));
+            const syncer = startSyncer(t, node, `Restored-${name}`, api, ...(name === "failed" ? [] : QUICK));
+            await syncer.logs("registering");
+            if (name === "failed") {
+                await lists(daemon, `${name}_web`, "10.0.0.2 8080 ok");
+                api.restore(backup);
+                api.server.closeAllConnections();
+            }
+            await lists(daemon, `${name}_web`, "10.0.0.1 8080 ok");
+        });
+    }
+
+    it("keeps its instances while it restarts, and for no longer than half a minute", async (t) => {
+        const api = await startApi(t, service("alone/web"), slice("alone/web", ["10.0.0.1", "10.0.0.2"]));
+        const first = startSyncer(t, node, "Alone", api);
+        await lists(daemon, "alone_web", "10.0.0.1 8080 ok", "10.0.0.2 8080 ok");
+        await first.kill("SIGTERM");
+        await lists(daemon, "alone_web", "10.0.0.1 8080 moving", "10.0.0.2 8080 moving");
+        assert.deepEqual(await records(daemon.dnsPort, "alone_web.service.natter"), ["10.0.0.1", "10.0.0.2"]);
+        api.put(slice("alone/web", ["10.0.0.1"]));
+        startSyncer(t, node, "Alone", api);
+        await lists(daemon, "alone_web", "10.0.0.1 8080 ok", "10.0.0.2 8080 moving");
+        await lists(daemon, "alone_web", "10.0.0.1 8080 ok");
+    });
+
+    it("registers a dual-stack pod once, in the first family of its Service", async (t) => {
+        const pod = (name, address) => ({ addresses: [address], targetRef: { kind: "Pod", name } });
+        const api = await startApi(
+            t,
+            service("dual/web", { ipFamilies: ["IPv6", "IPv4"] }),
+            slice("dual/web", [pod("both", "10.0.0.1"), pod("old", "10.0.0.2")]),
+            slice("dual/web", [pod("both", "fd00::1")], { suffix: "v6", addressType: "IPv6" }),
+        );
+        startSyncer(t, node, "Dual", api);
+        await lists(daemon, "dual_web", "10.0.0.2 8080 ok", "fd00::1 8080 ok");
+    });
+
+    it("says why a Service has no instances", async (t) => {
+        const external = service("none/db", { type: "ExternalName", externalName: "db.example" });
+        const syncer = startSyncer(t, node, "None", await startApi(t, external, service("none/web")));
+        await syncer.logs("skipping the Service none/db: an ExternalName has no endpoints");
+        await syncer.logs("the Service none/web has no instances, because no EndpointSlice");
+    });
+
     it("replaces a silent watch, waits as long as a 429 says, and rereads its token", async (t) => {
         const api = await startApi(t, service("retry/web"), slice("retry/web", ["10.0.0.1"]));
         startSyncer(t, node, "Retry", api, ...QUICK);

@@ -61,8 +61,8 @@ json_t *endpoints_reduce_service(const json_t *object, const json_t *grants)
     const char *name = json_read_text_or_null(annotations, "natter/name");
     const char *tags = json_read_text_or_null(annotations, "natter/tags");
     const char *wanted_port = json_read_text_or_null(annotations, "natter/port");
-    const json_t *port =
-        find_service_port(json_object_get(json_object_get(object, "spec"), "ports"), wanted_port);
+    const json_t *spec = json_object_get(object, "spec");
+    const json_t *port = find_service_port(json_object_get(spec, "ports"), wanted_port);
     json_auto_t *default_name = json_sprintf("%s_%s", namespace, own_name);
     char what[200];
 
@@ -72,6 +72,10 @@ json_t *endpoints_reduce_service(const json_t *object, const json_t *grants)
     if (name != nullptr && !may_take_name(namespace, name, grants)) {
         report_error("%s must be %s or %s_NAME, unless the syncer has the grant %s=%s", what,
                      namespace, namespace, namespace, name);
+    } else if (strcmp(json_read_text(spec, "type"), "ExternalName") == 0) {
+        report_error("skipping the Service %s/%s: an ExternalName has no endpoints; register its "
+                     "host with 'natter register --address'",
+                     namespace, own_name);
     } else if (wanted_port != nullptr && port == nullptr) {
         report_error("skipping the Service %s/%s: natter/port must be the name or number of one of "
                      "its ports",
@@ -80,10 +84,11 @@ json_t *endpoints_reduce_service(const json_t *object, const json_t *grants)
         report_error("skipping the Service %s/%s: natter/tags can have at most 8192 bytes",
                      namespace, own_name);
     } else {
-        return json_pack("{s:o, s:s, s:s*, s:{s:s, s:s, s:s*}}", "service",
+        return json_pack("{s:o, s:s, s:s*, s:O*, s:{s:s, s:s, s:s*}}", "service",
                          json_sprintf("%s/%s", namespace, own_name), "name",
                          name != nullptr ? name : json_string_value(default_name), "port",
-                         port != nullptr ? json_read_text(port, "name") : nullptr, "metadata",
+                         port != nullptr ? json_read_text(port, "name") : nullptr, "family",
+                         json_array_get(json_object_get(spec, "ipFamilies"), 0), "metadata",
                          "kubernetes_namespace", namespace, "kubernetes_service", own_name, "tags",
                          tags);
     }
@@ -140,7 +145,7 @@ json_t *endpoints_reduce_slice(const json_t *object)
                                               json_read_text(endpoint, "nodeName")));
     }
     return json_pack(
-        "{s:s, s:o, s:o}", "uid", json_read_text(metadata, "uid"), "service",
+        "{s:s, s:s, s:o, s:o}", "uid", json_read_text(metadata, "uid"), "family", type, "service",
         json_sprintf("%s/%s", json_read_text(metadata, "namespace"),
                      json_read_text(json_object_get(metadata, "labels"), ENDPOINTS_SLICE_LABEL)),
         "content", dump_compactly(content));
@@ -182,38 +187,63 @@ static json_t *make_answer(const json_t *service, const char *id, const json_t *
     return dump_compactly(answer);
 }
 
+/* The instances of one Service so far. */
+struct collection {
+    const json_t *service;
+    json_t *instances;
+    json_t *rows_by_id;
+    json_t *pods; /* a key for each one that has an instance in the Service's first family */
+};
+
+static void add_slice(struct collection *c, const json_t *slice, bool is_first_family)
+{
+    json_auto_t *content = json_read(bytes_of_str(json_read_text(slice, "content")));
+    const char *port_name = json_read_text_or_null(c->service, "port");
+    const json_t *rows = json_object_get(content, "rows");
+    const json_t *number = json_object_get(json_object_get(content, "ports"), port_name);
+    uint32_t port = (uint16_t)json_integer_value(number);
+
+    /* Pods that lack a named target port are in a slice without that port, and get no traffic. */
+    if (port_name != nullptr && number == nullptr)
+        return;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        const json_t *other;
+        char id[200], key[400];
+
+        if (is_first_family && *column(row, POD) != '\0')
+            json_object_set_new(c->pods, column(row, POD), json_null());
+        else if (json_object_get(c->pods, column(row, POD)) != nullptr)
+            continue;
+        snprintf(id, sizeof id, "%s_%.45s_%u", json_read_text(c->service, "service"),
+                 column(row, ADDRESS), port);
+        for (char *at = id; (at = strpbrk(at, "/.:")) != nullptr;)
+            *at = *at == '/' ? '_' : '-';
+        other = json_object_get(c->rows_by_id, id);
+        if (other != nullptr && !precedes(row, other))
+            continue;
+        json_object_set(c->rows_by_id, id, row);
+        snprintf(key, sizeof key, "%s.%s", json_read_text(c->service, "name"), id);
+        json_object_set_new(c->instances, key, make_answer(c->service, id, row, port));
+    }
+}
+
+/* A dual-stack pod is in a slice of each family, but is one instance. */
 json_t *endpoints_make_instances(const json_t *service, const json_t *slices)
 {
-    const char *port_name = json_read_text_or_null(service, "port");
+    const json_t *family = json_object_get(service, "family");
     json_auto_t *rows_by_id = json_object();
-    json_t *instances = json_object();
+    json_auto_t *pods = json_object();
+    struct collection c = {service, json_object(), rows_by_id, pods};
 
-    for (size_t s = 0; s < json_array_size(slices); s++) {
-        json_auto_t *content =
-            json_read(bytes_of_str(json_read_text(json_array_get(slices, s), "content")));
-        const json_t *rows = json_object_get(content, "rows");
-        const json_t *number = json_object_get(json_object_get(content, "ports"), port_name);
-        uint32_t port = (uint16_t)json_integer_value(number);
+    for (int pass = 0; pass < 2; pass++) {
+        for (size_t i = 0; i < json_array_size(slices); i++) {
+            const json_t *slice = json_array_get(slices, i);
+            bool is_first_family = json_equal(family, json_object_get(slice, "family"));
 
-        /* Pods that lack a named target port are in a slice without that port, and get no traffic. */
-        if (port_name != nullptr && number == nullptr)
-            continue;
-        for (size_t i = 0; i < json_array_size(rows); i++) {
-            json_t *row = json_array_get(rows, i);
-            const json_t *other;
-            char id[200], key[400];
-
-            snprintf(id, sizeof id, "%s_%.45s_%u", json_read_text(service, "service"),
-                     column(row, ADDRESS), port);
-            for (char *at = id; (at = strpbrk(at, "/.:")) != nullptr;)
-                *at = *at == '/' ? '_' : '-';
-            other = json_object_get(rows_by_id, id);
-            if (other != nullptr && !precedes(row, other))
-                continue;
-            json_object_set(rows_by_id, id, row);
-            snprintf(key, sizeof key, "%s.%s", json_read_text(service, "name"), id);
-            json_object_set_new(instances, key, make_answer(service, id, row, port));
+            if (is_first_family == (pass == 0))
+                add_slice(&c, slice, is_first_family);
         }
     }
-    return instances;
+    return c.instances;
 }

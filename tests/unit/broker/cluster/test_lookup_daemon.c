@@ -541,7 +541,7 @@ Test(lookup_daemon, only_nats_servers_are_announced_while_there_is_a_daemon)
 
 /* --- deregistrations -------------------------------------------------------------------------- */
 
-#define DEREGISTRATION "RMSG $G $SYS.LOOKUPD.GOODBYE 17\r\n0 $SRV.PING.web.1\r\n"
+#define DEREGISTRATION "RMSG $G $SYS.LOOKUPD.GOODBYE 24\r\n0 $SRV.PING.web.1 closed\r\n"
 
 Test(lookup_daemon, gets_a_deregistration_unless_the_node_has_made_the_instance_move)
 {
@@ -553,7 +553,7 @@ Test(lookup_daemon, gets_a_deregistration_unless_the_node_has_made_the_instance_
     struct fake_route *l = daemon_answers();
 
     say(join(0), "SUB $SRV.PING.web 1\r\nSUB $SRV.PING.web.1 2\r\nUNSUB 1\r\nUNSUB 2\r\n");
-    cr_expect_eq(count_of(fake_route_heard(l), "GOODBYE"), 1);
+    cr_expect_eq(count_of(fake_route_heard(l), "GOODBYE 17\r\n0 $SRV.PING.web.1\r\n"), 1);
     for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
         struct client *c = join(0);
 
