@@ -212,7 +212,7 @@ static struct verdict decide(struct store *store, const struct rule *rule, struc
 
     if (rule->is_versioned)
         version = store_read_version(bytes_of(a->message.payload.data, a->message.header_len));
-    arrival->identity = a->id_digest != 0 ? a->id_digest : version;
+    arrival->identity = rule->is_versioned ? version : a->id_digest;
     *known = nullptr;
     if (rule->is_versioned && version == 0)
         return verdict_of_loss(LOSS_BAD_VERSION);

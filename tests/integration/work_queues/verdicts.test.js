@@ -149,6 +149,23 @@ it("the retry of a refused job runs once, at any node, and reaches nobody else a
     assert.deepEqual(others.filter((job) => /\d/.test(job)).sort(), ["1", "2"]);
 });
 
+it("the retry of a refused job is known by its version, whatever its id", async (t) => {
+    const options = `last_value: [ { subject: "jobs.a", versioned: true } ], work_queues: [ ${queue(256)} ]`;
+    const [node] = await startCluster(t, 1, options);
+    const send = (version, id) => post(node, "jobs.a", version, { "Nats-Version": version, "Idempotency-Key": id });
+    assert.equal((await send("1", "a")).status, 204);
+    assert.equal((await send("2", "b")).status, 503);
+    assert.deepEqual(await drain(t, node), ["1"]);
+    assert.equal((await send("2", "c")).status, 204);
+    assert.deepEqual(await drain(t, node), ["2"]);
+});
+
+it("a body above the size limit counts as lost, as in the other protocols", async (t) => {
+    const [node] = await startCluster(t, 1, "max_payload: 1000");
+    assert.equal((await post(node, "a", "x".repeat(1001))).status, 413);
+    await until(async () => (await node.page("varz")).natter.lost_msgs.too_large === 1);
+});
+
 it("ids work under every rule", async (t) => {
     const options = `last_value: [ plain, { subject: one, history: 1 } ]`;
     const nodes = await startCluster(t, 2, options);
