@@ -378,7 +378,8 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         arrival->revokes = rule->is_revocation;
     }
     /* The messages have no stamp, that of a node without this history, or a subject too long for a tombstone. */
-    if (rule != nullptr && rule->history_max > 0 && arrival->ignored_count < arrival->count &&
+    if (rule != nullptr && rule->history_max > 0 && !arrival->is_dry_run &&
+        arrival->ignored_count < arrival->count &&
         (!arrival->is_history || arrival->subject.len > LAST_VALUE_SUBJECT_MAX))
         markers_add(store, arrival->subject);
     store_write_end(store, shard);

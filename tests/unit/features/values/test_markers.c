@@ -126,6 +126,18 @@ Test(markers, subject_that_is_too_long_to_store_gives_a_gap)
     cr_expect_not(has_gap(resume(before, "c.a")));
 }
 
+Test(markers, trace_without_delivery_gives_no_gap)
+{
+    const char *headers = "NATS/1.0\r\nNats-Trace-Dest: _INBOX.t\r\nNats-Trace-Only: true\r\n\r\n";
+    struct client *c;
+
+    begin_with_b(RULES);
+    c = reader("c.a");
+    sayf(join(0), "CONNECT {\"headers\":true}\r\nHPUB c.a %zu %zu\r\n%sx\r\n", strlen(headers),
+         strlen(headers) + 1, headers);
+    cr_expect_not(has_gap(c));
+}
+
 /* --- replication ------------------------------------------------------------------------------ */
 
 Test(markers, other_nodes_get_a_marker_at_once)
