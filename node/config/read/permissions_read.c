@@ -7,6 +7,7 @@
 #include "lib/nats/subject.h"
 #include "node/config/read/auth_read.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* --- subject lists --------------------------------------------------------------------------- */
@@ -69,6 +70,7 @@ const char *permissions_read_exact_entry(struct auth_reading *r, const struct co
 {
     struct exact_entry entry = {};
     unsigned errors = r->errors;
+    size_t size;
     char *text;
 
     block_read_short(r, map, exact_entry_keys, &entry);
@@ -80,9 +82,10 @@ const char *permissions_read_exact_entry(struct auth_reading *r, const struct co
     }
     if (entry.queue == nullptr)
         return entry.subject;
-    text = auth_allocate(r, strlen(entry.subject) + strlen(entry.queue) + sizeof " ");
+    size = strlen(entry.subject) + strlen(entry.queue) + sizeof " ";
+    text = auth_allocate(r, size);
     if (text != nullptr)
-        stpcpy(stpcpy(stpcpy(text, entry.subject), " "), entry.queue);
+        snprintf(text, size, "%s %s", entry.subject, entry.queue);
     return text;
 }
 
