@@ -5,7 +5,7 @@
 
 const { pause, startNode, until } = require("../../support/harness");
 const { drivers } = require("../../support/js/drivers.js");
-const { USERS, accountsOf } = require("./config.js");
+const { accountsOf } = require("./config.js");
 const { Gate } = require("./gate.js");
 
 class Deployment {
@@ -105,28 +105,26 @@ class Deployment {
         for (const { reason } of results) if (reason) throw reason;
     }
 
-    // Waits until a new subscription at each node has had a message from each node. Links keep their order, so all
-    // older subscriptions are then in force, and all older messages have crossed the links.
-    async barrier() {
-        for (const user of [USERS.partner, USERS.backend]) {
-            const servers = [...this.servers.values()].filter(({ name }) => user.account === "A" || name !== "leaf");
-            const subject = `marker.${this.#markers++}`;
-            const paths = new Set();
-            const clients = servers.map(
-                ({ name }) => new drivers.nats({ name, user }, ({ payload }) => paths.add(`${payload} to ${name}`)),
-            );
-            for (const [i, client] of clients.entries()) {
-                client.open(servers[i]);
-                client.subscribe({ pattern: subject });
-            }
-            const isMeshed = () => {
-                for (const client of clients) client.publish({ subject, payload: client.name });
-                return paths.size === servers.length ** 2;
-            };
-            await until(isMeshed, "each node reaches all others").finally(() =>
-                clients.forEach((client) => client.close()),
-            );
+    // Waits until a new subscription of <user> at each node has had a message from each node. Links keep their order,
+    // so the account's older subscriptions are then in force, and its older messages have crossed the links.
+    async barrier(user) {
+        const servers = [...this.servers.values()].filter(({ name }) => user.account === "A" || name !== "leaf");
+        const subject = `marker.${this.#markers++}`;
+        const paths = new Set();
+        const clients = servers.map(
+            ({ name }) => new drivers.nats({ name, user }, ({ payload }) => paths.add(`${payload} to ${name}`)),
+        );
+        for (const [i, client] of clients.entries()) {
+            client.open(servers[i]);
+            client.subscribe({ pattern: subject });
         }
+        const isMeshed = () => {
+            for (const client of clients) client.publish({ subject, payload: client.name });
+            return paths.size === servers.length ** 2;
+        };
+        await until(isMeshed, "each node reaches all others").finally(() =>
+            clients.forEach((client) => client.close()),
+        );
     }
 
     // Returns each node's rows of /queuez.

@@ -109,7 +109,7 @@ class Experiment {
     }
 
     // Waits until each queue has one owner, and no job can move: the queue is empty, or its workers are busy.
-    async #awaitQueues() {
+    async #comeToRest() {
         const queues = this.scenario.channels.flatMap(({ name, queues }) =>
             queues.map(({ group }) => ({ name, group })),
         );
@@ -127,13 +127,15 @@ class Experiment {
             const rows = await this.deployment.queues();
             return queues.every((queue) => isAtRest(queue, rows));
         }, "the work queues come to rest");
+        await this.deployment.barrier(USERS.backend); // now all nodes know which queues are full
     }
 
     async #recover() {
         await this.deployment.heal();
         await this.reading.joinAll();
-        await this.deployment.barrier();
-        await this.#awaitQueues();
+        await this.deployment.barrier(USERS.partner);
+        await this.deployment.barrier(USERS.backend);
+        await this.#comeToRest();
     }
 
     async #audit() {
@@ -177,8 +179,7 @@ class Experiment {
         await this.#recover();
         for (const trace of fault ? [] : traces) {
             await this.publishing.trace(trace, named(this.scenario.channels, trace.channel));
-            await this.deployment.barrier();
-            await this.#awaitQueues();
+            await this.#comeToRest();
         }
         this.reading.holdJobs(false);
         await this.#awaitChecks(checks.ofArrivals);

@@ -83,11 +83,11 @@ class Publishing {
         });
     }
 
-    // Returns an earlier attempt with an id as a new message. Ids are per user, and a leaf node has its own.
+    // Returns an earlier attempt with an id or a version as a new message. Ids are per user, and per side of a leaf link.
     #repeat(publisher, { wantsRefused, choice, channel }) {
         const own = this.record.attempts.filter(
             (attempt) =>
-                attempt.id &&
+                (attempt.id || attempt.version) &&
                 !attempt.isTrace &&
                 attempt.publisher.user === publisher.user &&
                 (attempt.publisher.node === "leaf") === (publisher.node === "leaf") &&

@@ -13,10 +13,13 @@ function streamsOf(record) {
     });
 }
 
-// Whether a node that stores the history can know of the message. A leaf node must assume that its hub had messages.
+// Whether the reader's node can know that it may have missed the message.
 function isKnowable(record, attempt, session) {
-    const staysOutside = model.isAtBareNode(record, attempt) || (model.isAtLeaf(attempt) && !model.isAtLeaf(session));
-    return staysOutside ? !attempt.round.fault : model.survives(attempt);
+    const { fault } = attempt.round;
+    if (model.isAtBareNode(record, attempt)) return !fault;
+    // A hub node that is killed takes with it what it has had from the leaf node.
+    if (model.isAtLeaf(attempt) && !model.isAtLeaf(session)) return fault?.type !== "kill";
+    return model.survives(attempt);
 }
 
 function* readersGetEachMessageOrAGap(record) {

@@ -25,12 +25,24 @@ function isSafe(attempt, { isTight }) {
     return !fault || fault.type === "drain" || fault.nodes?.includes("leaf");
 }
 
+// A job that the store has accepted stays due, even if a later version arrives before its retry. Without an id, another
+// message with the same version counts as that retry.
+function mayNeverBeOffered(record, attempt) {
+    if (!model.mayBeOutdated(record, attempt)) return false;
+    const { id, version, destination, twins } = attempt;
+    const isLookalike = (other) =>
+        !id && other.version === version && other.destination === destination && !twins.includes(other);
+    const isDue = (twin) => model.wasAccepted(twin) && model.isWithinIdLifetime(twin, attempt);
+    return (
+        model.isAtLeaf(attempt) || !model.possibleOriginals(attempt).some(isDue) || record.attempts.some(isLookalike)
+    );
+}
+
 function* confirmedJobsRun(record) {
     const attempts = confirmedInRound(record);
     for (const queue of queuesOf(record)) {
         for (const attempt of attempts.filter(({ channel }) => channel === queue.channel)) {
-            if (attempt.twins.some((twin) => queue.runs.includes(twin)) || model.mayBeOutdated(record, attempt))
-                continue;
+            if (attempt.twins.some((twin) => queue.runs.includes(twin)) || mayNeverBeOffered(record, attempt)) continue;
             const originals = model.possibleOriginals(attempt);
             if (!originals.every((original) => isSafe(original, queue))) continue;
             const kind = originals.length > 1 ? "a confirmed retry of a job never ran" : "a confirmed job never ran";

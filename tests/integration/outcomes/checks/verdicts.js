@@ -37,7 +37,7 @@ function* duplicatesReachNobody(record) {
         const isOriginal = (twin) =>
             twin.number < retry.number && model.wasAccepted(twin) && model.remembersId(record, twin, retry);
         const original = retry.twins.find(isOriginal);
-        if (original) yield finding("a retry with an id was accepted again", "both took effect", original, retry);
+        if (original) yield finding("a retry was accepted again", "both took effect", original, retry);
     }
 }
 
