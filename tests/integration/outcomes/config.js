@@ -17,7 +17,6 @@ const USERS = {
 const SIZES = { small: 0, medium: 900, large: 6000, oversized: 40_000 };
 const TIGHT_BYTES = "4kb";
 const WHOLE_HISTORY = 10_000; // more than a scenario publishes
-const MAX_IN_FLIGHT = 2;
 const COPY_PREFIX = "copy."; // of the streams that the account B imports
 
 // The subject to publish to, for each way into a channel.
@@ -27,6 +26,8 @@ const PATHS = {
     weighted: (channel, key) => `split.${channel}.${key}`,
     import: (channel, key) => `ask.${channel}.${key}.a`,
 };
+
+const maxInFlight = ({ isTight }) => (isTight ? 2 : 16);
 
 // Each reload starts an epoch.
 const deniedKey = (epoch) => `k${1 + (epoch % 2)}`;
@@ -48,7 +49,7 @@ const queueRules = ({ name, queues }) =>
         group,
         max_wait: "10m",
         max_work: "1h",
-        max_in_flight: MAX_IN_FLIGHT,
+        max_in_flight: maxInFlight({ isTight }),
         ...(isTight && { max_pending: TIGHT_BYTES }),
     }));
 
@@ -94,4 +95,4 @@ accounts {
 }`;
 }
 
-module.exports = { COPY_PREFIX, MAX_IN_FLIGHT, PATHS, SIZES, USERS, WHOLE_HISTORY, accountsOf, deniedKey };
+module.exports = { COPY_PREFIX, PATHS, SIZES, USERS, WHOLE_HISTORY, accountsOf, deniedKey, maxInFlight };

@@ -3,10 +3,11 @@
 //
 // The nodes' own timeouts are so long that a loaded machine causes no failure which the scenario does not know.
 
-const { pause, startNode, until } = require("../../support/harness");
+const { accepts, pause, startServer } = require("../../support/harness");
 const { drivers } = require("../../support/js/drivers.js");
 const { accountsOf } = require("./config.js");
 const { Gate } = require("./gate.js");
+const { poll } = require("./poll.js");
 
 class Deployment {
     servers = new Map(); // of the nodes that accept clients, by name
@@ -14,6 +15,7 @@ class Deployment {
     #started = [];
     #gates = { route: new Map(), leaf: new Map() }; // by the name of the node behind them
     #markers = 0;
+    #markerClients = new Map(); // by server and user
 
     constructor(scenario) {
         this.scenario = scenario;
@@ -55,18 +57,20 @@ class Deployment {
 
     // A restarted node gets new ports, because another test may have taken its old ones.
     async #startNode(name) {
+        const at = (port) => `host: "127.0.0.1", port: ${port}`;
         const config = (server) => {
             this.#leadGatesTo(name, server);
-            return `server_name: ${name}, drain_timeout: 40s
+            return `server_name: ${name}, drain_timeout: 40s, http: "127.0.0.1:${server.httpPort}"
                 ${accountsOf(this.scenario, name, this.epochs.at(-1))}
-                redis { listen: "127.0.0.1:${server.redisPort}" }
-                mqtt { listen: "127.0.0.1:${server.mqttPort}" }
+                websocket { ${at(server.websocketPort)}, no_tls: true, http: true, handshake_timeout: 45s }
+                redis { ${at(server.redisPort)} }
+                mqtt { ${at(server.mqttPort)} }
                 ${this.#linksOf(name, server)}`;
         };
-        const server = await startNode(config, "no_tls: true, http: true", {
-            args: ["--shards", this.scenario.shards],
-        });
+        const server = await startServer({ config, args: ["--shards", this.scenario.shards] });
         this.#started.push(Object.assign(server, { name }));
+        for (const port of [server.websocketPort, server.redisPort, server.mqttPort])
+            await poll(() => accepts(port), `${name} is ready`);
         this.servers.set(name, server);
     }
 
@@ -93,6 +97,7 @@ class Deployment {
     async end({ type, node }, moveClients) {
         const server = this.servers.get(node);
         this.servers.delete(node);
+        for (const client of this.#markerClients.get(server).values()) client.close();
         await Promise.all([type === "kill" ? server.kill() : server.stop(), moveClients(server)]);
         this.#leadGatesTo(node, {});
     }
@@ -110,21 +115,30 @@ class Deployment {
     async barrier(user) {
         const servers = [...this.servers.values()].filter(({ name }) => user.account === "A" || name !== "leaf");
         const subject = `marker.${this.#markers++}`;
-        const paths = new Set();
-        const clients = servers.map(
-            ({ name }) => new drivers.nats({ name, user }, ({ payload }) => paths.add(`${payload} to ${name}`)),
-        );
-        for (const [i, client] of clients.entries()) {
-            client.open(servers[i]);
+        const clients = servers.map((server) => this.#markerClient(server, user));
+        for (const client of clients) {
             client.subscribe({ pattern: subject });
         }
-        const isMeshed = () => {
-            for (const client of clients) client.publish({ subject, payload: client.name });
-            return paths.size === servers.length ** 2;
-        };
-        await until(isMeshed, "each node reaches all others").finally(() =>
-            clients.forEach((client) => client.close()),
-        );
+        await poll(() => {
+            const unheard = clients.filter(
+                ({ name }) => !clients.every(({ heard }) => heard.has(`${subject} ${name}`)),
+            );
+            for (const client of unheard) client.publish({ subject, payload: client.name });
+            return unheard.length === 0;
+        }, "each node reaches all others");
+    }
+
+    #markerClient(server, user) {
+        return this.#markerClients
+            .getOrInsertComputed(server, () => new Map())
+            .getOrInsertComputed(user, () => {
+                const heard = new Set();
+                const client = new drivers.nats({ name: server.name, user }, ({ subject, payload }) =>
+                    heard.add(`${subject} ${payload}`),
+                );
+                client.open(server);
+                return Object.assign(client, { heard });
+            });
     }
 
     // Returns each node's rows of /queuez.

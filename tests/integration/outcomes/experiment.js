@@ -1,19 +1,19 @@
 "use strict";
 // experiment: runs the rounds of a scenario, and has the checks look at the record after each one.
 
-const { TIMEOUT_MS, pause, until } = require("../../support/harness");
+const { TIMEOUT_MS } = require("../../support/harness");
 const { drivers } = require("../../support/js/drivers.js");
 const programDrivers = require("../../support/js/program_drivers.js");
 const checks = require("./checks/index.js");
-const { MAX_IN_FLIGHT, USERS } = require("./config.js");
+const { USERS, maxInFlight } = require("./config.js");
 const { Deployment } = require("./deployment.js");
+const { poll } = require("./poll.js");
 const { Publishing } = require("./publishing.js");
 const { Reading } = require("./reading.js");
 
 const DRIVERS = { ...drivers, ...programDrivers };
 const FAULTS = ["cut", "kill", "drain"]; // the events that can lose messages
 const PROMPT_MS = 900; // a node waits for the others for a second, and then confirms anyway
-const POLL_INTERVAL_MAX_MS = 500;
 
 const named = (list, name) => list.find((item) => item.name === name);
 
@@ -111,19 +111,19 @@ class Experiment {
     // Waits until each queue has one owner, and no job can move: the queue is empty, or its workers are busy.
     async #comeToRest() {
         const queues = this.scenario.channels.flatMap(({ name, queues }) =>
-            queues.map(({ group }) => ({ name, group })),
+            queues.map((queue) => ({ name, ...queue })),
         );
-        const isAtRest = ({ name, group }, allRows) => {
+        const isAtRest = ({ name, group, isTight }, allRows) => {
             const rows = allRows.filter((row) => row.subject === `${name}.>` && row.group === group);
             const workers = this.record.sessions.filter(
                 ({ reader, lastRound }) => !lastRound && reader.channel === name && reader.group === group,
             );
-            const isBusy = workers.every(({ jobs }) => jobs.length >= MAX_IN_FLIGHT);
+            const isBusy = workers.every(({ jobs }) => jobs.length >= maxInFlight({ isTight }));
             return (
                 rows.filter((row) => row.is_owner).length === 1 && (isBusy || rows.every(({ depth }) => depth === 0))
             );
         };
-        await until(async () => {
+        await poll(async () => {
             const rows = await this.deployment.queues();
             return queues.every((queue) => isAtRest(queue, rows));
         }, "the work queues come to rest");
@@ -153,16 +153,21 @@ class Experiment {
         return list.flatMap((check) => [...check(this.record)]).filter(isNew);
     }
 
-    // Repeats the checks in <list>, each time after <refresh>, until they find nothing or the patience has run out.
+    // Repeats the checks in <list>, each time after <refresh>, until they find nothing, or have made no progress
+    // within the patience.
     async #awaitChecks(list, refresh = () => {}) {
-        const end = performance.now() + this.patienceMs;
-        for (let intervalMs = 10; ; intervalMs = Math.min(2 * intervalMs, POLL_INTERVAL_MAX_MS)) {
+        let [fewest, end] = [Infinity, Infinity];
+        let findings;
+        const isDecided = async () => {
             const isLast = performance.now() > end;
             await refresh();
-            const findings = this.#newFindings(list);
-            if (findings.length === 0 || isLast) return this.#report(findings);
-            await pause(intervalMs);
-        }
+            findings = this.#newFindings(list);
+            if (findings.length >= fewest) return isLast;
+            [fewest, end] = [findings.length, performance.now() + this.patienceMs];
+            return fewest === 0;
+        };
+        await poll(isDecided, "the checks end", Infinity);
+        this.#report(findings);
     }
 
     #report(findings) {

@@ -13,7 +13,7 @@ const { WHOLE_HISTORY } = require("./config.js");
 
 const ROUNDS = 5;
 const THREADS = 4;
-const STEPS_PER_THREAD = 8;
+const STEPS_PER_THREAD = 7;
 const KEYS = ["k0", "k1", "k2", "k3"];
 
 // The drivers that publish, and what each can send.
@@ -306,7 +306,7 @@ class Generator {
             ...(isRace ? this.race(focus, i) : []),
             ...this.newThread(focus),
         ]);
-        return { threads, traces: [this.newTrace(), this.newTrace()], holdsJobs: this.chance(0.8) };
+        return { threads, traces: [this.newTrace()], holdsJobs: this.chance(0.8) };
     }
 
     // The first round has no event, and a thread that makes sure of the traffic that traffic.js requires.

@@ -11,7 +11,7 @@
 
 const { COPY_PREFIX } = require("./config.js");
 
-const PAGE_SIZE = 25;
+const PAGE_SIZE = 40;
 
 function subscriptionOf({ role, user, channel, key = "*", group }, after) {
     const pattern = `${user === "partner" ? COPY_PREFIX : ""}${channel}.${key === "*" ? ">" : `${key}.*`}`;
@@ -23,6 +23,7 @@ class Reading {
     #holdsJobs = false;
     #sessions = new Map(); // by reader, the latest one
     #eventIds = new Map(); // by reader
+    #httpClients = new Map(); // by server, a promise of the driver for reads
 
     constructor(experiment) {
         this.experiment = experiment;
@@ -117,10 +118,11 @@ class Reading {
     // The entries are attempts, and the oldest of a history comes first.
     async read(channel, node) {
         const reader = { name: `the store of ${node}`, role: "store", protocol: "http", user: "backend", node };
-        const http = await this.experiment.connect(reader);
+        const server = this.experiment.deployment.servers.get(node);
+        const http = await this.#httpClients.getOrInsertComputed(server, () => this.experiment.connect(reader));
         const read = {
             channel,
-            server: http.server,
+            server,
             round: this.record.rounds.at(-1),
             startedAt: performance.now(),
             entries: [],

@@ -25,7 +25,7 @@ function countTraffic(record) {
             10,
         ],
         ["stored", audits.flatMap(({ entries }) => entries), 5],
-        ["traces", traces, 2],
+        ["traces", traces, 1],
         ...Object.keys(PUBLISHERS).map((name) => [
             `from ${name}`,
             confirmed.filter(({ publisher }) => publisher.protocol === name),

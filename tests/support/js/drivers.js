@@ -93,7 +93,11 @@ class SocketDriver extends Driver {
     }
 
     write(text) {
-        if (this.socket.writable) this.socket.write(text, "latin1");
+        if (!this.socket.writable) return;
+        // All writes of a turn share one system call.
+        this.socket.cork();
+        this.socket.write(text, "latin1");
+        process.nextTick(() => this.socket.uncork());
     }
 
     async sync() {
@@ -149,9 +153,7 @@ class Nats extends SocketDriver {
 
     async publishAndWait(messages) {
         this.answers = [];
-        this.socket.cork();
         for (const message of messages) this.publish(message);
-        this.socket.uncork();
         return this.awaitVerdicts(messages);
     }
 
@@ -404,14 +406,15 @@ class Redis extends SocketDriver {
 // reported with <request> instead of a subject.
 class Http extends Driver {
     agent = new http.Agent({ keepAlive: false });
+    #pool = new http.Agent({ keepAlive: true, timeout: 20_000 }); // for ask(); a node closes idle connections later
     pending = [];
 
     open(node) {
         this.port = node.websocketPort;
     }
 
-    #request(method, path, headers, onResponse) {
-        const { user, password, port, agent } = this;
+    #request(agent, method, path, headers, onResponse) {
+        const { user, password, port } = this;
         const authorization = user.isEndUser ? `Bearer ${password}` : `Basic ${btoa(`${user.name}:${password}`)}`;
         const options = { host: "127.0.0.1", port, agent, method, path, headers: { authorization, ...headers } };
         return http.request(options, onResponse);
@@ -426,7 +429,7 @@ class Http extends Driver {
                 response.on("end", () => resolve({ status: response.statusCode, headers: response.headers, text }));
                 response.on("error", () => resolve({}));
             };
-            this.#request(method, path, headers, onResponse)
+            this.#request(this.#pool, method, path, headers, onResponse)
                 .on("error", () => resolve({}))
                 .end(body);
         });
@@ -436,7 +439,7 @@ class Http extends Driver {
     call(method, path, body, onLine) {
         this.pending.push(
             new Promise((resolve) => {
-                this.#request(method, path, {}, (response) => {
+                this.#request(this.agent, method, path, {}, (response) => {
                     let input = "";
                     if (response.statusCode === 403) this.onRefusal();
                     if (response.statusCode !== 200) return response.on("error", resolve).on("close", resolve).resume();
@@ -500,6 +503,7 @@ class Http extends Driver {
     }
     close() {
         this.agent.destroy();
+        this.#pool.destroy();
     }
 }
 

@@ -119,7 +119,7 @@ function* countsMatchValues(record) {
     }
 }
 
-// HTTP and the CLI close their connection after each message.
+// A POST holds no value, and the CLI closes its connection after each message.
 function* presenceFollowsConnections(record) {
     const isConnected = ({ connection, publisher }) =>
         !connection.isClosed && !["http", "cli"].includes(publisher.protocol);
