@@ -83,7 +83,7 @@ class Publishing {
         });
     }
 
-    // Returns an earlier attempt with an id or a version as a new message. Ids are per user, and per side of a leaf link.
+    // Repeats an earlier attempt that has an id or a version. Ids are per user, and a leaf node has its own.
     #repeat(publisher, { wantsRefused, choice, channel }) {
         const own = this.record.attempts.filter(
             (attempt) =>
