@@ -23,7 +23,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 #include <xxhash.h>
 
 /* Options may come before the command: `natter -s URL pub ...` equals `natter pub -s URL ...`. */

@@ -221,16 +221,13 @@ static void try_next(struct connection *c)
         server_list_parse(c->servers.items[0].url, &url);
         c->state = CONNECTION_RESOLVES;
         c->lookup = host_lookup_start(url.host, url.port, on_resolved, c);
-        if (c->lookup != nullptr)
-            return;
-    }
-    if (c->open_count > 0) {
+    } else if (c->open_count > 0) {
         await_round(c);
-        return;
+    } else {
+        if (c->use != CONNECTION_TO_STAND_BY)
+            report_failed_round(c, "");
+        end_connection(c);
     }
-    if (c->use != CONNECTION_TO_STAND_BY)
-        report_failed_round(c, "");
-    end_connection(c);
 }
 
 static void begin_round(struct connection *c)
@@ -667,13 +664,6 @@ void connection_close(struct connection *c)
 }
 
 /* --- using it --------------------------------------------------------------------------------- */
-
-uint64_t connection_await(struct connection *c)
-{
-    while (connection_is_lost(c))
-        loop_run(LOOP_NEVER);
-    return c->open_count;
-}
 
 void connection_pause(struct connection *c, bool is_paused)
 {

@@ -155,9 +155,6 @@ static inline bool connection_is_lost(const struct connection *c)
     return !connection_is_open(c) && !connection_has_ended(c);
 }
 
-/* Waits without limit while it is lost, and returns <open_count>. */
-uint64_t connection_await(struct connection *c);
-
 /* Whether it has begun to reconnect since it had this <open_count>, so that the server may have missed something. */
 static inline bool connection_was_interrupted(const struct connection *c, uint64_t open_count)
 {

@@ -2,6 +2,7 @@
 
 #include "cli/base/interrupt.h"
 #include "cli/base/loop.h"
+#include "cli/base/report.h"
 #include "lib/base/minmax.h"
 #include "lib/base/url.h"
 
@@ -46,8 +47,7 @@ struct host_lookup *host_lookup_start(const char *host, uint16_t port, host_look
     struct host_lookup *lookup = calloc(1, sizeof *lookup);
     struct gaicb *request;
 
-    if (lookup == nullptr)
-        return nullptr;
+    report_need_memory(lookup != nullptr);
     lookup->done = done;
     lookup->arg = arg;
     snprintf(lookup->host, sizeof lookup->host, "%s", host);

@@ -10,7 +10,7 @@
 /* <addresses> are valid during the call. They are nullptr if <error> is a code of getaddrinfo(). */
 typedef void host_lookup_fn(void *arg, const struct addrinfo *addresses, int error);
 
-/* Calls <done> from the loop, which ends the lookup. Returns nullptr if memory runs out. */
+/* Calls <done> from the loop, which ends the lookup. */
 struct host_lookup *host_lookup_start(const char *host, uint16_t port, host_lookup_fn *done,
                                       void *arg);
 

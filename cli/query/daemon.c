@@ -312,8 +312,7 @@ enum command_status daemon_fetch(struct daemon *d, const struct daemon_request *
         enum command_status status;
 
         start_request(d, q, &t);
-        while (t.curl != NULL)
-            loop_run(LOOP_NEVER);
+        transfer_await(&t);
         status = finish_request(d, q, &t, out, &failure);
         if (failure.status == COMMAND_DONE)
             return status;
@@ -412,21 +411,20 @@ static struct node_finder *new_finder(struct connection *c, const struct command
                                       int64_t limit_ms)
 {
     struct node_finder *f = malloc(sizeof *f);
-    struct args_error error = {"out of memory"};
+    struct args_error error;
 
+    report_need_memory(f != NULL);
     if (limit_ms == 0 || limit_ms > DAEMON_TIMEOUT_MS)
         limit_ms = DAEMON_TIMEOUT_MS;
-    if (f != NULL) {
-        *f = (struct node_finder){
-            .finder = {ask_for_nodes, free_finder},
-            .connection = c,
-            .common = *common,
-            .daemon = {.timeout_ms = limit_ms, .common = &f->common, .is_finding_nodes = true},
-            .transfer = {.on_done = on_nodes, .arg = f}};
-        f->common.is_ca_inherited = true; /* --tlsca is meant for the nodes */
-        if (daemon_urls_read(&f->daemon.urls, common->lookupd, NULL, &error))
-            return f;
-    }
+    *f = (struct node_finder){
+        .finder = {ask_for_nodes, free_finder},
+        .connection = c,
+        .common = *common,
+        .daemon = {.timeout_ms = limit_ms, .common = &f->common, .is_finding_nodes = true},
+        .transfer = {.on_done = on_nodes, .arg = f}};
+    f->common.is_ca_inherited = true; /* --tlsca is meant for the nodes */
+    if (daemon_urls_read(&f->daemon.urls, common->lookupd, NULL, &error))
+        return f;
     free(f);
     report_error("%s", error.text);
     return NULL;

@@ -49,7 +49,8 @@ static json_t *fetch(const struct server_options *o, const char *url,
     json_auto_t *document = NULL;
 
     daemon_use_tls_files(&t, &o->common);
-    transfer_run(&t);
+    transfer_start(&t);
+    transfer_await(&t);
     failure->status = COMMAND_FAILED;
     snprintf(failure->text, sizeof failure->text,
              "HTTP status %ld; is it the monitoring port of a server?", t.status);

@@ -247,9 +247,8 @@ void transfer_fini(struct transfer *t)
     buffer_fini(&t->body);
 }
 
-void transfer_run(struct transfer *t)
+void transfer_await(const struct transfer *t)
 {
-    transfer_start(t);
     while (t->curl != nullptr)
         loop_run(LOOP_NEVER);
 }

@@ -74,8 +74,8 @@ void transfer_start(struct transfer *t);
 /* Ends it without <on_done>, if it is running, and frees the body. */
 void transfer_fini(struct transfer *t);
 
-/* Starts it, and waits for its end. */
-void transfer_run(struct transfer *t);
+/* Waits for its end. */
+void transfer_await(const struct transfer *t);
 
 /* Whether libcurl can parse <text>, which may lack its scheme. */
 bool transfer_is_url(const char *text);

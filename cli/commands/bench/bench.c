@@ -11,7 +11,6 @@
 #include "cli/load/receivers.h"
 #include "cli/load/stamp.h"
 #include "lib/base/clock.h"
-#include "lib/json/read.h"
 
 #include <assert.h>
 #include <string.h>

@@ -8,7 +8,6 @@
 #include "lib/json/read.h"
 
 #include <stdio.h>
-#include <string.h>
 
 /* Smaller differences are not coloured: measurements are never the same. */
 #define CHANGE_MIN 0.05

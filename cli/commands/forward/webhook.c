@@ -3,7 +3,6 @@
 #include "cli/base/report.h"
 #include "lib/base/clock.h"
 #include "lib/base/random.h"
-#include "lib/base/text.h"
 #include "lib/base/url.h"
 #include "lib/json/put.h"
 #include "lib/nats/header_list.h"

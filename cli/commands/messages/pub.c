@@ -13,7 +13,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 /* The server is asked to confirm messages that are this old, so a disconnect puts only the latest ones in doubt. */
@@ -105,7 +104,9 @@ static enum command_status send_one(struct publisher *p, struct bytes payload)
     if (wait_ms > 0)
         loop_sleep(wait_ms);
     if (p->unconfirmed_count == 0) {
-        p->open_count = connection_await(&p->connection);
+        while (connection_is_lost(&p->connection))
+            loop_run(LOOP_NEVER);
+        p->open_count = p->connection.open_count;
         p->confirm_ns = clock_now_ns() + CONFIRM_MS * CLOCK_NS_PER_MS;
     }
     if (!fill_message(p, payload))

@@ -1,4 +1,5 @@
 /* natter req: sends requests and prints the replies. */
+#include "cli/base/interrupt.h"
 #include "cli/base/report.h"
 #include "cli/client/connection.h"
 #include "cli/client/inbox.h"
@@ -9,6 +10,7 @@
 #include "cli/print/output.h"
 #include "cli/query/daemon.h"
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lib/base/random.h"
 #include "lib/nats/header_list.h"
 #include "lib/nats/headers.h"
@@ -16,6 +18,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +36,8 @@ struct req_options {
 };
 static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 
+#define FLUSH_MS 10 /* of requests without a pause, the replies are printed in batches */
+
 /* A node answers with the stored messages that match the payload: see docs/reference/protocol.md. */
 #define LAST_VALUE_SUBJECT "$SYS.REQ.LAST_VALUE"
 
@@ -40,6 +45,7 @@ static_assert(offsetof(struct req_options, common) == 0, "common comes first");
 struct replies {
     struct inbox inbox;
     uint64_t sid;
+    uint64_t flush_ns;   /* LOOP_NEVER: all are printed */
     uint64_t tokens[32]; /* random; fetching them one by one would cost a system call each */
     size_t token_count;
     char subject[CONNECTION_INBOX_SIZE];
@@ -106,6 +112,9 @@ static bool print_reply(struct request *r, const struct nats_message *message, u
     if (!r->options->common.is_raw)
         snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
     r->reply_count++;
+    r->replies->flush_ns =
+        min_of(r->replies->flush_ns,
+               loop_after(r->options->count > 1 && r->options->interval_ms == 0 ? FLUSH_MS : 0));
     return output_message(&(struct output_message){
         .parts = message, .number = ++*printed, .heading = heading, .rtt_ms = rtt_ms});
 }
@@ -182,6 +191,18 @@ static bool ends_values(const struct request *r, const struct nats_message *mess
     return true;
 }
 
+/* Prints the replies if that is due, or else runs the loop once. A signal ends the process, but only after the replies
+ * so far have been printed. */
+static bool wait_until(struct replies *replies, uint64_t deadline_ns)
+{
+    if (clock_now_ns() < replies->flush_ns && !interrupt_received()) {
+        loop_run(min_of(deadline_ns, loop_after(INTERRUPT_POLL_MS)));
+        return true;
+    }
+    replies->flush_ns = LOOP_NEVER;
+    return output_flush() && (!interrupt_received() || raise((int)interrupt_status() - 128) == 0);
+}
+
 static enum command_status collect_replies(struct request *r, uint64_t *printed)
 {
     const struct req_options *o = r->options;
@@ -193,17 +214,14 @@ static enum command_status collect_replies(struct request *r, uint64_t *printed)
     while (!is_over && (o->replies == 0 || r->wants_all_values || r->reply_count < o->replies)) {
         struct inbox_message *message;
 
-        if (inbox->count == 0 && !output_flush())
-            return COMMAND_FAILED;
         if (inbox->count == 0) {
             r->is_interrupted = connection_was_interrupted(r->connection, r->open_count);
             if (r->is_interrupted)
                 return COMMAND_DONE;
             if (connection_has_ended(r->connection))
                 return connection_failed(r->connection, CONNECTION_LOST, "wait for the reply");
-            if (connection_was_denied(r->connection))
+            if (connection_was_denied(r->connection) || !wait_until(r->replies, deadline_ns))
                 return COMMAND_FAILED;
-            loop_run(deadline_ns);
         }
         if (is_finished(r, deadline_ns))
             return finish_after_timeout(r);
@@ -234,8 +252,6 @@ static enum command_status request_once(struct request *r, uint64_t *printed)
         r->is_interrupted = true;
     else
         status = connection_failed(r->connection, s, "send the request");
-    if (status != COMMAND_FAILED && !output_flush())
-        status = COMMAND_FAILED;
     if (r->replies->inbox.dropped_count > 0)
         status = listen_report_lost(r->replies->inbox.dropped_count);
     return status;
@@ -245,7 +261,7 @@ static enum command_status request_all(const struct req_options *o, const struct
                                        struct template_message *message)
 {
     struct connection connection;
-    struct replies replies = {.inbox.bytes_max = INBOX_BYTES_MAX};
+    struct replies replies = {.inbox.bytes_max = INBOX_BYTES_MAX, .flush_ns = LOOP_NEVER};
     uint64_t printed = 0;
     uint32_t interrupted_count = 0;
     enum connection_use use = o->count > 1 ? CONNECTION_TO_REQUEST_MANY : CONNECTION_TO_REQUEST;
@@ -255,13 +271,17 @@ static enum command_status request_all(const struct req_options *o, const struct
     if (status != COMMAND_DONE)
         return status;
     output_share_loop();
+    if (o->count > 1)
+        interrupt_catch();
     for (uint32_t i = 1; i <= o->count && status == COMMAND_DONE; i++) {
         struct request r = {.options = o, .connection = &connection, .replies = &replies};
+        uint64_t start_ns = i > 1 && o->interval_ms > 0 ? loop_after(o->interval_ms) : 0;
 
-        if (i > 1 && o->interval_ms > 0)
-            loop_sleep(o->interval_ms);
-        r.open_count = connection_await(&connection);
-        if (!template_fill(message, given, i, NULL)) {
+        while ((connection_is_lost(&connection) || clock_now_ns() < start_ns) &&
+               wait_until(&replies, clock_now_ns() < start_ns ? start_ns : LOOP_NEVER))
+            continue;
+        r.open_count = connection.open_count;
+        if (ferror(stdout) || !template_fill(message, given, i, NULL)) {
             status = COMMAND_FAILED;
             break;
         }

@@ -8,8 +8,6 @@
 #include <assert.h>
 #include <netdb.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 
 #define ITERATIONS_DEFAULT 5
@@ -78,8 +76,8 @@ static enum command_status measure_address(struct measurement *m, const char *te
 
     url_write_address(name, url->host, url->port);
     url_write_address(address, host, url->port);
-    if (asprintf(&server, "%.*s%s", (int)(url->address.data - text), text, address) < 0)
-        return report_failure(COMMAND_FAILED, "out of memory");
+    report_need_memory(
+        asprintf(&server, "%.*s%s", (int)(url->address.data - text), text, address) >= 0);
     common.server = server;
     common.tls_host = url->host;
     row = json_pack("{s:s, s:s}", "server", name, "address", address);
@@ -103,10 +101,7 @@ static enum command_status measure_server(struct measurement *m, const char *tex
     struct url url;
     int error;
 
-    if (!server_list_parse(text, &url)) {
-        report_error("cannot read the server's address; write host, host:port or nats://host:port");
-        return COMMAND_USAGE;
-    }
+    server_list_parse(text, &url);
     error = getaddrinfo(url.host, NULL, &hints, &addresses);
     if (error != 0)
         return report_failure(COMMAND_NO_SERVER, "cannot resolve %s: %s", url.host,
@@ -132,33 +127,31 @@ static enum command_status run_rtt(const void *options)
     struct measurement m = {.options = o, .iterations = ITERATIONS_DEFAULT};
     enum command_status status = COMMAND_DONE;
     enum command_status last;
-    char *rest;
-    char *urls;
+    struct server_list servers = {};
+    char problem[SERVER_LIST_PROBLEM_SIZE];
 
     if (o->iterations != NULL &&
         (!bytes_to_u64(bytes_of_str(o->iterations), ARGS_NUMBER_MAX, &m.iterations) ||
          m.iterations == 0))
         return report_failure(COMMAND_USAGE, "COUNT must be a positive number, not '%.40s'",
                               o->iterations);
-    urls = strdup(connection_urls(&o->common));
-    if (urls == NULL)
-        return report_failure(COMMAND_FAILED, "out of memory");
+    if (!server_list_read(&servers, connection_urls(&o->common), "--server", problem))
+        return report_failure(COMMAND_USAGE, "%s", problem);
     m.rows = json_array();
-    for (char *url = strtok_r(urls, ", \t", &rest); url != NULL;
-         url = strtok_r(NULL, ", \t", &rest)) {
-        if (url_is_cut(url, rest)) {
+    for (size_t i = 0; i < servers.count; i++) {
+        if (servers.items[i].is_cut) {
             report_error("cannot read the servers' addresses: begin each one with nats://, and "
                          "write %%2C for a comma in a password");
             status = COMMAND_USAGE;
             break;
         }
-        if ((last = measure_server(&m, url)) != COMMAND_DONE)
+        if ((last = measure_server(&m, servers.items[i].url)) != COMMAND_DONE)
             status = last;
     }
     if (json_array_size(m.rows) > 0)
         table_print(&columns, m.rows);
     json_decref(m.rows);
-    secret_free(urls);
+    server_list_fini(&servers);
     return status;
 }
 

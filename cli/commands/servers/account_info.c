@@ -6,7 +6,6 @@
 #include "lib/nats/nkey.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 struct account_info_options {
     struct command_common common;

@@ -7,7 +7,6 @@
 
 #include <assert.h>
 #include <signal.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #define START_MS 5000 /* a program may take this long to pass its check, before it is `failing` */
@@ -185,8 +184,10 @@ static enum command_status run_register(const void *options)
         .common = &o->common,
         .connection_count = o->syncs_kubernetes ? 1 : o->connections,
         .service.options = {.name = o->name, .description = o->description, .version = o->version},
-        .checks = {o->name, &checker, (size_t)count_checks(o),
-                   o->program.count > 0 ? START_MS : 0}};
+        .checks = {.label = o->name,
+                   .items = &checker,
+                   .count = (size_t)count_checks(o),
+                   .patience_ms = o->program.count > 0 ? START_MS : 0}};
     json_auto_t *metadata = NULL;
     enum command_status status;
     char tcp[URL_ADDRESS_SIZE];

@@ -3,7 +3,6 @@
 #include "cli/base/report.h"
 #include "cli/query/daemon.h"
 #include "lib/base/minmax.h"
-#include "lib/base/text.h"
 
 #include <stdio.h>
 

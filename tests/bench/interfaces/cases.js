@@ -549,7 +549,13 @@ add("client/start", starting, {
 add("client/sub", receiving, {
     command: (context) => cli(context, "sub", "bench.*", "--raw"),
     message: "x\n",
-    peers: { "redis-cli": { command: (context) => redisCli(context, "--raw", "SUBSCRIBE", "bench.a") } },
+    peers: {
+        "redis-cli": { command: (context) => redisCli(context, "--raw", "SUBSCRIBE", "bench.a") },
+        mosquitto_sub: {
+            to: "mqtt",
+            command: ({ ports }) => ["mosquitto_sub", "-h", "127.0.0.1", "-p", ports.mqtt, "-t", "bench/a"],
+        },
+    },
 });
 for (const [name, size] of Object.entries({ 128: 128, "64k": 65536 }))
     for (const concurrency of [1, 8])

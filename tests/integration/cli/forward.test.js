@@ -373,7 +373,9 @@ describe("on one node", { skip }, () => {
         let count = 0;
         const server = http.createServer(async (request) => {
             await buffer(request);
-            request.socket.end(`HTTP/1.1 204 \r\n${count++ % 2 ? " folded\r\n" : ""}Connection: close\r\nA: b\r\n\r\n`);
+            request.socket.end(
+                `HTTP/1.1 204 \r\n${count++ % 2 ? " folded: x\r\n" : ""}Connection: close\r\nA: b\r\n\r\n`,
+            );
         });
         await once(server.listen(0, "127.0.0.1"), "listening");
         t.after(() => server.close());

@@ -45,6 +45,18 @@ test("--count subscribes once, and ignores late replies to earlier requests", as
     assert.equal(subscriptions.length, 1);
 });
 
+test("Ctrl-C ends --count only after the replies so far are printed", async (t) => {
+    let count = 0;
+    const server = await fakeServer((line) => {
+        if (!line.startsWith("PUB ")) return undefined;
+        if (++count <= 50) return `MSG ${line.split(" ")[2]} 1 2\r\nok\r\n`;
+        req.child.kill("SIGINT");
+    });
+    t.after(() => server.close());
+    const req = broker.start(["req", "a", "x", "-n", "99", "--raw", "-t", "1h", "-s", server.url]);
+    assert.deepEqual([(await req.ends()).signalCode, req.stdout], ["SIGINT", "ok\n".repeat(50)]);
+});
+
 test("a request without subscribers exits with 4 at once", async () => {
     const req = await broker.run(["req", "nobody.home", "x", "--timeout", "1h"]);
     assert.equal(req.status, 4);

@@ -35,12 +35,6 @@ constexpr uint64_t LIST_MS_MAX = 300'000;
     return false;
 }
 
-/* <status> is the API's object of that kind, or nullptr. */
-static bool fail_with_status(struct api_watch *watch, long code, const json_t *status)
-{
-    return fail(watch, "status %ld %s", code, json_read_text(status, "message"));
-}
-
 /* --- the copy --------------------------------------------------------------------------------- */
 
 static json_t *make_key(const json_t *object)
@@ -118,7 +112,8 @@ static bool apply_event(struct api_watch *watch, struct bytes line)
     snprintf(watch->version, sizeof watch->version, "%s",
              json_read_text(json_object_get(object, "metadata"), "resourceVersion"));
     if (strcmp(type, "ERROR") == 0)
-        return fail_with_status(watch, (long)json_read_signed(object, "code"), object);
+        return fail(watch, "status %lld %s", json_read_signed(object, "code"),
+                    json_read_text(object, "message"));
     if (watch->version[0] == '\0')
         return fail(watch, "the response is no event of Kubernetes");
     if (strcmp(type, "BOOKMARK") != 0)
@@ -251,7 +246,7 @@ static void on_response(struct transfer *t)
     } else if (t->status != 200) {
         json_auto_t *explanation = json_read(buffer_bytes(&t->body));
 
-        fail_with_status(watch, t->status, explanation);
+        fail(watch, "status %ld %s", t->status, json_read_text(explanation, "message"));
     } else if (watch->listed == nullptr) {
         if (t->body.len > 0)
             fail(watch, "the last event is incomplete");

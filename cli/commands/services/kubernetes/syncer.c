@@ -10,7 +10,6 @@
 
 #include <errno.h>
 #include <netinet/in.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #define POD_DIRECTORY "/var/run/secrets/kubernetes.io/serviceaccount"
