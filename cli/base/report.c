@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 static void (*error_fn)(const char *text); /* NULL: print errors */
 static bool notices_are_off;
@@ -97,12 +96,6 @@ enum command_status report_failure(enum command_status status, const char *forma
     print_error(format, values);
     va_end(values);
     return status;
-}
-
-void report_need_memory(bool has_memory)
-{
-    if (!has_memory)
-        _exit((int)report_failure(COMMAND_FAILED, "out of memory"));
 }
 
 void report_notice(const char *format, ...)

@@ -9,6 +9,8 @@
 
 #include "cli/base/command.h"
 
+#include <unistd.h>
+
 #define REPORT_LINE_MAX 1024 /* bytes; longer lines are cut */
 
 #define RED "\033[31m"
@@ -26,7 +28,11 @@ __attribute__((format(printf, 2, 3))) enum command_status report_failure(enum co
                                                                          const char *format, ...);
 
 /* Ends the process unless <has_memory>. */
-void report_need_memory(bool has_memory);
+static inline void report_need_memory(bool has_memory)
+{
+    if (!has_memory)
+        _exit((int)report_failure(COMMAND_FAILED, "out of memory"));
+}
 
 __attribute__((format(printf, 1, 2))) void report_notice(const char *format, ...);
 

@@ -141,10 +141,11 @@ static json_t *make_stats(const struct micro_service *service)
     json_object_set_new(endpoint, "processing_time", json_integer((json_int_t)service->busy_ns));
     json_object_set_new(endpoint, "average_processing_time",
                         json_integer((json_int_t)(requests > 0 ? service->busy_ns / requests : 0)));
-    if (service->check != NULL)
+    if (service->check != NULL) {
         json_object_set_new(endpoint, "data",
                             json_pack("{s:s, s:s*}", "check", service->check, "output",
                                       *service->failure != '\0' ? service->failure : NULL));
+    }
     if (*service->first_node != '\0')
         json_object_set_new(stats, MICRO_FIRST_NODE, json_string(service->first_node));
     json_object_set_new(stats, "started", json_string(service->started));
@@ -181,10 +182,11 @@ static void answer(void *arg, const struct nats_message *request)
         json_object_set_new(json_object_get(document, "metadata"), "address",
                             json_string(service->own_address));
     text = json_dumps(document, JSON_COMPACT);
-    if (request->reply.len > 0 && text != NULL)
+    if (request->reply.len > 0 && text != NULL) {
         connection_publish(
             &link->connection,
             &(struct nats_message){.subject = request->reply, .payload = bytes_of_str(text)});
+    }
     free(text);
 }
 

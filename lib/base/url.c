@@ -40,7 +40,8 @@ static bool is_bare_ipv6(struct bytes text)
 {
     struct bytes ip = bytes_take_until(&text, '%');
 
-    return memchr(ip.data, ':', ip.len) != nullptr && ip_parse(ip, (uint8_t[16]){}) > 0;
+    return ip.len > 0 && memchr(ip.data, ':', ip.len) != nullptr &&
+           ip_parse(ip, (uint8_t[16]){}) > 0;
 }
 
 static bool read_address(struct url *url)

@@ -13,6 +13,7 @@ static struct bytes copy_text(char **room, struct bytes text)
     struct bytes copy = bytes_of(*room, text.len);
 
     *room = text_append(*room, text);
+    // NOLINTNEXTLINE(clang-analyzer-security.ArrayBound): a line's colon and end make room
     *(*room)++ = '\0';
     return copy;
 }
@@ -122,6 +123,8 @@ static bool is_traceparent(struct bytes value)
     static const size_t lens[] = {2, 32, 16, 2};
     const char *at = value.data;
 
+    if (value.len < 55)
+        return false;
     for (size_t i = 0; i < 4; at += lens[i++] + 1) {
         if (strspn(at, "0123456789abcdef") != lens[i] || (i < 3 && at[lens[i]] != '-') ||
             (lens[i] > 2 && strspn(at, "0") == lens[i]))

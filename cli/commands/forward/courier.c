@@ -108,14 +108,15 @@ static void conclude(struct courier_post *p)
     const struct backlog_entry *entry = p->entry;
     struct courier *c = p->courier;
 
-    if (p->result.outcome == WEBHOOK_DELIVERED)
+    if (p->result.outcome == WEBHOOK_DELIVERED) {
         c->delivered_count += !entry->webhook.is_gap;
-    else if (entry->webhook.is_gap)
+    } else if (entry->webhook.is_gap) {
         report_error("the endpoint has not accepted the gap %s: %s", entry->webhook.id,
                      p->result.error);
-    else
+    } else {
         report_error("gave up %s on %.200s, %" PRIu64 " in total: %s", entry->webhook.id,
                      entry->subject, ++c->given_up_count, p->result.error);
+    }
     p->state = COURIER_REPLIES;
     p->deadline_ns = loop_after(c->retry_ms);
 }

@@ -357,7 +357,7 @@ describe("on one node", { skip }, () => {
         const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         const cases = [
             [[`Traceparent: ${parent}`, "tracestate: a=1, b@c=2"], [parent], ["a=1, b@c=2"]],
-            [[`traceparent: ${parent}`, "tracestate: a=1\rX-Evil: 1"], [parent], undefined],
+            [[`traceparent: ${parent}`, "tracestate: a=1\vX-Evil: 1"], [parent], undefined],
             [[`traceparent: ${parent}x`, "tracestate: a=1"], undefined, undefined],
             [[`traceparent: ${parent.replace(/\w{32}/, "0".repeat(32))}`], undefined, undefined],
         ];

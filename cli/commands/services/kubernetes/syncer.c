@@ -281,10 +281,11 @@ static void register_changes(void)
         json_t *before = json_object_get(syncer.registered, key);
 
         if (service != nullptr && json_object_size(instances) == 0 &&
-            (before == nullptr || json_object_size(before) > 0))
+            (before == nullptr || json_object_size(before) > 0)) {
             report_notice("the Service %s has no instances, because no EndpointSlice has an IP "
                           "address%s for it",
                           key, json_object_get(service, "port") != nullptr ? " and its port" : "");
+        }
         replace_instances(before, instances);
         if (instances != nullptr)
             json_object_set(syncer.registered, key, instances);
