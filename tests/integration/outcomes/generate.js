@@ -33,7 +33,7 @@ const PUBLISHERS = {
 // The drivers that can take each role of a reader.
 const READERS = {
     plain: ["nats", "websocket", "mqtt", "mqtt3", "redis"],
-    resumable: ["nats", "http", "javascript"],
+    resumable: ["nats", "http", "javascript", "forwarder"],
     member: ["nats", "websocket", "mqtt", "mqtt3", "http"], // of a plain queue group
     worker: ["nats", "websocket"],
     counter: ["nats"], // watches the number of values
@@ -213,7 +213,7 @@ class Generator {
     joinAndPublish() {
         const { pick, scenario } = this;
         const [channel, key] = [scenario.channels.at(-1), `f${this.freshKeys++}`];
-        const protocol = pick([...READERS.plain, ...READERS.resumable]);
+        const protocol = pick([...READERS.plain, "http", "javascript"]); // each can tell when it is subscribed
         const reader = this.addReader("plain", channel, scenario.nodes, { protocol, key, isLate: true });
         return [{ type: "join", reader: reader.name }, this.publishOne(pick(this.regulars), channel, key)];
     }

@@ -2,9 +2,12 @@
 // program_drivers: natter's own clients, natter.js and the CLI, with the interface of drivers.js. They have only the
 // members that wait for an answer.
 
+const { once } = require("node:events");
+const http = require("node:http");
+const { json } = require("node:stream/consumers");
 const { connect } = require("../../../lib/js/natter.js");
 const { TIMEOUT_MS } = require("../harness");
-const { run } = require("../harness/cli.js");
+const { run, start } = require("../harness/cli.js");
 const { Driver, verdictOfStatus } = require("./drivers.js");
 
 // The driver closes where the library would reconnect, so that one driver is one connection.
@@ -89,4 +92,39 @@ class Cli extends Driver {
     close() {}
 }
 
-module.exports = { javascript: JavaScript, cli: Cli };
+// `natter forward` and its endpoint, as a resumable reader. The first attempt of some webhooks gets 404, as from a
+// proxy whose backend restarts.
+class Forwarder extends Cli {
+    #count = 0;
+
+    async subscribeAndWait({ pattern, after }) {
+        this.endpoint = http.createServer(async (request, response) => {
+            const hook = await json(request).catch(() => undefined);
+            const isDown = ++this.#count % 25 === 0;
+            if (hook && !isDown) this.#take(hook);
+            response.writeHead(isDown ? 404 : 204).end();
+        });
+        await once(this.endpoint.listen(0, "127.0.0.1").unref(), "listening");
+        if (this.isClosed) return;
+        const url = `http://127.0.0.1:${this.endpoint.address().port}/`;
+        this.program = start(["forward", pattern, url, "--server", this.url, ...(after ? [`--after=${after}`] : [])], {
+            env: { NATTER_WEBHOOK_SECRET: `whsec_${"A".repeat(32)}` },
+        });
+        this.program.closed.then(() => this.close());
+        await this.program.says("stderr", /listening on/).catch(() => {});
+    }
+
+    #take({ type, data: { subject, payload, headers = {}, event_id: eventId } }) {
+        if (type === "gap") this.onEvent({ event: "gap" });
+        if (type === "message")
+            this.onMessage({ subject, payload, eventId, isStored: "Nats-Last-Value-Age" in headers });
+    }
+
+    close() {
+        this.isClosed = true;
+        this.program?.child.kill("SIGKILL");
+        this.endpoint?.close().closeAllConnections();
+    }
+}
+
+module.exports = { javascript: JavaScript, cli: Cli, forwarder: Forwarder };
