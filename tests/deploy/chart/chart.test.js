@@ -1454,6 +1454,7 @@ describe("a pod", () => {
             await until(() =>
                 /hello/.test(natter("req", "web.greet", "?", "--user", "shop", "--password", "x").stdout),
             );
+            await node.logs("for=websocket"); // spawnSync() may have left no turn to read the log
             const address = (name) => `http://127.0.0.1:${node.log.match(`for=${name} .*port=(\\d+)`)[1]}`;
             const problem = async () =>
                 (await (await fetch(`${address("monitoring")}/varz`)).json()).natter.problems.inbox_prefix;
