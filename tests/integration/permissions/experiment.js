@@ -39,6 +39,9 @@ class Experiment {
             this.nodes[index] = await startNode(config, "no_tls: true, http: true");
         }
         await Promise.all(this.nodes.map((node) => node.logs("cluster.joined")));
+        // The start of a cluster revokes the tokens that were issued up to that second.
+        const nextSecond = Math.floor(Date.now() / 1000) + 1;
+        await until(() => Date.now() >= 1000 * nextSecond);
     }
 
     async connect(client) {
