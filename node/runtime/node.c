@@ -238,14 +238,15 @@ static bool start_workers(struct node *node)
 }
 
 /* A start without the store of another node revokes all revocable tokens. Since "iat" counts seconds, that includes
- * those from the rest of this second. So the node opens its ports afterwards, and then accepts each new token. */
+ * those from the rest of this second. So the node opens its ports afterwards, and then accepts each new token. It
+ * cannot know yet whether another node will have a store. */
 static void await_valid_tokens(const struct options *options)
 {
     const struct token_issuer *issuer = options->auth == nullptr ? nullptr : options->auth->issuers;
 
     while (issuer != nullptr && !issuer->is_revocable)
         issuer = issuer->next;
-    if (issuer != nullptr && options->seeds.count + options->lookupds.count == 0) {
+    if (issuer != nullptr) {
         nanosleep(&(struct timespec){.tv_nsec = (long)(CLOCK_NS_PER_SEC - 1 -
                                                        clock_wall_ns() % CLOCK_NS_PER_SEC)},
                   nullptr);
