@@ -3,6 +3,7 @@
 #include "lib/base/text.h"
 #include "lib/json/put.h"
 #include "lib/nats/headers.h"
+#include "lib/nats/trace_context.h"
 
 #include <stdlib.h>
 
@@ -117,43 +118,6 @@ void nats_payload_put_json(struct buffer *out, struct bytes payload)
 
 /* --- the trace context ------------------------------------------------------------------------ */
 
-/* "VERSION-TRACE-PARENT-FLAGS" in lower-case hexadecimal digits. Later versions may append further fields. */
-static bool is_traceparent(struct bytes value)
-{
-    static const size_t lens[] = {2, 32, 16, 2};
-    const char *at = value.data;
-
-    if (value.len < 55)
-        return false;
-    for (size_t i = 0; i < 4; at += lens[i++] + 1) {
-        if (strspn(at, "0123456789abcdef") != lens[i] || (i < 3 && at[lens[i]] != '-') ||
-            (lens[i] > 2 && strspn(at, "0") == lens[i]))
-            return false;
-    }
-    return strncmp(value.data, "ff", 2) != 0 &&
-           (value.len == 55 || (strncmp(value.data, "00", 2) != 0 && value.data[55] == '-'));
-}
-
-/* "KEY=VALUE,..." in printable ASCII. */
-static bool is_tracestate(struct bytes value)
-{
-    static const char key_bytes[] = "abcdefghijklmnopqrstuvwxyz0123456789_-*/@";
-
-    for (size_t i = 0; i < value.len; i++) {
-        if ((unsigned char)value.data[i] < ' ' || (unsigned char)value.data[i] > '~')
-            return false;
-    }
-    for (struct bytes rest = value; rest.len > 0;) {
-        struct bytes member = bytes_trim(bytes_take_until(&rest, ','));
-        struct bytes key = bytes_take_until(&member, '=');
-
-        if (key.len + member.len > 0 &&
-            (key.len == 0 || strspn(key.data, key_bytes) != key.len || member.len == 0))
-            return false;
-    }
-    return value.len > 0 && value.len <= TRACESTATE_BYTES_MAX;
-}
-
 /* The value of a header that occurs once, in any case; or an empty text. */
 static struct bytes find_only(const struct header_list *headers, const char *name)
 {
@@ -173,9 +137,9 @@ void header_list_put_trace_context(struct buffer *out, const struct header_list 
     struct bytes parent = find_only(headers, "traceparent");
     struct bytes state = find_only(headers, "tracestate");
 
-    if (!is_traceparent(parent))
+    if (!trace_context_is_parent(parent))
         return;
     buffer_printf(out, "traceparent: 00%.53s%c", parent.data + 2, '\0');
-    if (is_tracestate(state))
+    if (state.len <= TRACESTATE_BYTES_MAX && trace_context_is_state(state))
         buffer_printf(out, "tracestate: %s%c", state.data, '\0');
 }

@@ -1,5 +1,6 @@
 /* http_fields: reads the standard headers of a POST that concern its messages: Content-Encoding, Idempotency-Key and
  * the trace context. http_client.h describes the function. */
+#include "lib/nats/trace_context.h"
 #include "node/protocols/http/http_client.h"
 
 /* --- Idempotency-Key -------------------------------------------------------------------------- */
@@ -35,66 +36,6 @@ static bool read_key(struct http_exchange *x, const struct http_request *request
 }
 
 /* --- W3C Trace Context ------------------------------------------------------------------------ */
-
-static bool consists_of(struct bytes text, const char *characters)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] == '\0' || strchr(characters, text.data[i]) == nullptr)
-            return false;
-    }
-    return true;
-}
-
-static bool is_printable_ascii(struct bytes text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < ' ' || text.data[i] > '~')
-            return false;
-    }
-    return true;
-}
-
-static bool is_hex(struct bytes text, size_t len)
-{
-    return text.len == len && consists_of(text, "0123456789abcdef");
-}
-
-/* VERSION-TRACE-PARENT-FLAGS. Versions after 00 may have further fields. */
-static bool is_traceparent(struct bytes text)
-{
-    struct bytes rest = text;
-    struct bytes version = bytes_take_until(&rest, '-');
-    struct bytes trace = bytes_take_until(&rest, '-');
-    struct bytes parent = bytes_take_until(&rest, '-');
-    struct bytes flags = bytes_take_until(&rest, '-');
-
-    return is_hex(version, 2) && is_hex(trace, 32) && is_hex(parent, 16) && is_hex(flags, 2) &&
-           !bytes_equal_str(version, "ff") && !consists_of(trace, "0") &&
-           !consists_of(parent, "0") && is_printable_ascii(rest) &&
-           (!bytes_equal_str(version, "00") || flags.data + flags.len == text.data + text.len);
-}
-
-/* A list of 1 to 32 members "key=value", apart from empty ones. */
-static bool is_tracestate(struct bytes rest)
-{
-    unsigned count = 0;
-
-    while (rest.len > 0) {
-        struct bytes value = bytes_trim(bytes_take_until(&rest, ','));
-        struct bytes key;
-
-        if (value.len == 0)
-            continue;
-        key = bytes_take_until(&value, '=');
-        if (key.len == 0 || key.len > 256 || strchr("_-*/@", key.data[0]) != nullptr ||
-            !consists_of(key, "abcdefghijklmnopqrstuvwxyz0123456789_-*/@") || value.len == 0 ||
-            value.len > 256 || !is_printable_ascii(value) ||
-            memchr(value.data, '=', value.len) != nullptr)
-            return false;
-        count++;
-    }
-    return count >= 1 && count <= 32;
-}
 
 /* Appends the line "<name>: <value>" to <out>, if the value is valid. Several headers with this name count as one, with
  * commas between their values. */
@@ -150,7 +91,7 @@ bool http_read_fields(struct http_client *h, const struct http_request *request)
                            "escape only a quote or a backslash");
     }
     /* As the standard requires, an invalid context is ignored, and tracestate counts only with a valid traceparent. */
-    if (copy_if_valid(request, "traceparent", is_traceparent, &x->trace))
-        copy_if_valid(request, "tracestate", is_tracestate, &x->trace);
+    if (copy_if_valid(request, "traceparent", trace_context_is_parent, &x->trace))
+        copy_if_valid(request, "tracestate", trace_context_is_state, &x->trace);
     return !(x->key.has_failed || x->trace.has_failed) || http_refuse(h, 503, "out of memory");
 }
