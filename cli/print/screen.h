@@ -3,7 +3,7 @@
  * The live part runs in a child process. The parent waits for it and then restores the terminal,
  * so even a crash or `kill -9` of the child leaves a usable terminal.
  *
- * Threads   The main thread, before libnats is used. One screen in a process. */
+ * Threads   The main thread. One screen in a process. */
 #ifndef NATTER_CLI_PRINT_SCREEN_H
 #define NATTER_CLI_PRINT_SCREEN_H
 
