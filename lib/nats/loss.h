@@ -11,7 +11,8 @@
 
 /* X(reason, name in metrics and JSON, what happened, what to do) */
 #define LOSS_TABLE(X)                                                                              \
-    X(LOSS_PUBLISH_DENIED, "publish_denied", "the sender may not use the subject or the headers",  \
+    X(LOSS_PUBLISH_DENIED, "publish_denied",                                                       \
+      "the sender may not publish to the subject, or with these headers",                          \
       "Allow the subject in the sender's publish permissions, or correct what its error names.")   \
     X(LOSS_RATE_LIMIT, "rate_limit",                                                               \
       "the sender's user or account has exceeded a rate limit, which all its connections share",   \

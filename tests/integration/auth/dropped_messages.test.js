@@ -136,7 +136,10 @@ it("a NATS client that is not verbose learns of a denial behind an import, and s
     socket.write(`${connectLine({ user: "web", pass: "x", pedantic: false })}SUB back 1\r\n`);
     socket.write(`PUB ${BROKEN} 0\r\n\r\nPUB back 0\r\n\r\nPING\r\n`);
     await socket.hears(/PONG/);
-    assert.match(String(socket.text.match(/-ERR.*/g)), /^-ERR 'Permissions Violation for Publish to "back"[^']*'$/);
+    const errors = socket.text.match(/-ERR.*/g);
+    assert.equal(errors.length, 2, socket.text);
+    assert.match(errors[0], /^-ERR 'Permissions Violation for Publish to subject .*, dropped \(/);
+    assert.match(errors[1], /^-ERR 'Permissions Violation for Publish to "back"[^']*'$/);
 });
 
 it("an MQTT 3 device gets the acknowledgements before a dropped message, and stays connected at QoS 0", async (t) => {
