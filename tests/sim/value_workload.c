@@ -778,7 +778,7 @@ void value_workload_run(const struct workload *workload, struct workload_report 
                                                       run_burst,  run_crash,     run_pause,
                                                       run_calm,   run_rolling};
     struct sim *sim = sim_new_from_seed(workload);
-    enum full_limit limit = (enum limit)(workload->seed % NO_LIMIT);
+    enum full_limit limit = (enum full_limit)(workload->seed % NO_LIMIT);
     struct run run = {.sim = sim,
                       .with = read_rules(sim, NO_LIMIT),
                       .without = read_configuration(CONFIGURATION("", "")),

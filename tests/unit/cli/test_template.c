@@ -88,21 +88,27 @@ Test(template, a_request_is_not_expanded_again)
     cr_expect_str_eq(expand("<{{Request}}|{{.Request}}>"), "<{{Count}}|{{Count}}>");
 }
 
+static void expect_success(struct shell_command *c)
+{
+    for (shell_command_start(c); c->is_running;)
+        loop_run(LOOP_NEVER);
+    cr_expect_str_empty(c->error, "%s: %s", c->command, c->error);
+}
+
 /* The output of <command> for a request with spaces and a wildcard. */
 static const char *run_command(const char *command)
 {
     static char text[200];
-    char error[SHELL_COMMAND_ERROR_SIZE];
-    struct shell_command c = {
-        .subject = "a./*", .payload = bytes_of_str("-x /*"), .timeout_ms = 60000};
-    struct buffer out;
+    struct shell_command c = {.subject = "a./*",
+                              .payload = bytes_of_str("-x /*"),
+                              .timeout_ms = 60000,
+                              .output.max = sizeof text - 1};
 
     values.is_command = true;
     c.command = expand(command);
-    buffer_init(&out, sizeof text - 1);
-    cr_expect(shell_command_run(&c, &out, error), "%s: %s", c.command, error);
-    snprintf(text, sizeof text, "%.*s", BYTES_ARG(buffer_bytes(&out)));
-    buffer_fini(&out);
+    expect_success(&c);
+    snprintf(text, sizeof text, "%.*s", BYTES_ARG(buffer_bytes(&c.output)));
+    shell_command_fini(&c);
     return text;
 }
 
@@ -121,14 +127,12 @@ Test(template, request_is_one_word_of_a_command_in_any_quotes)
 Test(template, command_need_not_read_its_input)
 {
     static char payload[1 << 20];
-    char error[SHELL_COMMAND_ERROR_SIZE];
     struct shell_command c = {.command = "exec <&-; echo done",
                               .subject = "a",
                               .payload = bytes_of(payload, sizeof payload),
-                              .timeout_ms = 60000};
-    struct buffer out;
+                              .timeout_ms = 60000,
+                              .output.max = 100};
 
-    buffer_init(&out, 100);
-    cr_expect(shell_command_run(&c, &out, error), "%s", error);
-    buffer_fini(&out);
+    expect_success(&c);
+    shell_command_fini(&c);
 }

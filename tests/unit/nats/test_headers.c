@@ -101,14 +101,14 @@ Test(headers, copy_ends_after_very_many_odd_lines)
         bytes_equal_str(rewrite(repeat(block, "a\r\n", 340000, "b: 1\r\n")), "NATS/1.0\r\n\r\n"));
 }
 
-static enum headers_verdict check_in_heap(struct bytes block)
+static enum headers_verdict check_in_heap(struct bytes checked)
 {
-    char *copy =
-        malloc(block.len + (block.len == 0)); /* so that a sanitizer sees a read beyond its end */
+    char *exact = malloc(checked.len +
+                         (checked.len == 0)); /* so that a sanitizer sees a read beyond its end */
     enum headers_verdict verdict;
 
-    verdict = headers_check(bytes_of(memcpy(copy, block.data, block.len), block.len));
-    free(copy);
+    verdict = headers_check(bytes_of(memcpy(exact, checked.data, checked.len), checked.len));
+    free(exact);
     return verdict;
 }
 
@@ -150,16 +150,17 @@ Test(headers, check_judges_each_byte_at_each_place_of_a_name_and_a_value)
     for (int len = 2; len <= 20; len++) {
         for (int at = 1; at < len; at++) {
             for (int byte = 0; byte <= UINT8_MAX; byte++) {
-                char block[64];
+                char checked[64];
                 size_t size =
-                    (size_t)snprintf(block, sizeof block, "NATS/1.0\r\n%0*d:\r\n\r\n", len, 0);
+                    (size_t)snprintf(checked, sizeof checked, "NATS/1.0\r\n%0*d:\r\n\r\n", len, 0);
 
-                block[10 + at] = (char)byte; /* a colon only ends the name earlier */
-                cr_assert_eq(check_in_heap(bytes_of(block, size)) == HEADERS_VALID,
+                checked[10 + at] = (char)byte; /* a colon only ends the name earlier */
+                cr_assert_eq(check_in_heap(bytes_of(checked, size)) == HEADERS_VALID,
                              byte > ' ' && byte <= '~');
-                size = (size_t)snprintf(block, sizeof block, "NATS/1.0\r\na:%0*d\r\n\r\n", len, 0);
-                block[12 + at] = (char)byte;
-                cr_assert_eq(check_in_heap(bytes_of(block, size)) == HEADERS_VALID,
+                size =
+                    (size_t)snprintf(checked, sizeof checked, "NATS/1.0\r\na:%0*d\r\n\r\n", len, 0);
+                checked[12 + at] = (char)byte;
+                cr_assert_eq(check_in_heap(bytes_of(checked, size)) == HEADERS_VALID,
                              byte != '\r' && byte != '\n');
             }
         }
