@@ -49,7 +49,12 @@ function isOlder(record, value, attempt) {
 function* checkContent(record, read) {
     if (!keepsValues(read)) return;
     const [due, values] = [dueAt(record, read), valuesOf(read)];
-    const written = due.filter((attempt) => attempt.destination && hasBeenValue(record, attempt));
+    // If two nodes have accepted an id at once, the other side of a leaf connection ignores one of the copies.
+    const mayBeIgnored = (attempt) =>
+        model.isAtLeaf(attempt) !== model.isAtLeaf(read) && attempt.twins.filter(model.wasAccepted).length > 1;
+    const written = due.filter(
+        (attempt) => attempt.destination && hasBeenValue(record, attempt) && !mayBeIgnored(attempt),
+    );
     if (model.isWholeHistory(read.channel)) {
         for (const attempt of due.filter(({ twins }) => !twins.some((twin) => read.entries.includes(twin))))
             yield finding("a history lacks a confirmed message", `the pages of ${placeOf(read)} lack`, attempt);
@@ -108,13 +113,18 @@ function* countsMatchValues(record) {
     const isOver = record.rounds.length === record.scenario.rounds.length;
     for (const audit of record.audits.filter(({ channel }) => !channel.store.isUneven)) {
         const { size } = valuesOf(audit);
-        if (audit.count !== size)
+        // A tight history can lose a subject's value, and keep its older messages.
+        const mayLackValues = audit.channel.store.kind === "history" && audit.channel.store.isTight;
+        if (mayLackValues ? audit.count > size : audit.count !== size)
             yield finding("a count is wrong", `${placeOf(audit)} counts ${audit.count} of ${size}`);
         for (const watcher of isOver ? sessionsOf(record, "counter") : []) {
             const isAlike =
                 !watcher.lastRound && watcher.server === audit.server && watcher.reader.channel === audit.channel.name;
-            if (isAlike && watcher.count !== size)
-                yield finding("a watched count is wrong", `${nameOf(watcher)} counts ${watcher.count} of ${size}`);
+            if (isAlike && watcher.count !== audit.count)
+                yield finding(
+                    "a watched count is wrong",
+                    `${nameOf(watcher)} counts ${watcher.count} of ${audit.count}`,
+                );
         }
     }
 }
