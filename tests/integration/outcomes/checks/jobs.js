@@ -25,14 +25,14 @@ function isSafe(attempt, { isTight }) {
     return !fault || fault.type === "drain" || fault.nodes?.includes("leaf");
 }
 
-// A job that the store has accepted stays due, even if a later version arrives before its retry. Without an id, another
-// message with the same version counts as that retry.
+// A job that the store has accepted stays due at the nodes that have heard of it, even if a later version arrives
+// before its retry. Any other message with the same version counts as that retry.
 function mayNeverBeOffered(record, attempt) {
     if (!model.mayBeOutdated(record, attempt)) return false;
-    const { id, version, destination, twins } = attempt;
+    const { version, destination, twins } = attempt;
     const isLookalike = (other) =>
-        !id && other.version === version && other.destination === destination && !twins.includes(other);
-    const isDue = (twin) => model.wasAccepted(twin) && model.isWithinIdLifetime(twin, attempt);
+        other.version === version && other.destination === destination && !twins.includes(other);
+    const isDue = (twin) => model.wasAccepted(twin) && model.remembersId(record, twin, attempt);
     return (
         model.isAtLeaf(attempt) || !model.possibleOriginals(attempt).some(isDue) || record.attempts.some(isLookalike)
     );
