@@ -30,10 +30,9 @@ static bool names_private_inboxes(struct bytes pattern)
     return permissions_is_private_inbox(pattern) || bytes_end_with(pattern, HTTP_INBOX_SUFFIX);
 }
 
-bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject, struct bytes name)
+bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject)
 {
-    return permissions_is_private_inbox(subject) && !names_private_inboxes(pattern) &&
-           !bytes_equal(name, subject);
+    return permissions_is_private_inbox(subject) && !names_private_inboxes(pattern);
 }
 
 static bool is_special(struct bytes subject)
@@ -271,6 +270,22 @@ const struct permission_entry *permissions_find_receive_denial(const struct perm
     return NULL;
 }
 
+/* Whether <subject> begins with <prefix>, and "allow" has no entry for it that begins so, too. */
+static bool lacks_entry_below(const struct permissions *p, const char *prefix, struct bytes subject)
+{
+    struct subject_search s;
+
+    if (p->subscribe_allow.count == 0 || !bytes_start_with(subject, bytes_of_str(prefix)))
+        return false;
+    for (begin_search(&s, &p->subscribe_allow, subject); subject_search_next(&s);) {
+        struct bytes allowed = p->subscribe_allow.entries[s.at].subject;
+
+        if (bytes_start_with(allowed, bytes_of_str(prefix)) && subject_matches(allowed, subject))
+            return false;
+    }
+    return true;
+}
+
 bool permissions_may_receive(const struct permissions *p, struct bytes subject, struct bytes queue)
 {
     struct bytes plain = subject_without_gateway(subject);
@@ -278,28 +293,12 @@ bool permissions_may_receive(const struct permissions *p, struct bytes subject, 
     if (!p->is_strict && p->subscribe_allow.count > 0 && permissions_is_private_inbox(plain) &&
         !is_allowed(p, plain, queue))
         return false;
+    /* The response of an imported service first goes to such a subject, and from there perhaps to a private inbox. */
+    if (!p->is_for_servers && lacks_entry_below(p, SERVICE_REPLY_PREFIX, plain))
+        return false;
     return permissions_find_receive_denial(p, plain, queue) == NULL &&
            !names_other_groups(p, plain, queue) &&
            (!p->is_strict || !is_special(subject) || is_allowed_for_end_user(p, subject, queue));
-}
-
-/* The response of an imported service first goes to a subject that a node has generated, and from there perhaps to a
- * private inbox. No client needs such subjects, so only an entry that names them counts. A leaf node awaits the
- * responses of its own imports there. */
-static bool hides_service_reply(const struct permissions *p, struct bytes subject)
-{
-    struct bytes prefix = bytes_of_str(SERVICE_REPLY_PREFIX);
-    struct subject_search s;
-
-    if (p->subscribe_allow.count == 0 || !bytes_start_with(subject, prefix))
-        return false;
-    for (begin_search(&s, &p->subscribe_allow, subject); subject_search_next(&s);) {
-        struct bytes allowed = p->subscribe_allow.entries[s.at].subject;
-
-        if (bytes_start_with(allowed, prefix) && subject_matches(allowed, subject))
-            return false;
-    }
-    return true;
 }
 
 bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
@@ -307,8 +306,10 @@ bool permissions_may_deliver(const struct permissions *p, struct bytes pattern,
 {
     if (permissions_reserve_inbox(p, subject) && !bytes_equal(pattern, subject))
         return false;
+    /* A client may have "_INBOX.*._http" for its own requests. Only a leaf node carries those of end users. */
+    if (!p->is_strict && lacks_entry_below(p, USER_INBOX, subject_without_gateway(subject)))
+        return false;
     return permissions_may_receive(p, subject, queue) &&
-           !hides_service_reply(p, subject_without_gateway(subject)) &&
            (!p->is_strict || !has_default_prefix(subject) || has_default_prefix(pattern));
 }
 

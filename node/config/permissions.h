@@ -12,8 +12,8 @@
  *
  * The inboxes that natter assigns to users with tokens are *private*: those that begin with USER_INBOX or
  * PRIVATE_INBOX_PREFIX. In a list of allowed subscriptions, only an entry that *names* them counts, such as
- * "_INBOX._user.>", "_REPLY.web.>" or "_INBOX.*._http". With "_INBOX.>" or ">", a user may subscribe to that pattern,
- * but gets no messages to private inboxes. Publishing has no such rule, so that responders can reply there.
+ * "_INBOX._user.>", "_REPLY.web.>" or, for a leaf node, "_INBOX.*._http". With "_INBOX.>" or ">", a user may subscribe
+ * to that pattern, but gets no messages to private inboxes. Publishing has no such rule, so that responders can reply.
  *
  * An end user with a token (tokens.h) has stricter rules, so that nobody reads the replies of others:
  *   - An empty "allow" list allows nothing.
@@ -121,10 +121,9 @@ bool permissions_reserve_inbox(const struct permissions *p, struct bytes subject
 /* Whether <subject>, or all that it matches, is a private inbox. */
 bool permissions_is_private_inbox(struct bytes subject);
 
-/* Whether an import must not apply, because it would rename the private inbox <subject> to <name>, which permissions
- * no longer recognize. It does apply if its <pattern>, which <subject> has matched, names private inboxes. */
-bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject,
-                                      struct bytes name);
+/* Whether an import must not apply, because it would take the private inbox <subject> to another account. It does apply
+ * if its <pattern>, which <subject> has matched, names private inboxes. */
+bool permissions_import_exposes_inbox(struct bytes pattern, struct bytes subject);
 
 /* Whether an import must not apply to this user, because it renames a private <subject> of the exporter, such as an
  * inbox, to an ordinary <name>. The stricter rules would not recognize it. An import whose <pattern> at the exporter

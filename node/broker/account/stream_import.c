@@ -352,7 +352,7 @@ struct bytes stream_import_subject(const struct stream_import *imported, struct 
         if (subject_transform_apply(imported->import->inward, subject, NULL, text, sizeof text,
                                     &here) != TRANSFORM_DONE ||
             permissions_import_exposes_inbox(subject_transform_source(imported->import->inward),
-                                             subject, here))
+                                             subject))
             return bytes_of(out, 0);
         memcpy(out, here.data, here.len);
         subject = bytes_of(out, here.len);

@@ -401,8 +401,7 @@ static uint32_t request_imported_services(struct shard *shard, const struct sour
             continue; /* the import begins with a wildcard */
         loss = find_service(shard, import, e, text, &target);
         if (loss == LOSS_NONE &&
-            permissions_import_exposes_inbox(subject_transform_source(import->outward), e->subject,
-                                             target.subject))
+            permissions_import_exposes_inbox(subject_transform_source(import->outward), e->subject))
             continue;
         if (loss == LOSS_NONE &&
             (!import_walk_is_admitted(walk, import) || is_for_operators(shard, &target) ||

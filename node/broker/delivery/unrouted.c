@@ -77,6 +77,10 @@ bool unrouted_publish(struct client *c, const struct event *e)
 
     if (unrouted == NULL || subject_has_gateway(e->subject))
         return true;
+    /* The copy of a late reply to an end user would not be private. */
+    if (permissions_is_private_inbox(e->subject) ||
+        bytes_start_with(e->subject, bytes_of_str(SERVICE_REPLY_PREFIX)))
+        return true;
     /* A service import stops a message that is only a trace, although the service may well have subscribers. */
     if (tracing_is_only(shard) && service_import_matches(c->account, e->subject))
         return true;

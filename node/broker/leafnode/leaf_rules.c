@@ -156,11 +156,14 @@ enum leaf_crossing leaf_rules_check_in(const struct leaf *leaf, struct bytes sub
 enum leaf_crossing leaf_rules_check_out(const struct leaf *leaf, struct bytes subject,
                                         struct bytes queue)
 {
+    const struct permissions *p = &leaf->rules.permissions;
+
     if (leaf_view_blocks_js(&leaf->view, subject))
         return LEAF_JS_BLOCKED;
     if (leaf_rules_allow_all(&leaf->rules) ||
-        permissions_may_subscribe(&leaf->rules.permissions, subject_without_gateway(subject),
-                                  queue) == SUBSCRIBE_ALLOWED)
+        (permissions_may_subscribe(p, subject_without_gateway(subject), queue) ==
+             SUBSCRIBE_ALLOWED &&
+         permissions_may_receive(p, subject, queue)))
         return LEAF_CROSSES;
     return LEAF_DENIED;
 }
@@ -205,12 +208,13 @@ bool leaf_rules_reach(const struct subscription *sub, struct bytes subject,
     const struct leaf_rules *rules = &leaf_of(sub->peer)->rules;
 
     if (crossing == LEAF_DENIED && leaf_of(sub->peer)->dial == nullptr &&
-        permissions_is_private_inbox(subscription_pattern(sub))) {
+        (permissions_is_private_inbox(subscription_pattern(sub)) ||
+         bytes_start_with(subscription_pattern(sub), bytes_of_str(SERVICE_REPLY_PREFIX)))) {
         log_ratelimited(LOG_WARN, "leafnode.inbox_denied", "peer=\"%s\" reason=\"%s\"",
                         leaf_of(sub->peer)->name,
-                        "for replies to its users with tokens, it needs a subscribe permission "
-                        "such as " USER_INBOX ".>, _INBOX.*" HTTP_INBOX_SUFFIX
-                        " or " PRIVATE_INBOX_PREFIX ">");
+                        "for replies to its users with tokens and to its imports, it needs a "
+                        "subscribe permission such as " USER_INBOX ".>, _INBOX.*" HTTP_INBOX_SUFFIX
+                        ", " PRIVATE_INBOX_PREFIX "> or " SERVICE_REPLY_PREFIX ">");
     }
     return crossing == LEAF_CROSSES ||
            (hub_awaits_answers(sub) &&

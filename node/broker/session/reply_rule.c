@@ -62,6 +62,8 @@ static const char *find_fault(struct peer *sender, struct bytes whole)
     if ((is_inbox && may_read(c, p, reply)) ||
         (!sender->is_end_user && permissions_may_publish(p, reply)))
         return NULL;
+    if (!sender->is_end_user && permissions_is_private_inbox(reply))
+        return "; to pass on the request of an end user, the user needs allow_responses";
     return is_inbox ? "; the user needs a subscribe permission for this inbox"
                     : "; the user needs a publish permission for this subject, which is no inbox";
 }

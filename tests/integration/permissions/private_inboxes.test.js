@@ -64,11 +64,11 @@ it("only an entry that names a private inbox reads it", async (t) => {
 
 it("the reply to an end user's HTTP request is private, too", async (t) => {
     const node = await startMember(t, `authorization { ${endUsers()}, users: [ ${[SERVICE, ...READERS]} ] }`);
-    const reader = await join(node, "inboxes", "SUB _INBOX.> 1\r\n");
+    const readers = await Promise.all(["inboxes", "named"].map((name) => join(node, name, "SUB _INBOX.> 1\r\n")));
 
     await serve(node, "service");
     assert.equal(await askByHttp(node, `Bearer ${tokenOf("ann")}`), "secret");
-    assert.deepEqual(await receivedBy(reader), []);
+    for (const reader of readers) assert.deepEqual(await receivedBy(reader), []);
     assert.equal(await askByHttp(node, `Basic ${btoa("inboxes:x")}`), "secret");
 });
 
@@ -79,13 +79,13 @@ it("a leaf node gets private inboxes only by name, but its services can reply to
         "no_tls: true, http: true",
         { killAfter: t },
     );
-    const interest = "LS+ _INBOX.>\r\nLS+ _REPLY.>\r\n";
+    const interest = "LS+ _INBOX.>\r\nLS+ _REPLY.>\r\nLS+ *.hub.*\r\n";
     const joinLeaf = (name, text) => joinRaw(hub.leafPort, { name, user: name, pass: "x" }, text);
     const refused = [await joinLeaf("inboxes", `${interest}LS+ ${PRIVATE[0]}\r\n`), await joinLeaf("all", interest)];
     const named = await joinLeaf("named", interest);
 
     t.after(() => [...refused, named].forEach((leaf) => leaf.destroy()));
-    await join(hub, "service", publish([...PRIVATE, "_INBOX.end"]));
+    await join(hub, "all", publish([...PRIVATE, "_R_.hub.1", "_INBOX.end"]));
     for (const leaf of refused) assert.deepEqual(await receivedBy(leaf), []);
     assert.deepEqual(await receivedBy(named), PRIVATE);
     await hub.logs("leafnode.inbox_denied");
@@ -104,7 +104,7 @@ it("cluster permissions with _INBOX.> still carry the replies to end users", asy
     await until(async () => (await askByHttp(first, `Bearer ${tokenOf("ann")}`)) === "secret");
 });
 
-it("an import renames a private inbox only if it names it", async (t) => {
+it("an import carries a private inbox only if it names it", async (t) => {
     const importer = (name, subject, to) => `${name} { users: [ ${user(name, { subscribe: ["a.>", "_INBOX.>"] })} ]
         imports: [ { stream: { account: A, subject: "${subject}" }, to: "${to}" } ] }`;
     const node = await startMember(
@@ -115,10 +115,11 @@ it("an import renames a private inbox only if it names it", async (t) => {
             ${importer("prefixed", ">", "a.>")}
             ${importer("renamed", "_INBOX.>", "a._INBOX.>")}
             ${importer("unchanged", ">", ">")}
+            open { users: [ ${user("open")} ], imports: [ { stream: { account: A, subject: ">" } } ] }
             ${importer("named", "_INBOX._user.>", "a.>")} }`,
     );
     const [named, ...refused] = await Promise.all(
-        ["named", "prefixed", "renamed", "unchanged", "S"].map((name) =>
+        ["named", "prefixed", "renamed", "unchanged", "open", "S"].map((name) =>
             join(node, name, "SUB a.> 1\r\nSUB _INBOX.> 2\r\n"),
         ),
     );
@@ -140,4 +141,12 @@ it("a bare > does not read the responses of an imported service", async (t) => {
     await serve(node, "service");
     assert.equal(await askByHttp(node, `Bearer ${tokenOf("ann")}`), "secret");
     assert.deepEqual(await receivedBy(reader), ["ask"]);
+});
+
+it("unrouted makes no copy of a late reply to an end user", async (t) => {
+    const node = await startMember(t, `unrouted { ">": "dead.>" }`);
+    const reader = await join(node, "anybody", "SUB dead.> 1\r\n");
+
+    await join(node, "anybody", publish([...PRIVATE, "_R_.other.1", "_INBOX.end"]));
+    assert.deepEqual(await receivedBy(reader), []);
 });
