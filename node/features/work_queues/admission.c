@@ -65,7 +65,7 @@ struct intake_answer admission_decide(struct shard *shard, const struct intake_o
     if (answer.is_taken && !offer->is_dry_run) {
         answer.receipt = q == nullptr ? RECEIPT_NONE : use_grant(q, offer);
         if (earlier == RETRY_EXPECTED)
-            retries_remove(all, note.id);
+            retries_finish(all, note.id, shard_view(shard).now_ns);
     } else if (!offer->is_retry && !offer->is_dry_run && note.id != 0) {
         retries_add(all, note.id, shard_view(shard).now_ns, MESSAGE_ID_NS);
     }
@@ -104,11 +104,12 @@ void admission_on_note(struct shard *home, const struct note *note)
     if (note->id != 0 && (refusal != LOSS_NONE || (note->detail & DETAIL_ENDS_RETRY) != 0))
         retries_announce(home, note->account, note->id, refusal != LOSS_NONE ? MESSAGE_ID_NS : 0);
     if (q == nullptr) { /* a reload has just removed it */
-        if (refusal == LOSS_NONE)
+        if (refusal == LOSS_NONE) {
             receipts_answer(home, note->account, sender,
                             job_release(home, note->account, note->group, &note->message));
-        else
+        } else {
             job_refuse(home, note->account, &note->message, refusal);
+        }
         return;
     }
     if (refusal == LOSS_NONE)

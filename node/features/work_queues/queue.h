@@ -433,13 +433,14 @@ uint64_t retry_key(const struct intake_offer *offer);
 /* Any shard may call these three while the account is locked; the last two need the lock for writing. */
 enum retry_state retries_find(const struct work_account *all, uint64_t key, uint64_t now_ns);
 void retries_add(struct work_account *all, uint64_t key, uint64_t now_ns, uint64_t lifetime_ns);
-void retries_remove(struct work_account *all, uint64_t key);
+void retries_finish(struct work_account *all, uint64_t key, uint64_t now_ns);
 
 /* Tells the other nodes of an entry, or with <lifetime_ns> 0 of its removal. */
 void retries_announce(struct shard *home, struct account *account, uint64_t key,
                       uint64_t lifetime_ns);
 void retries_send_all(struct work_account *all, struct link *link);
-void retries_on_line(struct work_account *all, uint64_t key, uint64_t lifetime_ms);
+void retries_on_line(struct work_account *all, uint64_t key, uint64_t lifetime_ms,
+                     struct bytes words);
 
 /* Removes the entries whose ids the store has forgotten. Returns when the next is due, or UINT64_MAX. */
 uint64_t retries_expire(struct work_account *all, uint64_t now_ns);

@@ -668,7 +668,7 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     if (bytes_equal_str(verb, "TAKEN") && work_account_of(account) != NULL)
         receipts_on_taken(work_account_of(account), numbers[0], words);
     if (bytes_equal_str(verb, "RETRY") && work_account_of(account) != NULL)
-        retries_on_line(work_account_of(account), numbers[0], numbers[1]);
+        retries_on_line(work_account_of(account), numbers[0], numbers[1], words);
     q = queue_find(account, pattern, group, bytes_equal);
     if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",

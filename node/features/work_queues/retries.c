@@ -2,11 +2,13 @@
  *
  * A full queue does not keep a message from the store and its subscribers. The publisher gets an error, and sends the
  * message again with the same id, perhaps to another node. There the store calls it a duplicate, so only this table
- * lets the retry reach the queue. The first retry that the queue accepts removes the entry, so the job runs once.
+ * lets the retry reach the queue. The first retry that the queue accepts marks the entry as done, so the job runs once.
+ * The entry stays, or a node that has missed this would bring it back.
  *
  * Each node has the whole table. It sends its own changes to all others, and its table to each new one:
  *
- *     RETRY key ms    a retry is expected for so long; 0: no longer. For the key 0: entries may be missing that long
+ *     RETRY key ms [old]    a retry is expected for so long; 0: it is done. For the key 0: entries may be missing that
+ *                           long. "old" marks a line of the table, which does not replace what the receiver knows
  *
  * Threads    The table is under the account's lock. Lines are the home shard's.
  * Limits     RETRIES_MAX entries. Beyond that the oldest goes. Until it would have expired, the queues cannot tell
@@ -26,6 +28,7 @@ struct retry {
     struct retry *newer;
     uint64_t key;
     uint64_t until_ns;
+    enum retry_state state; /* RETRY_NOT_EXPECTED: it is done */
 };
 
 uint64_t retry_key(const struct intake_offer *offer)
@@ -47,14 +50,16 @@ static struct retry *find_retry(const struct work_account *all, uint64_t key)
 
 enum retry_state retries_find(const struct work_account *all, uint64_t key, uint64_t now_ns)
 {
+    const struct retry *r = key == 0 ? nullptr : find_retry(all, key);
+
     if (key == 0)
         return RETRY_NOT_EXPECTED;
-    if (find_retry(all, key) != nullptr)
-        return RETRY_EXPECTED;
+    if (r != nullptr)
+        return r->state;
     return now_ns < all->lacks_retries_until_ns ? RETRY_UNKNOWN : RETRY_NOT_EXPECTED;
 }
 
-void retries_remove(struct work_account *all, uint64_t key)
+static void retries_remove(struct work_account *all, uint64_t key)
 {
     struct retry *r = find_retry(all, key);
 
@@ -73,8 +78,10 @@ void retries_add(struct work_account *all, uint64_t key, uint64_t now_ns, uint64
 
     retries_remove(all, key);
     if (table_count(&all->retries_by_key) >= RETRIES_MAX) {
-        all->lacks_retries_until_ns =
-            max_of(all->lacks_retries_until_ns, all->retries.oldest->until_ns);
+        if (all->retries.oldest->state == RETRY_EXPECTED) {
+            all->lacks_retries_until_ns =
+                max_of(all->lacks_retries_until_ns, all->retries.oldest->until_ns);
+        }
         retries_remove(all, all->retries.oldest->key);
     }
     if (r == nullptr || !table_add(&all->retries_by_key, queue_hash(key, 0), r)) {
@@ -82,9 +89,19 @@ void retries_add(struct work_account *all, uint64_t key, uint64_t now_ns, uint64
         all->lacks_retries_until_ns = max_of(all->lacks_retries_until_ns, until_ns);
         return;
     }
-    *r = (struct retry){.key = key, .until_ns = until_ns};
+    *r = (struct retry){.key = key, .until_ns = until_ns, .state = RETRY_EXPECTED};
     QUEUE_ADD(&all->retries, r);
     all->retries_due_ns = all->retries.oldest->until_ns;
+}
+
+void retries_finish(struct work_account *all, uint64_t key, uint64_t now_ns)
+{
+    struct retry *r;
+
+    if (find_retry(all, key) == nullptr)
+        retries_add(all, key, now_ns, MESSAGE_ID_NS);
+    if ((r = find_retry(all, key)) != nullptr)
+        r->state = RETRY_NOT_EXPECTED;
 }
 
 uint64_t retries_expire(struct work_account *all, uint64_t now_ns)
@@ -110,13 +127,13 @@ void retries_free(struct work_account *all)
 /* --- other nodes ------------------------------------------------------------------------------ */
 
 static void send_retry(struct link *link, struct account *account, uint64_t key,
-                       uint64_t lifetime_ns)
+                       uint64_t lifetime_ns, const char *suffix)
 {
     char words[AUTH_ACCOUNT_NAME_MAX + 64];
 
     snprintf(words, sizeof words, "%s - - RETRY %llu %llu", account_view(account).name,
              (unsigned long long)key, (unsigned long long)(lifetime_ns / CLOCK_NS_PER_MS));
-    link_send_line(link, work_queues_slot, words, bytes_of("", 0));
+    link_send_line(link, work_queues_slot, words, bytes_of_str(suffix));
 }
 
 void retries_announce(struct shard *home, struct account *account, uint64_t key,
@@ -124,7 +141,7 @@ void retries_announce(struct shard *home, struct account *account, uint64_t key,
 {
     for (struct link *link = link_next(home, nullptr); link != nullptr;
          link = link_next(home, link))
-        send_retry(link, account, key, lifetime_ns);
+        send_retry(link, account, key, lifetime_ns, "");
 }
 
 void retries_send_all(struct work_account *all, struct link *link)
@@ -140,24 +157,30 @@ void retries_send_all(struct work_account *all, struct link *link)
          r = r->newer)
         copies[count++] = *r;
     if (copies != nullptr)
-        copies[count++] = (struct retry){.until_ns = all->lacks_retries_until_ns};
+        copies[count++] =
+            (struct retry){.until_ns = all->lacks_retries_until_ns, .state = RETRY_EXPECTED};
     account_lock_read_end(all->lock);
     if (copies == nullptr)
-        send_retry(link, all->account, 0, MESSAGE_ID_NS);
+        send_retry(link, all->account, 0, MESSAGE_ID_NS, "");
     for (size_t i = 0; i < count; i++) {
-        if (copies[i].until_ns >= now_ns + CLOCK_NS_PER_MS)
-            send_retry(link, all->account, copies[i].key, copies[i].until_ns - now_ns);
+        if (copies[i].until_ns >= now_ns + CLOCK_NS_PER_MS) {
+            send_retry(link, all->account, copies[i].key,
+                       copies[i].state == RETRY_EXPECTED ? copies[i].until_ns - now_ns : 0, " old");
+        }
     }
     free(copies);
 }
 
-void retries_on_line(struct work_account *all, uint64_t key, uint64_t lifetime_ms)
+void retries_on_line(struct work_account *all, uint64_t key, uint64_t lifetime_ms,
+                     struct bytes words)
 {
+    uint64_t now_ns = shard_view(all->home).now_ns;
+
     account_lock_write(all->lock);
-    if (lifetime_ms == 0) {
-        retries_remove(all, key);
-    } else {
-        retries_add(all, key, shard_view(all->home).now_ns,
+    if (lifetime_ms == 0 && key != 0) {
+        retries_finish(all, key, now_ns);
+    } else if (!bytes_equal_str(bytes_trim(words), "old") || find_retry(all, key) == nullptr) {
+        retries_add(all, key, now_ns,
                     min_of(lifetime_ms, MESSAGE_ID_NS / CLOCK_NS_PER_MS) * CLOCK_NS_PER_MS);
     }
     account_lock_write_end(all->lock);

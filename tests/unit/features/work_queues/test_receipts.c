@@ -163,3 +163,32 @@ Test(receipts, former_owner_stays_until_it_has_passed_the_receipt_back)
     cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE)); /* one more flush */
     cr_expect(broker_drain_modules(fixture.shards[0], DRAIN_NODE));
 }
+
+/* Returns whether the owner gets the job with the id "a" once more. */
+static bool reaches_owner(void)
+{
+    say(publisher, "HPUB jobs.a 28 29\r\nNATS/1.0\r\nNats-Msg-Id: a\r\n\r\n1\r\n");
+    answer();
+    return strstr(fake_route_heard(owner), "MMSG ") != nullptr;
+}
+
+Test(receipts, only_a_new_failure_revives_a_retry_that_is_done)
+{
+    const char *retry;
+    const char *line;
+
+    begin_with("last_value: [ \"jobs.>\" ]\n" RULE(""));
+    say(publisher, "CONNECT {\"publish_acks\":true,\"headers\":true}\r\n");
+    cr_assert(reaches_owner());
+    fake_route_say(owner, TAKEN "1 0 shutdown\r\n");
+    answer();
+    retry = strstr(fake_route_heard(owner), "MOD work_queues $G - - RETRY ");
+    cr_assert_not_null(retry);
+    line = text_of("%.*s", (int)strcspn(retry, "\r"), retry);
+    cr_expect(reaches_owner());
+    fake_route_say(owner, TAKEN "2 0\r\n");
+    fake_route_sayf(owner, "%s old\r\n", line);
+    cr_expect_not(reaches_owner());
+    fake_route_sayf(owner, "%s\r\n", line);
+    cr_expect(reaches_owner());
+}
