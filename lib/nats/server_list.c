@@ -89,6 +89,42 @@ static bool add_given(struct server_list *list, char *text, const char *rest, co
            refuse(problem, "out of memory");
 }
 
+/* Returns <address> with the scheme and the credentials of <url>, or nullptr. */
+static char *write_with_login(const char *url, struct bytes address)
+{
+    struct url parts;
+    char *text;
+
+    server_list_parse(url, &parts);
+    return asprintf(&text, "%.*s%.*s", (int)(parts.address.data - url), url, BYTES_ARG(address)) < 0
+               ? nullptr
+               : text;
+}
+
+/* Gives each URL without credentials those of the first one that has some. False when out of memory. */
+static bool share_login(struct server_list *list)
+{
+    const char *first = nullptr;
+    struct url url;
+
+    for (size_t i = 0; i < list->count && first == nullptr; i++) {
+        server_list_parse(list->items[i].url, &url);
+        first = url.has_user ? list->items[i].url : nullptr;
+    }
+    for (size_t i = 0; i < list->count && first != nullptr; i++) {
+        char *text;
+
+        server_list_parse(list->items[i].url, &url);
+        if (url.has_user || list->items[i].is_cut)
+            continue;
+        if ((text = write_with_login(first, url.address)) == nullptr)
+            return false;
+        secret_free(list->items[i].url);
+        list->items[i].url = text;
+    }
+    return true;
+}
+
 bool server_list_read(struct server_list *list, const char *text, const char *source,
                       char problem[SERVER_LIST_PROBLEM_SIZE])
 {
@@ -106,6 +142,7 @@ bool server_list_read(struct server_list *list, const char *text, const char *so
     if (is_read && (read.count == 0 || url != nullptr))
         is_read = refuse(problem, "%s needs 1 to %zu addresses, separated by commas", source,
                          SERVER_LIST_GIVEN_MAX);
+    is_read = is_read && (share_login(&read) || refuse(problem, "out of memory"));
     explicit_bzero(copy, strlen(text));
     free(copy);
     for (size_t i = 0; i < read.count; i++) {
@@ -155,7 +192,6 @@ void server_list_learn(struct server_list *list, const struct server_urls *urls,
 {
     const struct server *first = &list->items[0];
     size_t kept = 1;
-    struct url own;
 
     if (urls->count == 0)
         return;
@@ -166,14 +202,12 @@ void server_list_learn(struct server_list *list, const struct server_urls *urls,
             list->items[kept++] = list->items[i];
     }
     list->count = kept;
-    server_list_parse(first->url, &own);
     for (size_t i = 0; i < urls->count && list->count < SERVER_LIST_MAX; i++) {
         struct server added = {.is_advertised = true};
         struct url url;
 
         if (!server_list_parse(urls->items[i], &url) || has_server(list, &url) ||
-            asprintf(&added.url, "%.*s%.*s", (int)(own.address.data - first->url), first->url,
-                     BYTES_ARG(url.address)) < 0)
+            (added.url = write_with_login(first->url, url.address)) == nullptr)
             continue;
         added.tls_name =
             !is_ip_address(first->tls_name) && (trusts_one_name || is_ip_address(url.host))

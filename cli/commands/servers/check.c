@@ -40,12 +40,23 @@ static enum command_status compare(double value, struct check_limits limits)
                                                                  : COMMAND_CHECK_OK;
 }
 
+/* Performance data must have no exponent. */
+static void put_decimal(struct buffer *out, double number)
+{
+    buffer_printf(out, "%.6f", number);
+    while (bytes_end_with(buffer_bytes(out), "0"))
+        out->len--;
+    out->len -= bytes_end_with(buffer_bytes(out), ".");
+}
+
 /* Appends ";0.5", or ";5:" for a minimum. */
 static void put_limit(struct buffer *out, double limit, bool is_minimum)
 {
     buffer_put_str(out, ";");
-    if (limit > 0)
-        buffer_printf(out, "%.10g%s", limit, is_minimum ? ":" : "");
+    if (limit > 0) {
+        put_decimal(out, limit);
+        buffer_put_str(out, is_minimum ? ":" : "");
+    }
 }
 
 void check_add(struct check *check, enum command_status status, const char *text)
@@ -64,8 +75,9 @@ void check_value(struct check *check, const char *label, double value, const cha
     vsnprintf(text, sizeof text, format, values);
     va_end(values);
     check_add(check, compare(value, limits), text);
-    buffer_printf(&check->performance, " %s=%.10g%s", label,
-                  (double)(int64_t)(value * 1e6 + 0.5) / 1e6, unit);
+    buffer_printf(&check->performance, " %s=", label);
+    put_decimal(&check->performance, value);
+    buffer_put_str(&check->performance, unit);
     if (limits.warning > 0 || limits.critical > 0) {
         put_limit(&check->performance, limits.warning, limits.are_minimums);
         put_limit(&check->performance, limits.critical, limits.are_minimums);

@@ -73,6 +73,11 @@ test("user, password and token in a URL are percent-decoded", async () => {
     });
 });
 
+test("a URL without credentials takes those of another one in the list", async () => {
+    const urls = (host) => ["-s", `nats://ali:1@127.0.0.1:1,nats://${host}`];
+    assert.deepEqual(await credentialsOf(urls), { user: "ali", pass: "1" });
+});
+
 test("user, password and token come from options or variables", async () => {
     const server =
         (...args) =>

@@ -378,7 +378,7 @@ test("check prints one line with performance data, and exits like a Nagios plugi
     assert.equal(status, 0, connection);
     assert.match(
         connection,
-        /^CONNECTION OK: connected in .* \| connect_time=[\d.e-]+s;60;120 rtt=[\d.e-]+s;0\.5;1 request_time=/,
+        /^CONNECTION OK: connected in .* \| connect_time=[\d.]+s;60;120 rtt=[\d.]+s;0\.5;1 request_time=/,
     );
     assert.equal((await run(["server", "check", "connection", "-s", url], { outputTo: "/dev/full" })).status, 3);
     const server = await check("server", "--http", http);
