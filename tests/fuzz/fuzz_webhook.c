@@ -61,8 +61,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         text = buffer_bytes(&webhook.text);
         body = json_read(bytes_of(text.data, webhook.body_len));
         assert(json_is_object(body));
-        for (size_t i = webhook.body_len; i < text.len; i++) /* its HTTP headers */
-            assert(text.data[i] == '\0' || (text.data[i] >= ' ' && text.data[i] <= '~'));
+        for (text = bytes_after(text, webhook.body_len); text.len > 0;) { /* its HTTP headers */
+            struct bytes line = bytes_take_until(&text, '\0');
+
+            for (size_t i = 0; i < line.len; i++)
+                assert(line.data[i] >= ' ' && line.data[i] <= '~');
+        }
         post(&endpoint, &webhook, rest);
         webhook_fini(&webhook);
     }

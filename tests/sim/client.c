@@ -243,6 +243,14 @@ static size_t handle_message(struct sim_client *c, struct bytes line, struct byt
     return total + 2;
 }
 
+/* Workloads fill their queues on purpose, and the oracle follows each job by its fate. */
+static bool is_refused_job(struct bytes line)
+{
+    static const char words[] = "dropped (work_queue_full)";
+
+    return memmem(line.data, line.len, words, sizeof words - 1) != nullptr;
+}
+
 /* Handles the first operation. Returns its length; 0: incomplete. */
 static size_t handle_operation(struct sim_client *c)
 {
@@ -270,7 +278,7 @@ static size_t handle_operation(struct sim_client *c)
         c->is_drained = c->is_draining;
         if (c->is_drained)
             sim_set(c->sim, &c->flush, 1 + sim_between(c->sim, 0, FLUSH_NS_MAX));
-    } else if (!c->has_stalled) {
+    } else if (!c->has_stalled && !is_refused_job(line)) {
         sim_fail("c%u receives unexpected \"%.*s\"", c->index, BYTES_ARG(line));
     }
     return len;

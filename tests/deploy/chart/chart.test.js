@@ -1429,18 +1429,20 @@ describe("a pod", () => {
     });
 
     /** Starts a node with the chart's entries for pods, which trust tokenOf(), and the users of accessSecret. */
-    function startNode(cluster) {
+    async function startNode(cluster) {
         const values =
             "{accessSecret: users, serviceAccounts: {enabled: true, grants: {web/front: {subscribe: [billing.>, billing.news readers]}}}}";
         const conf = find(render("default", ...withValues(values)), "ConfigMap", "shop-natter-node").data["node.conf"];
         const entries = conf
             .match(/^pod_tokens:[^]*(?=^include)/m)[0]
             .replace(/kubernetes: .*/g, tokenEntry("").match(/secret_file: .*/)[0]);
-        return cluster.node({
+        const node = await cluster.node({
             daemons: [],
             config: `${entries}\nauthorization { timeout: 45, users: [ {user: shop, password: x} ] }
       http: "127.0.0.1:-1", websocket { host: 127.0.0.1, port: -1, no_tls: true, http: true }`,
         });
+        await node.logs("node.ready"); // the tests read its ports from the log
+        return node;
     }
 
     it("sends requests and asks its own services without options, and learns what to do otherwise", (test) =>
@@ -1454,7 +1456,6 @@ describe("a pod", () => {
             await until(() =>
                 /hello/.test(natter("req", "web.greet", "?", "--user", "shop", "--password", "x").stdout),
             );
-            await node.logs("for=websocket"); // spawnSync() may have left no turn to read the log
             const address = (name) => `http://127.0.0.1:${node.log.match(`for=${name} .*port=(\\d+)`)[1]}`;
             const problem = async () =>
                 (await (await fetch(`${address("monitoring")}/varz`)).json()).natter.problems.inbox_prefix;

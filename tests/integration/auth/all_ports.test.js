@@ -132,9 +132,9 @@ it("reports rules in the syntax of another protocol", () => {
         "#": ">",
         "a.#": "a.>",
         "a:b:*": "a.b.>",
+        "a/b": "a.b",
     }))
         assert.ok(denying(rule).includes(`write "${meant}"`) && !denying(rule).includes("is valid"), denying(rule));
-    assert.match(denying("a/b"), /warning:.*write "a\.b"/);
     for (const rule of ["socket.io#/#", "a.b//c", "/.a", "c++", "a.*.>", "50%"])
         assert.match(denying(rule), /is valid/);
     for (const text of [guideConfig().replace("news.>", "news/#"), 'last_value: [ "news/#" ]']) {

@@ -215,14 +215,16 @@ it("publishers wait only once for a node that hangs, and that node catches up", 
 
 // --- limits
 
-it("a message that was delivered but not stored gets 507", async (t) => {
+it("a message that cannot be stored gets 507, and reaches nobody", async (t) => {
     const node = await singleNode(t, `${RULES}\nauthorization { limits { max_last_value_bytes: 10kb } }`);
     const page = await openPage(node, CHAT);
     const large = "x".repeat(20_000);
     await say([node], ["small"]);
     assert.equal((await post(node, "chat.bob", large)).statusCode, 507);
-    await page.sees(large);
-    await expectHistory([node], ["small"]);
+    await say([node], ["next"]);
+    await page.sees("next");
+    assert.deepEqual(page.seen, ["live", "small", "next"]);
+    await expectHistory([node], ["small", "next"]);
 });
 
 it("the large messages of one end user evict neither the history nor the presence of others", async (t) => {
@@ -272,9 +274,9 @@ it("an end user cannot appear online through a request, which would never end", 
     const [node] = await nodeWithPeople(t);
     assert.match(
         await sayAsEve(node, "PUB online.eve _INBOX._user.eve.a 1\r\nx\r\n"),
-        /Permissions Violation.*presence/,
+        /Permissions Violation.* with a reply; the subject has a last_value rule/,
     );
-    assert.doesNotMatch(await sayAsEve(node, "PUB chat.eve _INBOX._user.eve.a 1\r\nx\r\n"), /-ERR/);
+    assert.doesNotMatch(await sayAsEve(node, "PUB online.eve 1\r\nx\r\n"), /-ERR/);
 });
 
 it("an end user cannot publish to a wildcard, which a browser could take for any subject", async (t) => {

@@ -900,7 +900,7 @@ describe("publishing over the WebSocket", { concurrency: 3 }, () => {
         assert.equal(countPosts(site), 1);
     });
 
-    it("does not let a publish that has failed at a hung node overwrite a newer value", async (t) => {
+    it("does not let the first attempt of a publish at a hung node overwrite a newer value", async (t) => {
         const site = await Site.start(t, 2);
         const { natter } = await connectWithTap(site);
         const [hung] = site.nodes;
@@ -909,7 +909,7 @@ describe("publishing over the WebSocket", { concurrency: 3 }, () => {
         await until(() =>
             fs.readdirSync(tasks).every((id) => /\) T /.test(fs.readFileSync(`${tasks}/${id}/stat`, "utf8"))),
         );
-        await assert.rejects(natter.publish("price.a", "old"), /the node is silent/);
+        await natter.publish("price.a", "old"); // its retry goes to the other node
         await site.publish("price.a", "new");
         await pause(500); // the node cannot tell data from the last 20 ms of a stall from newer data
         hung.signal("SIGCONT");

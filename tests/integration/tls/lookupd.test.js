@@ -58,9 +58,9 @@ describe("a lookup daemon with TLS", () => {
     it(
         "publishes for end users at a node with TLS",
         withCluster(async (cluster) => {
-            const args = ["--tlscert", key("server.pem"), "--tlskey", key("server.key")];
+            const config = tlsBlock("server", ", timeout: 45"); // a daemon may first have to load the system's CAs
             const publish = async (daemon, url, ca) => {
-                await cluster.node({ args, daemons: [daemon] });
+                await cluster.node({ config, daemons: [daemon] });
                 await until(async () => (await run("curl", ["-sf", ...ca, `${url}/connect`])).status === 0);
                 return (
                     await run("curl", [

@@ -23,7 +23,7 @@
 
 /* Parts of the configuration. */
 struct setup {
-    const char *password; /* of u; NULL: x */
+    const char *password; /* of u; NULL: x; empty: none */
     const char *user;     /* further members of u */
     const char *a;        /* of account A */
     const char *b;        /* of account B */
@@ -37,12 +37,13 @@ static const char *or_empty(const char *text)
 
 static void set_up(struct setup s)
 {
-    configure(
-        text_of("accounts {\n"
-                "A { users: [ {user: a, password: x}, {user: u, password: \"%s\"\n%s} ]\n%s }\n"
-                "B { users: [ {user: b, password: x} ]\n%s }\n}\n%s",
-                s.password == NULL ? "x" : s.password, or_empty(s.user), or_empty(s.a),
-                or_empty(s.b), or_empty(s.top)));
+    const char *password = s.password == NULL ? "x" : s.password;
+
+    configure(text_of("accounts {\n"
+                      "A { users: [ {user: a, password: x}, {user: u, %s\n%s} ]\n%s }\n"
+                      "B { users: [ {user: b, password: x} ]\n%s }\n}\n%s",
+                      *password == '\0' ? "" : text_of("password: \"%s\"", password),
+                      or_empty(s.user), or_empty(s.a), or_empty(s.b), or_empty(s.top)));
 }
 
 /* Returns a client on the other shard, which subscribes to <subject>. */
@@ -346,12 +347,11 @@ static bool max_sub_tokens(void)
     return receives_only_first("a.b", "a.b.c");
 }
 
-/* HTTP refuses the request, and counts no loss. */
 static bool has_sent_too_much(struct peer *p)
 {
     uint64_t lost = fixture.broker.losses.by_reason[LOSS_TOO_LARGE];
 
-    return is_http() ? lost == 0 && count_of(hear(p), "is too large") == 1 : lost == 1;
+    return lost == 1 && (!is_http() || count_of(hear(p), "is too large") == 1);
 }
 
 static bool passes_four_bytes_only(void)
