@@ -40,23 +40,12 @@ static enum command_status compare(double value, struct check_limits limits)
                                                                  : COMMAND_CHECK_OK;
 }
 
-/* Performance data must have no exponent. */
-static void put_decimal(struct buffer *out, double number)
-{
-    buffer_printf(out, "%.6f", number);
-    while (bytes_end_with(buffer_bytes(out), "0"))
-        out->len--;
-    out->len -= bytes_end_with(buffer_bytes(out), ".");
-}
-
 /* Appends ";0.5", or ";5:" for a minimum. */
 static void put_limit(struct buffer *out, double limit, bool is_minimum)
 {
     buffer_put_str(out, ";");
-    if (limit > 0) {
-        put_decimal(out, limit);
-        buffer_put_str(out, is_minimum ? ":" : "");
-    }
+    if (limit > 0)
+        buffer_printf(out, "%.10g%s", limit, is_minimum ? ":" : "");
 }
 
 void check_add(struct check *check, enum command_status status, const char *text)
@@ -68,6 +57,7 @@ void check_add(struct check *check, enum command_status status, const char *text
 void check_value(struct check *check, const char *label, double value, const char *unit,
                  struct check_limits limits, const char *format, ...)
 {
+    bool has_fraction = value > (double)(int64_t)value;
     char text[256];
     va_list values;
 
@@ -75,9 +65,8 @@ void check_value(struct check *check, const char *label, double value, const cha
     vsnprintf(text, sizeof text, format, values);
     va_end(values);
     check_add(check, compare(value, limits), text);
-    buffer_printf(&check->performance, " %s=", label);
-    put_decimal(&check->performance, value);
-    buffer_put_str(&check->performance, unit);
+    /* Performance data must have no exponent. */
+    buffer_printf(&check->performance, " %s=%.*f%s", label, has_fraction ? 6 : 0, value, unit);
     if (limits.warning > 0 || limits.critical > 0) {
         put_limit(&check->performance, limits.warning, limits.are_minimums);
         put_limit(&check->performance, limits.critical, limits.are_minimums);
