@@ -1,5 +1,6 @@
 #include "lib/net/http/get.h"
 
+#include "lib/base/url.h"
 #include "lib/net/channel/channel.h"
 #include "lib/net/dialler.h"
 #include "lib/net/http/library.h"
@@ -144,12 +145,15 @@ struct http_get *http_get_start(const struct http_get_request *request)
         .input_max = 65536, .output_max = 65536, .write_seconds = request->seconds};
     struct http_get *get = calloc(1, sizeof *get);
     struct net_error error;
+    struct url url;
 
     if (get == NULL)
         return NULL;
     get->request = *request;
-    get->target = bytes_of_str(strstr(request->url, "://") + 3);
-    get->authority = bytes_take_until(&get->target, '/');
+    url_parse(bytes_of_str(request->url), URL_WITH_PATH, &url);
+    get->authority = url.address;
+    get->target = url.path;
+    bytes_skip(&get->target, "/");
     channels_init(&get->channels, request->loop, &limits);
     buffer_init(&get->body, request->body_bytes_max);
     http_library_init(&get->parser, HTTP_RESPONSE, &parser_settings);

@@ -1,5 +1,6 @@
 /* Reads where the keys of an entry of authorization.tokens come from: see node/auth/token_keys.h. */
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "node/auth/token_keys.h"
 #include "node/config/read/auth_read.h"
 
@@ -28,19 +29,16 @@ const struct block_key key_source_keys[] = {
 /* Returns NULL, or what is wrong. With plain HTTP, anybody on the way could bring keys, and log in as anybody. */
 static const char *check_url(const struct token_keys *keys, bool allows_http)
 {
-    struct bytes rest = bytes_of_str(keys->url);
-    bool is_plain = bytes_skip(&rest, "http://");
-    bool is_valid = (is_plain || bytes_skip(&rest, "https://")) && bytes_is_word(rest);
-    struct bytes host = bytes_take_until(&rest, '/');
+    struct bytes text = bytes_of_str(keys->url);
+    struct url url;
+    bool is_valid = url_parse(text, URL_WITH_PATH, &url) && bytes_is_word(text);
+    bool is_plain = bytes_equal_str(url.scheme, "http");
 
-    /* Without the test for '@', "http://localhost:x@example.com/" would pass as a loopback address below. */
-    if (!is_valid || host.len == 0 || memchr(host.data, '@', host.len) != NULL)
+    if (!is_valid || (!is_plain && !bytes_equal_str(url.scheme, "https")) || *url.host == '\0' ||
+        url.has_user)
         return "expected https://HOST/PATH";
-    if (!is_plain || allows_http)
-        return NULL;
-    if ((bytes_skip(&host, "127.0.0.1") || bytes_skip(&host, "[::1]") ||
-         bytes_skip(&host, "localhost")) &&
-        (host.len == 0 || host.data[0] == ':'))
+    if (!is_plain || allows_http || strcmp(url.host, "127.0.0.1") == 0 ||
+        strcmp(url.host, "::1") == 0 || strcmp(url.host, "localhost") == 0)
         return NULL;
     return "use https://, or set jwks_allow_http if you trust the network";
 }

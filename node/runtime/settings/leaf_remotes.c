@@ -3,6 +3,7 @@
 #include "lib/base/buffer.h"
 #include "lib/base/conf.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/authorization.h"
@@ -74,11 +75,11 @@ static void read_timeout(struct auth_reading *r, const struct conf_value *value,
 /* Removes "scheme://" from *url, and returns the scheme. It is empty if there is none. */
 static struct bytes take_scheme(struct bytes *url)
 {
-    const char *end = memmem(url->data, url->len, "://", 3);
-    struct bytes scheme = bytes_of(url->data, end == NULL ? 0 : (size_t)(end - url->data));
+    struct url parts;
 
-    *url = bytes_after(*url, end == NULL ? 0 : scheme.len + 3);
-    return scheme;
+    url_parse(*url, URL_WITHOUT_PATH, &parts);
+    *url = bytes_after(*url, parts.scheme.len == 0 ? 0 : parts.scheme.len + strlen("://"));
+    return parts.scheme;
 }
 
 /* Returns what is wrong with the scheme of a hub's URL, or NULL. */
