@@ -54,7 +54,6 @@ void http_forget_message(struct http_exchange *x)
 
 static bool refuse_large_message(struct http_client *h)
 {
-    client_lose(h->client, LOSS_TOO_LARGE);
     return h->exchange->action == HTTP_PUBLISHES_LINES
                ? http_refuse_line(h, 413, " is " TOO_LARGE)
                : http_refuse(h, 413, "the message is " TOO_LARGE);
@@ -73,7 +72,9 @@ bool http_publish(struct http_client *h)
 
     if (x->subject.has_failed || x->reply.has_failed || x->message.has_failed)
         return http_refuse(h, 503, "out of memory");
-    if (x->message.len > session_view(h->client).payload_max) /* its body may be incomplete */
+    /* Check the size here, since the broker would count a lost message. Any browser could then make the node report a
+     * problem. */
+    if (x->message.len > session_view(h->client).payload_max)
         return refuse_large_message(h);
     room = client_reserve_subject(h->client, &e, x->subject.len);
     if (room == NULL)

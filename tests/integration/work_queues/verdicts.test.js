@@ -160,12 +160,6 @@ it("the retry of a refused job is known by its version, whatever its id", async 
     assert.deepEqual(await drain(t, node), ["2"]);
 });
 
-it("a body above the size limit counts as lost, as in the other protocols", async (t) => {
-    const [node] = await startCluster(t, 1, "max_payload: 1000");
-    assert.equal((await post(node, "a", "x".repeat(1001))).status, 413);
-    await until(async () => (await node.page("varz")).natter.lost_msgs.too_large === 1);
-});
-
 it("ids work under every rule", async (t) => {
     const options = `last_value: [ plain, { subject: one, history: 1 } ]`;
     const nodes = await startCluster(t, 2, options);

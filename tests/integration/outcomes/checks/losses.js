@@ -6,7 +6,7 @@ const { finding } = require("./finding.js");
 
 const OF_DEPARTURES = ["connection_closed", "abandoned"]; // of readers that leave, and of publishers at a stalled node
 
-// The attempts that must be counted under <reason>. A node that restarts forgets its counters.
+// The attempts that must be counted under <reason>. A node that restarts forgets its counters, and none counts a 413.
 function certainlyLost({ attempts, rounds }, reason) {
     const lastFault = rounds.findLastIndex(({ fault }) => fault);
     return attempts.filter(
@@ -14,6 +14,7 @@ function certainlyLost({ attempts, rounds }, reason) {
             attempt.round.index > lastFault &&
             !attempt.round.isSlow &&
             model.isRefused(attempt) &&
+            !(reason === "too_large" && ["http", "javascript"].includes(attempt.publisher.protocol)) &&
             model.reasonsToRefuse(attempt).join() === reason,
     );
 }

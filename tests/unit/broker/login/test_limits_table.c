@@ -347,11 +347,12 @@ static bool max_sub_tokens(void)
     return receives_only_first("a.b", "a.b.c");
 }
 
+/* HTTP refuses the request, and counts no loss. */
 static bool has_sent_too_much(struct peer *p)
 {
     uint64_t lost = fixture.broker.losses.by_reason[LOSS_TOO_LARGE];
 
-    return lost == 1 && (!is_http() || count_of(hear(p), "is too large") == 1);
+    return is_http() ? lost == 0 && count_of(hear(p), "is too large") == 1 : lost == 1;
 }
 
 static bool passes_four_bytes_only(void)
