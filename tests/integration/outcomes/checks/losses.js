@@ -14,7 +14,7 @@ function certainlyLost({ attempts, rounds }, reason) {
             attempt.round.index > lastFault &&
             !attempt.round.isSlow &&
             model.isRefused(attempt) &&
-            !(reason === "too_large" && ["http", "javascript"].includes(attempt.publisher.protocol)) &&
+            !(reason === "too_large" && attempt.publisher.protocol === "http") &&
             model.reasonsToRefuse(attempt).join() === reason,
     );
 }
