@@ -243,12 +243,16 @@ static size_t handle_message(struct sim_client *c, struct bytes line, struct byt
     return total + 2;
 }
 
-/* Workloads fill their queues on purpose, and the oracle follows each job by its fate. */
-static bool is_refused_job(struct bytes line)
+/* Workloads fill queues and stores on purpose, and fail allocations. The oracles follow each message by its fate. */
+static bool is_refusal(struct bytes line)
 {
-    static const char words[] = "dropped (work_queue_full)";
+    static const char *const reasons[] = {"(work_queue_full)", "(store_full)", "(out_of_memory)"};
 
-    return memmem(line.data, line.len, words, sizeof words - 1) != nullptr;
+    for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++) {
+        if (memmem(line.data, line.len, reasons[i], strlen(reasons[i])) != nullptr)
+            return true;
+    }
+    return false;
 }
 
 /* Handles the first operation. Returns its length; 0: incomplete. */
@@ -278,7 +282,7 @@ static size_t handle_operation(struct sim_client *c)
         c->is_drained = c->is_draining;
         if (c->is_drained)
             sim_set(c->sim, &c->flush, 1 + sim_between(c->sim, 0, FLUSH_NS_MAX));
-    } else if (!c->has_stalled && !is_refused_job(line)) {
+    } else if (!c->has_stalled && !is_refusal(line)) {
         sim_fail("c%u receives unexpected \"%.*s\"", c->index, BYTES_ARG(line));
     }
     return len;
