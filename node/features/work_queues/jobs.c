@@ -11,6 +11,7 @@
 #include "lib/base/conf.h"
 #include "lib/base/list.h"
 #include "lib/base/minmax.h"
+#include "lib/base/text.h"
 #include "lib/nats/headers.h"
 #include "lib/nats/subject.h"
 #include "node/auth/auth.h"
@@ -76,9 +77,7 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
                         .reply_len = (uint32_t)e->reply.len,
                         .header_len = e->header_len,
                         .size = (uint32_t)e->payload.len};
-    memcpy(job->text, e->subject.data, e->subject.len);
-    memcpy(job->text + e->subject.len, e->reply.data, e->reply.len);
-    memcpy(job->text + e->subject.len + e->reply.len, e->payload.data, e->payload.len);
+    text_append(text_append(text_append(job->text, e->subject), e->reply), e->payload);
     q->owned_by->bytes += bytes_of_job(job);
     q->owned_by->charged += bytes_of_job(job);
     shard_count_waiting_bytes(q->intake.home, (int64_t)bytes_of_job(job));

@@ -127,7 +127,7 @@ describe("a blocking request", { concurrency: true }, () => {
                 fs.readFileSync(daemon.config, "utf8").replace("sesame-sesame", "another-token"),
             );
             daemon.signal("SIGHUP");
-            assert.equal((await reader.done).headers["x-consul-index"], index);
+            assert.equal((await reader.done).status, "ECONNRESET");
             assert.equal((await ask("sesame-sesame-sesame").done).status, 401);
         }),
     );

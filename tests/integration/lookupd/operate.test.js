@@ -125,7 +125,7 @@ describe("questions to nodes", () => {
                 (await one()).subscriptions_list.map(({ subject }) => subject),
                 [">"],
             );
-            await connections[2].close();
+            await connections[2].drain(); // a close with unread input would be a reset
             await until(async () => (await one())?.reason === "Client Closed");
             assert.equal((await daemon.json("/clients?state=closed&sort=closed&search=green")).total, 1);
 

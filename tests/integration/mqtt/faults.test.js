@@ -52,19 +52,16 @@ test("a remaining length of four bytes works in both directions", async (t) => {
     }
 });
 
-test("a message that is too large is skipped, and later ones arrive", async (t) => {
-    const node = await mqttNode(t, "max_payload: 1000");
-    const client = await connect(node.mqttPort);
-    await client.subscribe("Living Room");
-    client.publish("Living Room", "x".repeat(5e6));
-    client.publish("Living Room", "small");
-    assert.equal((await client.next()).payload, "small");
-    await until(() => node.log.includes("too_large"));
-
-    client.publish("Living Room", "x".repeat(5e6), { qos: 1 });
-    assert.equal(await client.closed(), "", "MQTT 3 gets no acknowledgement for it");
-    await node.logs(/mqtt\.message_dropped .*reason=too_large/);
-});
+for (const qos of [0, 1]) {
+    test(`a message that is too large closes an MQTT 3 device at QoS ${qos}`, async (t) => {
+        const node = await mqttNode(t, "max_payload: 1000");
+        const client = await connect(node.mqttPort);
+        await client.subscribe("Living Room");
+        client.publish("Living Room", "x".repeat(5e6), { qos });
+        assert.equal(await client.closed(), "", "it gets neither the message nor an acknowledgement");
+        await node.logs(/mqtt\.message_dropped .*reason=too_large/);
+    });
+}
 
 test("another packet that announces too many bytes closes the connection before they arrive", async (t) => {
     const node = await mqttNode(t, "authorization { timeout: 600 }");
