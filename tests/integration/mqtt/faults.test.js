@@ -59,7 +59,7 @@ for (const qos of [0, 1]) {
         await client.subscribe("Living Room");
         client.publish("Living Room", "x".repeat(5e6), { qos });
         assert.equal(await client.closed(), "", "it gets neither the message nor an acknowledgement");
-        await node.logs(/mqtt\.message_dropped .*reason=too_large/);
+        await node.logs(qos === 0 ? /message\.lost reason=too_large/ : /mqtt\.message_dropped .*reason=too_large/);
     });
 }
 
