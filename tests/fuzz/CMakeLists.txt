@@ -79,7 +79,8 @@ target_sources(fuzz_monitor PRIVATE ${fixture}/fixture.c ${fixture}/texts.c ${fi
     ${fixture}/fake_leaf.c ${fixture}/fake_route.c)
 
 natter_fuzz(access natter_lookupd_console natter::sodium)
-target_link_options(fuzz_access PRIVATE LINKER:--wrap=http_exchange_ip,--wrap=http_exchange_wait,--wrap=http_wait_end)
+target_link_options(fuzz_access PRIVATE LINKER:--wrap=http_exchange_ip,--wrap=http_exchange_wait,--wrap=http_wait_end
+    LINKER:--wrap=http_exchange_set_owner)
 
 # A target that is not named above gets the broker, and the libraries that the broker uses.
 natter_find_tests(names fuzz_*.c)

@@ -6,7 +6,7 @@
  *     B       a request whose header Authorization has the rest as "user:password"
  *     U       the rest is a configuration with "users", which is only read
  *
- * Each request is served once. A caller becomes a user only with that user's secret. The linker replaces the three
+ * Each request is served once. A caller becomes a user only with that user's secret. The linker replaces the four
  * functions of the HTTP server that logins need. */
 #include "lib/base/log.h"
 #include "lookupd/console/access/access.h"
@@ -24,6 +24,7 @@ const char *__wrap_http_exchange_ip(const struct http_exchange *exchange);
 struct http_wait *__wrap_http_exchange_wait(struct http_exchange *exchange,
                                             const struct http_wait_callbacks *callbacks);
 void __wrap_http_wait_end(struct http_wait *wait);
+void __wrap_http_exchange_set_owner(struct http_exchange *exchange, const void *owner);
 
 static const struct users users = {
     .items = {{.name = "admin", .password = HASH_OF_SESAME, .token = "", .role = ROLE_OPERATOR},
@@ -54,6 +55,10 @@ void __wrap_http_wait_end(struct http_wait *wait)
 {
     (void)wait;
     waiting.answer(waiting.arg, &request, NULL);
+}
+
+void __wrap_http_exchange_set_owner(struct http_exchange *, const void *)
+{
 }
 
 static void note_caller(void *arg, const struct api_caller *caller,
