@@ -22,6 +22,7 @@ const OTHER_BLOCKS = [
 
 // These blocks are incomplete. Each function adds what the text around the block describes.
 const COMPLETIONS = {
+    "docs/guides/accounts.md:216": (text) => text.replace("SHOP {", "SHOP { users: [ { user: a, password: b } ]"),
     "docs/guides/cluster.md:193": (text) => text.replace("{", "{ name: shop, port: 6222"),
     "docs/guides/getting-started.md:34": (text) => `${text}\nlookupd: ["127.0.0.1"]`,
     "docs/guides/jetstream.md:166": (text) => text.replace("[..., ", "[").replace("{", "{ name: shop, port: 6222,"),
