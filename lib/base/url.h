@@ -30,7 +30,7 @@ struct url {
     uint16_t port;               /* 0: none */
 };
 
-/* What an '@' belongs to if it follows a '/', '?' or '#'. */
+/* The meaning of an '@' that follows a '/', '?' or '#'. */
 enum url_kind {
     URL_WITH_PATH,   /* to the path, as in RFC 3986 */
     URL_WITHOUT_PATH /* it ends the password, as for NATS clients */

@@ -98,7 +98,7 @@ static json_t *count_crashes(const struct registry *registry, size_t first)
     return counts;
 }
 
-/* A node that keeps crashing is one problem, which must not crowd out the others. */
+/* A node that keeps crashing is one problem, which must not displace the others. */
 static void report_crashes(struct problems *problems, struct problem problem, uint64_t count)
 {
     char times[64] = "";

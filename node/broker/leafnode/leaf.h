@@ -73,7 +73,7 @@ enum handover_stage {
     HANDOVER_WITHDRAWN
 };
 
-/* What a connection has yet to do about messages that were missed: see leaf_gaps.h. */
+/* A connection's next step in reporting missed messages: see leaf_gaps.h. */
 enum gap_stage {
     GAP_NEW, /* its first interest has yet to be sent */
     GAP_AWAITS_FENCE,

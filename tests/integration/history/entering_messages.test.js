@@ -348,7 +348,7 @@ for (const side of ["hub", "leaf node"]) {
         await duringOutage.sees("gap");
         assert.deepEqual(await stored(here, "chat.a", { id }), ["gap"]);
 
-        // Whatever is published after the gap arrives.
+        // The reader gets all messages that are published after the gap.
         there.nc.publish("chat.a", "after");
         await duringOutage.sees("after");
         assert.deepEqual(duringOutage.seen, ["live", "gap", "after"]);

@@ -122,7 +122,7 @@ class Publishing {
         });
         const prediction = await cli.trace(messageOf(dryRun));
 
-        // What is too large with the headers of a trace may fit without them.
+        // A message that is too large with the headers of a trace may fit without them.
         const padding = prediction.status === 1 ? TRACE_HEADER_BYTES : 0;
         const real = { ...message, lag: undefined, id: dryRun.id, version: dryRun.version };
         const [attempt] = await this.#send(poster, await experiment.connect(poster), channel, [real], padding);

@@ -1,5 +1,5 @@
 "use strict";
-// What a publisher is told is what has happened, where work queues, the store, mappings and traces meet.
+// A publisher learns the real outcome where work queues, the store, mappings and traces meet.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");

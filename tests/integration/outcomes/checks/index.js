@@ -9,10 +9,10 @@ const MODULES = ["verdicts", "subscribers", "histories", "jobs", "stores", "trac
 const collect = (name) => MODULES.flatMap((module) => module[name] ?? []);
 
 module.exports = {
-    // What must arrive. After a round, the experiment waits until these find nothing.
+    // These find missing messages. After a round, the experiment waits until these find nothing.
     ofArrivals: collect("ofArrivals"),
-    // What the stores and counters must come to. The experiment reads them again until these find nothing.
+    // These check the stores and counters. The experiment reads them again until the checks find nothing.
     ofState: collect("ofState"),
-    // What must never happen, however long one waits.
+    // These find violations that no wait can repair.
     invariants: collect("invariants"),
 };

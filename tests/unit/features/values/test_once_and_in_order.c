@@ -1,4 +1,4 @@
-/* What a plain subscriber of stored subjects gets when publishers on several shards and nodes race. */
+/* The messages of a plain subscriber of stored subjects, when publishers on several shards and nodes race. */
 #include "tests/unit/features/values/value_lines.h"
 
 #define RULES                                                                                      \
