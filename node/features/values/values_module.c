@@ -288,9 +288,10 @@ static const char *find_problem(const struct shard *home)
 static bool has_replica(const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
-        const struct server_info *info = link_view(x->partner->link).info;
+        const struct server_info *info =
+            exchange_is_equal(x) ? link_view(x->partner->link).info : nullptr;
 
-        if (exchange_is_equal(x) && !info->unready && !info->stopping)
+        if (info != nullptr && !info->unready && !info->stopping)
             return true;
     }
     return false;

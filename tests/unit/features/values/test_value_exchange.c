@@ -387,6 +387,17 @@ Test(value_exchange, value_that_looks_like_a_message_is_not_counted_as_one)
     cr_expect_eq(fixture.broker.global.losses.by_reason[LOSS_ROUTE_CLOSED], 1);
 }
 
+Test(value_exchange, node_whose_route_has_just_closed_is_no_replica)
+{
+    struct fake_route *b;
+
+    begin(1, PRICES);
+    say(join(0), "PUB p.a 1\r\n1\r\n");
+    b = met_node("b");
+    peer_close(&b->route->peer, STATUS_PEER_CLOSED);
+    cr_expect_eq(modules[values_slot].module->count_lost_on_stop(fixture.shards[0]), 1);
+}
+
 Test(value_exchange, new_node_is_ready_when_it_has_the_values)
 {
     struct fake_route *b;
