@@ -22,7 +22,8 @@ enum {
     DETAIL_NO_ECHO = 1 << 16,
     DETAIL_RECEIPT = 1 << 17,       /* the publisher gets one */
     DETAIL_WANTS_RECEIPT = 1 << 18, /* and learns from it whether the job has arrived */
-    DETAIL_ENDS_RETRY = 1 << 19     /* the job was refused before */
+    DETAIL_ENDS_RETRY = 1 << 19,    /* the job was refused before */
+    DETAIL_DUPLICATE = 1 << 20      /* it is not queued; its publisher only gets a receipt */
 };
 
 /* Counts a job against the grant, and says whether its publisher needs a receipt. */
@@ -74,6 +75,15 @@ struct intake_answer admission_decide(struct shard *shard, const struct intake_o
     else
         account_lock_read_end(all->lock);
 
+    if (offer->is_retry && earlier == RETRY_NOT_EXPECTED) {
+        if (offer->wants_receipt && !offer->is_dry_run && note.id != 0) {
+            note.detail = DETAIL_DUPLICATE | DETAIL_RECEIPT | DETAIL_WANTS_RECEIPT;
+            note.message = (struct event){.kind = EVENT_PUBLISH, .subject = offer->message.subject};
+            workers_send_new_job(shard, &note);
+            answer.receipt = RECEIPT_FOLLOWS;
+        }
+        return answer;
+    }
     if (offer->is_retry && !answer.is_taken)
         note.id = 0; /* the other nodes know as much as this one */
     note.detail = answer.refusal | (offer->has_no_echo ? DETAIL_NO_ECHO : 0) |
@@ -99,6 +109,13 @@ void admission_on_note(struct shard *home, const struct note *note)
     if (note->trace != nullptr && note->trace->is_only) {
         if (q != nullptr)
             jobs_trace_dry_run(q, note->trace, refusal);
+        return;
+    }
+    if ((note->detail & DETAIL_DUPLICATE) != 0) {
+        if (q != nullptr)
+            receipts_add_duplicate(q, sender);
+        else
+            receipts_answer(home, note->account, sender, LOSS_NONE);
         return;
     }
     if (note->id != 0 && (refusal != LOSS_NONE || (note->detail & DETAIL_ENDS_RETRY) != 0))

@@ -62,6 +62,11 @@ struct job {
     char text[]; /* subject, the requester's reply subject, headers, payload */
 };
 
+struct receipt_list {
+    struct receipt *oldest;
+    struct receipt *newest;
+};
+
 struct job_list {
     struct job *oldest;
     struct job *newest;
@@ -174,12 +179,13 @@ struct work_queue {
     uint64_t doubt_until_ns; /* until then, stats.perhaps_lost is a problem */
 
     struct job_list waiting;
-    struct job_list arriving; /* from other nodes: see queue_owner_hand_over() */
-    uint64_t inbox_fence;     /* that the oldest of these waits for; 0: none */
-    struct job_list flying;   /* the jobs in flight, sorted by <sent_ns> */
-    struct job_list failed;   /* lost jobs whose loss could not be published yet */
-    struct job *inserted;     /* where the last job was inserted out of order, or NULL */
-    uint64_t last_arrived_ns; /* of the last new job; each has a time of its own */
+    struct job_list arriving;       /* from other nodes: see queue_owner_hand_over() */
+    uint64_t inbox_fence;           /* that the oldest of these waits for; 0: none */
+    struct job_list flying;         /* the jobs in flight, sorted by <sent_ns> */
+    struct job_list failed;         /* lost jobs whose loss could not be published yet */
+    struct job *inserted;           /* where the last job was inserted out of order, or NULL */
+    uint64_t last_arrived_ns;       /* of the last new job; each has a time of its own */
+    struct receipt_list duplicates; /* until the queue is next served: see receipts.c */
     /* Since when jobs have waited without any worker; UINT64_MAX if none do. */
     uint64_t unserved_since_ns;
     struct job *reviewed; /* the next job of the current review, or NULL */
@@ -258,10 +264,7 @@ struct work_account {
         struct worker_client *oldest;
         struct worker_client *newest;
     } moving;
-    struct {
-        struct receipt *oldest;
-        struct receipt *newest;
-    } receipts;
+    struct receipt_list receipts;
     struct table receipts_by_id;
     bool has_link_changed; /* since receipts_expire() */
     struct {
@@ -460,11 +463,21 @@ void job_confirm(struct work_queue *q, struct job *job, enum loss loss);
 void receipts_expect(struct work_queue *q, struct job *job, uint64_t link_cid, uint64_t id);
 void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words);
 
-/* Gives up the receipts that are late, or whose route has closed. Returns when the next is due, or UINT64_MAX. */
+/* The sender has published a duplicate of the job <retry_key>. It is answered when the earlier attempt has ended. */
+void receipts_add_duplicate(struct work_queue *q, struct job_sender sender);
+
+/* Asks the other nodes about the new duplicates. Call it after the queue has passed its jobs on. */
+void receipts_check_duplicates(struct work_queue *q);
+
+/* Handles AWAIT from the route <link_cid>. False when out of memory. */
+bool receipts_on_await(struct work_account *all, uint64_t link_cid, uint64_t id);
+
+/* Gives up the receipts that are late, or whose route has closed, and answers the senders that have waited for older
+ * receipts. Returns when the next is due, or UINT64_MAX. */
 uint64_t receipts_expire(struct work_account *all, uint64_t now_ns);
 
-/* Frees all receipts without answering their senders. */
-void receipts_free(struct work_account *all);
+/* Frees the receipts without answering their senders. */
+void receipts_free(struct receipt_list *list);
 
 /* --- dispatch.c ------------------------------------------------------------------------------- */
 
@@ -561,6 +574,9 @@ void queue_owner_set_pressure(struct work_queue *q);
 /* Gives the arriving jobs to their workers or to the queue, in order. A job that passes a third node can overtake the
  * subscription for its response, which comes straight from the requester's node. Such a job waits for that. */
 void queue_owner_hand_over(struct work_queue *q);
+
+/* Sends AWAIT with the receipt number <id>. False if the node would not answer. */
+bool queue_owner_send_await(const struct work_queue *q, const struct queue_node *to, uint64_t id);
 
 /* Tells the owner the credit of a worker of this node, or that the worker has left. */
 void queue_owner_tell_credit(struct job_worker *w);

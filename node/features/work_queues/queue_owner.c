@@ -12,6 +12,7 @@
  *     LEFT id           this worker has left
  *     GOT count         so many more jobs have arrived, and the last NODE line includes them: see admission.c
  *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
+ *     AWAIT receipt     answer with TAKEN when the receipts that are open now have ended
  *     RETRY key ms      see retries.c
  *
  * The ranks are, from lowest to highest: stopping, draining, unready (joining, or lacking a route), and ready.
@@ -77,7 +78,8 @@ enum {
     NODE_SLOWS = 4,
     NODE_IS_FULL = 8,
     NODE_SEEKS_OWNER = 16,
-    NODE_FLAGS = 32
+    NODE_ANSWERS_AWAIT = 32,
+    NODE_FLAGS = 64
 };
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -122,6 +124,14 @@ static void send_state(const struct work_queue *q, struct link *link)
 
     send_line(q, link, q->told < 0 ? "GONE" : "NODE",
               (uint64_t[]){state / NODE_FLAGS, state % NODE_FLAGS}, NULL);
+}
+
+bool queue_owner_send_await(const struct work_queue *q, const struct queue_node *to, uint64_t id)
+{
+    if ((to->flags & NODE_ANSWERS_AWAIT) == 0)
+        return false;
+    send_line(q, link_to(q, to), "AWAIT", (uint64_t[]){id, 0}, nullptr);
+    return true;
 }
 
 void queue_owner_tell_credit(struct job_worker *w)
@@ -503,7 +513,7 @@ void queue_owner_update(struct work_queue *q)
         account_lock_write_end(q->owned_by->lock);
     }
     if (!q->is_removed && is_shared(q)) {
-        state = rank * NODE_FLAGS + (q->announces ? NODE_ANNOUNCES : 0) +
+        state = rank * NODE_FLAGS + NODE_ANSWERS_AWAIT + (q->announces ? NODE_ANNOUNCES : 0) +
                 (q->workers != NULL ? NODE_HAS_WORKERS : 0) + q->pressure +
                 (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0);
     }
@@ -669,6 +679,9 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
         receipts_on_taken(work_account_of(account), numbers[0], words);
     if (bytes_equal_str(verb, "RETRY") && work_account_of(account) != NULL)
         retries_on_line(work_account_of(account), numbers[0], numbers[1], words);
+    if (bytes_equal_str(verb, "AWAIT") && work_account_of(account) != nullptr &&
+        !receipts_on_await(work_account_of(account), link_view(link).cid, numbers[0]))
+        return STATUS_OUT_OF_MEMORY;
     q = queue_find(account, pattern, group, bytes_equal);
     if (q == NULL && bytes_equal_str(verb, "NODE") && numbers[0] >= RANK_UNREADY) {
         log_ratelimited(LOG_WARN, "work_queue.rule_missing",

@@ -7,6 +7,11 @@
  * Node A keeps a struct receipt meanwhile. A node that passes the job on does the same, so the answer retraces the
  * job's way. If the route closes or the answer is late, the sender gets LOSS_UNCONFIRMED.
  *
+ * A duplicate is not queued, so its confirmation depends on an earlier attempt, which may still be on its way from any
+ * node. Its own node sends AWAIT to all others. Each answers with TAKEN once the receipts that it has at that moment
+ * have ended. A failed attempt is then in the table of retries (retries.c), and the duplicate fails too. Such a wait is
+ * a receipt without a route: it ends when it is the oldest.
+ *
  * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
  * run on the home shard. */
 #include "lib/base/list.h"
@@ -17,13 +22,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Another node owes this one an answer. */
+/* Another node owes this one an answer, or else <sender> waits for all older receipts. */
 struct receipt {
     struct receipt *older;
     struct receipt *newer;
     uint64_t id;
-    uint64_t link_cid;
+    uint64_t link_cid; /* of that node, or 0 */
     uint64_t due_ns;
+    uint64_t duplicate_key; /* the retry_key() of the sender's duplicate, or 0 */
     struct job_sender sender;
 };
 
@@ -52,7 +58,7 @@ void receipts_answer(struct shard *home, struct account *account, struct job_sen
         snprintf(words, sizeof words, "%s - - TAKEN %llu 0 ", account_view(account).name,
                  (unsigned long long)sender.id);
         link_send_line(link, work_queues_slot, words, bytes_of_str(loss_name(loss)));
-        work->has_sent_jobs = true;
+        work->has_sent_jobs |= !sender.only_waits;
     }
 }
 
@@ -62,28 +68,88 @@ void job_confirm(struct work_queue *q, struct job *job, enum loss loss)
     job->sender.id = 0;
 }
 
-void receipts_expect(struct work_queue *q, struct job *job, uint64_t link_cid, uint64_t id)
+/* Adds a copy of <receipt> to <list>. False when out of memory. */
+static bool add_receipt(struct work_account *all, struct receipt_list *list, struct receipt receipt)
 {
     struct receipt *r = malloc(sizeof *r);
 
-    if (r == NULL || !table_add(&q->owned_by->receipts_by_id, queue_hash(id, 0), r)) {
+    if (r == nullptr ||
+        (receipt.link_cid != 0 && !table_add(&all->receipts_by_id, queue_hash(receipt.id, 0), r))) {
         free(r);
-        job_confirm(q, job, LOSS_UNCONFIRMED);
-        return;
+        return false;
     }
-    *r = (struct receipt){.id = id,
-                          .link_cid = link_cid,
-                          .due_ns = queue_now_ns(q) + INTAKE_CONFIRM_NS,
-                          .sender = job->sender};
-    QUEUE_ADD(&q->owned_by->receipts, r);
+    *r = receipt;
+    r->due_ns = shard_view(all->home).now_ns + INTAKE_CONFIRM_NS;
+    QUEUE_ADD(list, r);
+    return true;
+}
+
+void receipts_expect(struct work_queue *q, struct job *job, uint64_t link_cid, uint64_t id)
+{
+    if (!add_receipt(q->owned_by, &q->owned_by->receipts,
+                     (struct receipt){.id = id, .link_cid = link_cid, .sender = job->sender}))
+        job_confirm(q, job, LOSS_UNCONFIRMED);
 }
 
 static void end_receipt(struct work_account *all, struct receipt *r, enum loss loss)
 {
     receipts_answer(all->home, all->account, r->sender, loss);
-    table_remove(&all->receipts_by_id, queue_hash(r->id, 0), r);
+    if (r->link_cid != 0)
+        table_remove(&all->receipts_by_id, queue_hash(r->id, 0), r);
     QUEUE_REMOVE(&all->receipts, r);
     free(r);
+}
+
+void receipts_add_duplicate(struct work_queue *q, struct job_sender sender)
+{
+    struct receipt waiting = {.duplicate_key = sender.retry_key, .sender = sender};
+
+    waiting.sender.retry_key = 0; /* its failure says nothing about the job */
+    if (!add_receipt(q->owned_by, &q->duplicates, waiting))
+        receipts_answer(q->intake.home, q->intake.account, waiting.sender, LOSS_UNCONFIRMED);
+    queue_mark_dirty(q);
+}
+
+void receipts_check_duplicates(struct work_queue *q)
+{
+    struct work_account *all = q->owned_by;
+    bool has_asked_all = true;
+    struct receipt *r;
+
+    if (q->duplicates.oldest == nullptr)
+        return;
+    for (const struct queue_node *node = q->nodes; node != nullptr; node = node->next) {
+        if (queue_owner_send_await(q, node, ++all->last_id)) {
+            has_asked_all &= add_receipt(
+                all, &all->receipts, (struct receipt){.id = all->last_id, .link_cid = node->cid});
+        }
+    }
+    while ((r = q->duplicates.oldest) != nullptr) {
+        QUEUE_REMOVE(&q->duplicates, r);
+        r->due_ns = queue_now_ns(q) + INTAKE_CONFIRM_NS;
+        QUEUE_ADD(&all->receipts, r);
+        if (!has_asked_all)
+            end_receipt(all, r, LOSS_UNCONFIRMED);
+    }
+}
+
+bool receipts_on_await(struct work_account *all, uint64_t link_cid, uint64_t id)
+{
+    all->node->has_work = true; /* for receipts_expire() */
+    return add_receipt(
+        all, &all->receipts,
+        (struct receipt){.sender = {.id = id, .link_cid = link_cid, .only_waits = true}});
+}
+
+/* Whether the earlier attempt of a duplicate has failed, or may have. */
+static bool has_attempt_failed(struct work_account *all, uint64_t key, uint64_t now_ns)
+{
+    enum retry_state state;
+
+    account_lock_read(all->lock);
+    state = retries_find(all, key, now_ns);
+    account_lock_read_end(all->lock);
+    return state != RETRY_NOT_EXPECTED;
 }
 
 static bool has_id(const void *item, const void *key)
@@ -102,6 +168,8 @@ void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words
         loss = LOSS_UNCONFIRMED;
     if (r != NULL)
         end_receipt(all, r, loss);
+    if (all->receipts.oldest != nullptr && all->receipts.oldest->link_cid == 0)
+        all->node->has_work = true; /* for receipts_expire() */
 }
 
 uint64_t receipts_expire(struct work_account *all, uint64_t now_ns)
@@ -111,19 +179,23 @@ uint64_t receipts_expire(struct work_account *all, uint64_t now_ns)
     all->has_link_changed = false;
     for (struct receipt *r = all->receipts.oldest, *next; r != NULL; r = next) {
         next = r->newer;
-        if (r->due_ns <= now_ns || shard_find_link(all->home, r->link_cid) == NULL)
+        if (r->due_ns <= now_ns ||
+            (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == NULL))
             end_receipt(all, r, LOSS_UNCONFIRMED);
+        else if (r->link_cid == 0 && r == all->receipts.oldest)
+            end_receipt(all, r,
+                        has_attempt_failed(all, r->duplicate_key, now_ns) ? LOSS_UNCONFIRMED
+                                                                          : LOSS_NONE);
         else if (!checks_all)
             break;
     }
     return all->receipts.oldest == NULL ? UINT64_MAX : all->receipts.oldest->due_ns;
 }
 
-void receipts_free(struct work_account *all)
+void receipts_free(struct receipt_list *list)
 {
-    for (struct receipt *r = all->receipts.oldest, *next; r != NULL; r = next) {
+    for (struct receipt *r = list->oldest, *next; r != nullptr; r = next) {
         next = r->newer;
         free(r);
     }
-    table_fini(&all->receipts_by_id);
 }

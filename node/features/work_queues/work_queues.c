@@ -91,6 +91,7 @@ static void free_queue(struct work_queue *q)
     free_jobs(q, &q->waiting);
     free_jobs(q, &q->arriving);
     free_jobs(q, &q->failed);
+    receipts_free(&q->duplicates);
     for (struct queue_node *node = q->nodes, *next; node != NULL; node = next) {
         next = node->next;
         free(node);
@@ -113,7 +114,8 @@ static void free_account(void *state)
     }
     LIST_REMOVE(all);
     workers_move_clients(all, UINT64_MAX);
-    receipts_free(all);
+    receipts_free(&all->receipts);
+    table_fini(&all->receipts_by_id);
     retries_free(all);
     table_fini(&all->clients);
     table_fini(&all->flying);
@@ -395,6 +397,7 @@ static void serve_queue(struct work_queue *q)
     if (q->owner == NULL && !q->owned_by->node->is_stopping)
         jobs_confirm(q);
     jobs_end_traces(q);
+    receipts_check_duplicates(q);
     if (q->waiting.oldest == NULL || q->has_workers)
         q->unserved_since_ns = UINT64_MAX;
     else if (q->unserved_since_ns == UINT64_MAX)

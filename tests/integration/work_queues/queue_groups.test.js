@@ -176,6 +176,27 @@ describe("jobs that are posted at another node than the owner", () => {
         assert.equal((await queueAt(other)).perhaps_lost, 1);
     });
 
+    for (const place of ["the same", "another"]) {
+        it(`run after an early retry at ${place} node, if the owner stays hung`, async (t) => {
+            const [owner, first, third] = await startNodes(t, 3, { options: "last_value: [ jobs ]" });
+            const retrier = place === "another" ? third : first;
+            const send = (node) =>
+                fetch(`http://127.0.0.1:${node.websocketPort}/publish/jobs`, {
+                    method: "POST",
+                    body: "job",
+                    headers: { "Idempotency-Key": "a" },
+                });
+            owner.signal("SIGSTOP");
+            const response = send(first);
+            await until(async () => (await retrier.page("varz")).natter.last_values.values === 1);
+            await until(async () => (await send(retrier)).ok, "a retry is confirmed");
+            await owner.kill();
+            assert.equal((await response).status, 504);
+            const jobs = receive(retrier.nc, "jobs", "workers");
+            await until(() => jobs.length === 1, "the job runs");
+        });
+    }
+
     it("get 204 from a node that stops meanwhile", async (t) => {
         const { owner, other, response } = await postToStalled(t);
         other.signal("SIGINT");

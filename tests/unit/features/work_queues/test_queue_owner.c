@@ -149,7 +149,7 @@ Test(shared_queue, draining_owner_passes_on_its_jobs_and_announces_until_the_nex
     fake_route_heard(b);
     drain();
     text = fake_route_heard(b);
-    expect_part(text, WQ "NODE 1 1\r\nMMSG $G jobs.a work_queues w 0 0 0 ");
+    expect_part(text, WQ "NODE 1 33\r\nMMSG $G jobs.a work_queues w 0 0 0 ");
     expect_part(text, " 1000000000 1 0 1\r\n1\r\n"); /* with JOB_CONFIRMED */
     pass(1);
     cr_expect_not(broker_drain_modules(fixture.shards[0], DRAIN_NODE));

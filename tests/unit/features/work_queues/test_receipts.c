@@ -192,3 +192,73 @@ Test(receipts, only_a_new_failure_revives_a_retry_that_is_done)
     fake_route_sayf(owner, "%s\r\n", line);
     cr_expect(reaches_owner());
 }
+
+static struct client *post_with_id(void)
+{
+    struct client *c;
+
+    fixture.port_kind = PORT_HTTP;
+    c = join_saying(1, nullptr);
+    say(c, POST("Idempotency-Key: a\r\n"));
+    answer();
+    return c;
+}
+
+static void begin_with_store(void)
+{
+    begin_with("last_value: [ \"jobs.>\" ]\n" RULE(""));
+    fake_route_say(owner, WQ "NODE 3 33\r\n");
+}
+
+Test(receipts, early_retry_fails_with_its_first_attempt)
+{
+    begin_with_store();
+    post_with_id();
+    backend = post_with_id();
+    stall(5);
+    cr_expect_str_empty(answer());
+    fake_route_leaves(owner);
+    expect_part(answer(), " 504 ");
+}
+
+Test(receipts, early_retry_is_confirmed_after_its_first_attempt)
+{
+    begin_with_store();
+    post_with_id();
+    backend = post_with_id();
+    stall(5);
+    cr_expect_str_empty(answer());
+    fake_route_say(owner, TAKEN "1 0\r\n" TAKEN "2 0\r\n");
+    stall(3);
+    expect_part(answer(), " 204 ");
+    cr_expect_eq(count_of(fake_route_heard(owner), "MMSG "), 1);
+}
+
+Test(receipts, late_answer_to_a_duplicate_does_not_run_the_job_again)
+{
+    begin_with_store();
+    post_with_id();
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    backend = post_with_id();
+    stall(11);
+    expect_part(answer(), " 504 ");
+    post_with_id();
+    cr_expect_eq(count_of(fake_route_heard(owner), "MMSG "), 1);
+}
+
+Test(receipts, node_answers_await_after_it_has_reported_its_failed_jobs)
+{
+    struct fake_route *c = node_with_rule("c", "0 32");
+    const char *lines;
+
+    begin_with_store();
+    post_with_id();
+    fake_route_say(c, WQ "AWAIT 9 0\r\n");
+    answer();
+    cr_expect_null(strstr(fake_route_heard(c), "TAKEN"));
+    fake_route_leaves(owner);
+    answer();
+    lines = strstr(fake_route_heard(c), " RETRY ");
+    cr_assert_not_null(lines);
+    expect_part(lines, TAKEN "9 0 \r\n");
+}
