@@ -60,7 +60,7 @@ static void release_handle(struct transfer *t)
 static void finish(CURL *curl, CURLcode code)
 {
     curl_off_t retry_after_s = 0, connect_us = 0;
-    long system_errno = 0, request_bytes = 0;
+    long system_errno = 0, request_bytes = 0, connect_count = 0;
     struct transfer *t;
 
     libcurl.easy_getinfo(curl, CURLINFO_PRIVATE, &t);
@@ -69,7 +69,9 @@ static void finish(CURL *curl, CURLcode code)
     libcurl.easy_getinfo(curl, CURLINFO_OS_ERRNO, &system_errno);
     libcurl.easy_getinfo(curl, CURLINFO_CONNECT_TIME_T, &connect_us);
     libcurl.easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &request_bytes);
+    libcurl.easy_getinfo(curl, CURLINFO_NUM_CONNECTS, &connect_count);
     t->code = code;
+    t->has_new_connection = connect_count > 0;
     t->system_errno = (int)system_errno;
     t->was_connected = connect_us > 0 || request_bytes > 0; /* a reused one has no connect time */
     if (retry_after_s > 0)

@@ -60,6 +60,8 @@ struct transfer {
     int64_t retry_after_ms; /* 0: it does not say */
     int system_errno;
     bool was_connected;
+    bool
+        has_new_connection; /* also if libcurl has repeated the request, because an old one had died */
 
     CURL *curl; /* nullptr: it is not running */
     struct curl_slist *header_list;

@@ -327,25 +327,38 @@ describe("the syncer", { concurrency: 6 }, () => {
         assert.deepEqual(await summary(daemon, "gone_web"), ["10.0.0.1 8080 ok"]);
     });
 
-    for (const [name, when] of [
-        ["failed", "after the request that has failed"],
-        ["unnoticed", "in the end, if no request has failed"],
+    // Each function ends the first watch of the slices, as a restart of the API server can.
+    for (const [name, when, endWatch] of [
+        [
+            "failed",
+            "after the request that has failed",
+            ({ response }) => response.write("{", () => response.destroy()),
+        ],
+        ["retried", "if libcurl has repeated a request by itself", ({ response }) => response.destroy()],
+        [
+            "closed",
+            "if the connection was closed between two requests",
+            ({ response }) => response.setHeader("Connection", "close").end(),
+        ],
+        ["unnoticed", "in the end, if the connection has lasted", () => false],
     ]) {
         it(`lists again after etcd is restored: ${when}`, async (t) => {
             const api = await startApi(t, service(`${name}/web`), slice(`${name}/web`, ["10.0.0.1"]));
             const backup = api.changes.length;
             api.put(slice(`${name}/web`, ["10.0.0.2"]));
-            if (name === "unnoticed")
-                api.intercept = ({ kind, query }) =>
-                    void (kind === "EndpointSlice" && query.watch && api.restore(backup));
-            const syncer = startSyncer(t, node, `Restored-${name}`, api, ...(name === "failed" ? [] : QUICK));
-            await syncer.logs("registering");
-            if (name === "failed") {
-                await lists(daemon, `${name}_web`, "10.0.0.2 8080 ok");
+            api.intercept = (request) => {
+                if (request.kind !== "EndpointSlice" || !request.query.watch) return false;
+                api.intercept = () => false;
                 api.restore(backup);
-                api.server.closeAllConnections();
-            }
+                endWatch(request);
+                return name !== "unnoticed";
+            };
+            startSyncer(t, node, `Restored-${name}`, api, ...QUICK);
             await lists(daemon, `${name}_web`, "10.0.0.1 8080 ok");
+            const steps = api.requests
+                .filter(({ kind }) => kind === "EndpointSlice")
+                .map(({ query }) => (query.watch ? "watch" : "list"));
+            if (name !== "unnoticed") assert.match(steps.join(), /^(list,)+(watch,){1,6}list/);
         });
     }
 

@@ -18,6 +18,10 @@ constexpr uint64_t RETRY_AFTER_MS_MAX = 60'000;
 constexpr uint64_t LIST_PERIODS = 18; /* from one list to the next: three minutes by default */
 constexpr uint64_t LIST_MS_MAX = 300'000;
 
+/* When a connection was last found to have ended, so the server may have restarted. The watches share their
+ * connections, and only one of them may notice that. */
+static uint64_t disconnected_ns;
+
 /* Notes the first error of an attempt, and returns false. */
 [[gnu::format(printf, 2, 3)]] static bool fail(struct api_watch *watch, const char *format, ...)
 {
@@ -229,8 +233,7 @@ static bool take_page(struct api_watch *watch)
     } else {
         snprintf(watch->version, sizeof watch->version, "%s", version);
         replace_objects(watch, watch->listed);
-        watch->list_ns = loop_after(
-            (int64_t)min_of(LIST_PERIODS * (uint64_t)watch->server->period_ms, LIST_MS_MAX));
+        watch->listed_ns = clock_now_ns();
     }
     return true;
 }
@@ -239,6 +242,8 @@ static void on_response(struct transfer *t)
 {
     struct api_watch *watch = t->arg;
 
+    if (t->code != CURLE_OK || (watch->listed == nullptr && t->has_new_connection))
+        disconnected_ns = clock_now_ns();
     if (t->body.has_failed) {
         fail(watch, "the response is too long");
     } else if (t->code != CURLE_OK) {
@@ -259,11 +264,13 @@ static void on_response(struct transfer *t)
 static void begin_attempt(struct ev_loop *, ev_timer *timer, int)
 {
     struct api_watch *watch = timer->data;
+    uint64_t list_ms = min_of(LIST_PERIODS * (uint64_t)watch->server->period_ms, LIST_MS_MAX);
     char query[80];
 
     watch->start_ns = clock_now_ns();
     *watch->failure = '\0';
-    if (*watch->version == '\0' || watch->start_ns >= watch->list_ns) {
+    if (*watch->version == '\0' || watch->listed_ns < disconnected_ns ||
+        watch->start_ns >= watch->listed_ns + list_ms * CLOCK_NS_PER_MS) {
         watch->listed = json_object();
         send_request(watch, "limit=100", "continue", nullptr);
         return;

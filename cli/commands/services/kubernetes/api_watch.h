@@ -4,9 +4,10 @@
  *     GET PATH?watch=1&resourceVersion=...      streams the changes for one period, and is then repeated
  *
  * The API server ends each watch after its period, so a watch that lasts half as long again has gone silent. After a
- * failure the copy stays as it is, until the objects have been listed again. They are also listed every few minutes: a
- * server whose etcd was restored from a backup accepts a watch from a version that it has not reached, and sends
- * nothing. See https://kubernetes.io/docs/reference/using-api/api-concepts/.
+ * failure the copy stays as it is, until the objects have been listed again. They are also listed after any watch has
+ * needed a new connection, and every few minutes: a server whose etcd was restored from a backup accepts a watch from a
+ * version that it has not reached, and sends nothing.
+ * See https://kubernetes.io/docs/reference/using-api/api-concepts/.
  *
  * Limits    A page or an event has at most 64 MiB. A longer one counts as a failure. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_KUBERNETES_API_WATCH_H
@@ -43,7 +44,7 @@ struct api_watch {
     size_t scanned_bytes;     /* of that line */
     json_t *listed;           /* the pages so far; nullptr: it is not listing */
     char version[128];        /* the resourceVersion of the copy; empty: it must be listed */
-    uint64_t list_ns;         /* when it is listed in any case */
+    uint64_t listed_ns;       /* when its last list was complete */
     char failure[200];        /* of the current attempt */
     uint64_t start_ns;        /* of that attempt */
     uint64_t backoff_ms;
