@@ -20,9 +20,8 @@ struct load_broker {
     } at;
     pid_t pid;                            /* to measure its CPU time; 0: unknown */
     const struct load_protocol *protocol; /* NULL: NATS */
-    enum tls_suite tls;
-    const struct tls_trust *trust;  /* for TLS_VERIFIED */
-    const struct nats_login *login; /* NULL: none */
+    const struct tls_trust *trust;        /* NULL: no TLS */
+    const struct nats_login *login;       /* NULL: none */
 };
 
 /* User and system time of all threads that the broker ever had; 0: its pid is unknown. */

@@ -95,7 +95,7 @@ static void send_connect(struct peer *peer, const struct load_broker *broker,
 }
 
 void peer_resume(struct peer *peer, const char *name, const struct load_broker *broker,
-                 struct tls_session *session)
+                 SSL_SESSION *session)
 {
     struct nats_client client; /* only for the login */
 
@@ -104,10 +104,10 @@ void peer_resume(struct peer *peer, const char *name, const struct load_broker *
     set_socket_options(peer->fd);
     peer->protocol = broker->protocol;
     /* Otherwise peer_sync() skips INFO while it waits for the PONG. */
-    if (peer->protocol == NULL && (broker->tls != TLS_NONE || broker->login != NULL))
+    if (peer->protocol == NULL && (broker->trust != NULL || broker->login != NULL))
         read_info(peer, &client);
-    if (broker->tls != TLS_NONE)
-        peer->tls = tls_open(peer->fd, broker->tls, broker->trust, session);
+    if (broker->trust != NULL)
+        peer->tls = tls_open(peer->fd, broker->trust, session);
     if (peer->protocol != NULL)
         peer->protocol->greet(peer);
     else
@@ -462,7 +462,7 @@ void peer_ping(struct peer *peer)
 
 void peer_sync(struct peer *peer)
 {
-    static _Thread_local char buffer[TLS_READ_ROOM];
+    char buffer[TLS_READ_ROOM];
     uint64_t before = peer->pongs;
 
     peer_ping(peer);

@@ -56,7 +56,7 @@ void peer_open(struct peer *peer, const char *name, const struct load_broker *br
 
 /* The same, but resumes the TLS session <session>, unless it is NULL. */
 void peer_resume(struct peer *peer, const char *name, const struct load_broker *broker,
-                 struct tls_session *session);
+                 SSL_SESSION *session);
 
 void peer_close(struct peer *peer);
 

@@ -8,6 +8,8 @@
 #include <sys/socket.h>
 
 #include "cli/load/fail.h"
+#include "lib/base/bytes.h"
+#include "lib/base/minmax.h"
 
 #define RECV_BYTES ((size_t)64 << 10) /* encrypted bytes of one read */
 
@@ -16,48 +18,9 @@ struct tls {
     BIO *out; /* encrypted; owned by <ssl> */
 };
 
-/* What was read from a socket. OpenSSL takes all of it at once, so all connections of a thread can use this buffer. */
-static _Thread_local struct {
-    char data[RECV_BYTES];
-    size_t at, end;
-} sealed;
-
-/* For both RSA and ECDSA certificates. */
-static const struct {
-    int version;
-    const char *names;
-} suites[TLS_SUITES] = {
-    [TLS_AES_256_GCM] = {TLS1_2_VERSION,
-                         "ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384"},
-    [TLS_CHACHA20] = {TLS1_2_VERSION, "ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"},
-    [TLS_1_3_AES_256_GCM] = {TLS1_3_VERSION, "TLS_AES_256_GCM_SHA384"},
-};
-
-static SSL_CTX *measuring_context(enum tls_suite suite)
-{
-    int version = suites[suite].version;
-    const char *names = suites[suite].names;
-    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-
-    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
-        SSL_CTX_set_max_proto_version(context, version) != 1 ||
-        (version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, names)
-                                   : SSL_CTX_set_cipher_list(context, names)) != 1 ||
-        SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1) /* P-256: for certificates */
-        fail("OpenSSL does not have %s with X25519", names);
-    SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
-    return context;
-}
-
-static SSL_CTX *context_of(enum tls_suite suite)
-{
-    static SSL_CTX *contexts[TLS_SUITES];
-    SSL_CTX **context = &contexts[suite];
-
-    if (*context == NULL)
-        *context = measuring_context(suite);
-    return *context;
-}
+/* What was read from a socket. OpenSSL takes all of it at once, so it can be on the reader's stack. A buffer of the
+ * thread would be cleared at the start of every command. */
+static _Thread_local struct bytes sealed;
 
 static bool wants_input(const struct tls *tls, int result)
 {
@@ -65,28 +28,26 @@ static bool wants_input(const struct tls *tls, int result)
 }
 
 /* Returns the result of recv(2). */
-static ssize_t read_encrypted(int fd, int flags)
+static ssize_t read_encrypted(int fd, char data[RECV_BYTES], int flags)
 {
-    ssize_t n = recv(fd, sealed.data, sizeof sealed.data, flags);
+    ssize_t n = recv(fd, data, RECV_BYTES, flags);
 
-    sealed.at = 0;
-    sealed.end = n > 0 ? (size_t)n : 0;
+    sealed = bytes_of(data, n > 0 ? (size_t)n : 0);
     return n;
 }
 
 /* Reads <sealed>. A BIO in OpenSSL's own memory would clear and copy everything once more. */
 static int take_sealed(BIO *in, char *out, int len)
 {
-    size_t left = sealed.end - sealed.at;
-    size_t n = left < (size_t)len ? left : (size_t)len;
+    size_t n = min_of(sealed.len, (size_t)len);
 
     BIO_clear_retry_flags(in);
     if (n == 0) {
         BIO_set_retry_read(in);
         return -1;
     }
-    memcpy(out, sealed.data + sealed.at, n);
-    sealed.at += n;
+    memcpy(out, sealed.data, n);
+    sealed = bytes_after(sealed, n);
     return (int)n;
 }
 
@@ -115,6 +76,7 @@ static BIO *new_input(void)
 
 static void perform_handshake(struct tls *tls, int fd)
 {
+    char data[RECV_BYTES];
     int result;
     char byte;
 
@@ -123,34 +85,30 @@ static void perform_handshake(struct tls *tls, int fd)
             fail("the TLS handshake failed");
         if (!tls_flush(tls, fd, 0))
             fail_errno("TLS handshake: send");
-        if (read_encrypted(fd, 0) <= 0)
+        if (read_encrypted(fd, data, 0) <= 0)
             fail("the broker closed the connection during the TLS handshake");
     }
     /* The next connection needs the buffer. With TLS 1.3, nats-server sends a session ticket along with its last
      * message. */
-    if (sealed.at < sealed.end && !wants_input(tls, SSL_read(tls->ssl, &byte, 1)))
+    if (sealed.len > 0 && !wants_input(tls, SSL_read(tls->ssl, &byte, 1)))
         fail("the broker sent something before CONNECT");
     if (!tls_flush(tls, fd, 0))
         fail_errno("TLS handshake: send");
 }
 
-struct tls *tls_open(int fd, enum tls_suite suite, const struct tls_trust *trust,
-                     struct tls_session *session)
+struct tls *tls_open(int fd, const struct tls_trust *trust, SSL_SESSION *session)
 {
     struct tls *tls = must_alloc(1, sizeof *tls);
     BIO *in = new_input();
 
-    tls->ssl = suite == TLS_VERIFIED ? trust->new_client(trust->context, trust->host)
-                                     : SSL_new(context_of(suite));
+    tls->ssl = trust->new_client(trust->context, trust->host);
     tls->out = BIO_new(BIO_s_mem());
     if (tls->ssl == NULL || in == NULL || tls->out == NULL)
         fail("OpenSSL is out of memory");
     SSL_set_bio(tls->ssl, in, tls->out);
     if (session != NULL)
-        SSL_set_session(tls->ssl, (SSL_SESSION *)session);
+        SSL_set_session(tls->ssl, session);
     perform_handshake(tls, fd);
-    if (SSL_version(tls->ssl) < suites[suite].version)
-        fail("the broker does not support TLS 1.3");
     if (session != NULL && !SSL_session_reused(tls->ssl))
         fail("the broker does not resume a TLS session");
     return tls;
@@ -166,14 +124,9 @@ void tls_close(struct tls *tls)
     free(tls);
 }
 
-struct tls_session *tls_session(const struct tls *tls)
+SSL_SESSION *tls_session(const struct tls *tls)
 {
-    return (struct tls_session *)SSL_get1_session(tls->ssl);
-}
-
-void tls_session_free(struct tls_session *session)
-{
-    SSL_SESSION_free((SSL_SESSION *)session);
+    return SSL_get1_session(tls->ssl);
 }
 
 void tls_seal(struct tls *tls, const char *data, size_t len)
@@ -216,15 +169,17 @@ static size_t open_records(struct tls *tls, char *buffer, size_t room, bool *has
 
 ssize_t tls_read(struct tls *tls, int fd, char *buffer, size_t room, int flags)
 {
+    char data[RECV_BYTES];
     size_t len = 0;
     bool has_ended = false;
 
     while (len == 0 && !has_ended) {
-        ssize_t n = read_encrypted(fd, flags);
+        ssize_t n = read_encrypted(fd, data, flags);
 
         if (n <= 0)
             return n;
         len = open_records(tls, buffer, room, &has_ended);
     }
+    sealed.len = 0; /* a stream that has ended leaves a rest */
     return (ssize_t)len;
 }

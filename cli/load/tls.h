@@ -2,47 +2,31 @@
  *
  * It uses another library than natter, which costs the generator little. Many frames are encrypted and sent together.
  *
- * Benchmarks use one version, one cipher suite and the curve X25519, and verify no certificates. Others use
- * TLS_VERIFIED.
- *
  * Ownership  Owns its state until tls_close(). The caller owns the socket.
  * Threads    One at a time. */
 #ifndef NATTER_CLI_LOAD_TLS_H
 #define NATTER_CLI_LOAD_TLS_H
 
-#include <openssl/types.h>
+#include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
-enum tls_suite {
-    TLS_NONE,
-    TLS_AES_256_GCM, /* of TLS 1.2 */
-    TLS_CHACHA20,
-    TLS_1_3_AES_256_GCM,
-    TLS_VERIFIED,
-    TLS_SUITES
-};
-
-/* For TLS_VERIFIED: how the caller's own connections verify a server. */
+/* The caller decides how to verify a server, and which versions and cipher suites to offer. */
 struct tls_trust {
     SSL *(*new_client)(SSL_CTX *context, const char *host); /* NULL: out of memory */
     SSL_CTX *context;
     const char *host; /* a name or an address that the server's certificate must contain */
 };
 
-struct tls;         /* opaque: OpenSSL's */
-struct tls_session; /* opaque: a session that can be resumed */
+struct tls; /* opaque: OpenSSL's */
 
-/* Performs the handshake; blocks. <trust> is for TLS_VERIFIED, and the same for all connections of a program. If
- * <session> is not NULL and the broker does not resume it, the program fails. */
-struct tls *tls_open(int fd, enum tls_suite suite, const struct tls_trust *trust,
-                     struct tls_session *session);
+/* Performs the handshake; blocks. If <session> is not NULL and the broker does not resume it, the program fails. */
+struct tls *tls_open(int fd, const struct tls_trust *trust, SSL_SESSION *session);
 void tls_close(struct tls *tls);
 
-/* This connection's session. Call it after something was read. */
-struct tls_session *tls_session(const struct tls *tls);
-void tls_session_free(struct tls_session *session);
+/* This connection's session, which the caller frees. Call it after something was read. */
+SSL_SESSION *tls_session(const struct tls *tls);
 
 /* Encrypts all of <data>, which then waits for tls_flush(). */
 void tls_seal(struct tls *tls, const char *data, size_t len);

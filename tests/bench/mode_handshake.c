@@ -8,7 +8,7 @@
 #include "tests/bench/probe.h"
 
 /* Connects and waits for the PONG. */
-static void connect_once(const struct load_options *options, struct tls_session *session)
+static void connect_once(const struct load_options *options, SSL_SESSION *session)
 {
     struct peer peer;
 
@@ -17,10 +17,10 @@ static void connect_once(const struct load_options *options, struct tls_session 
 }
 
 /* NULL without TLS. */
-static struct tls_session *first_session(const struct load_options *options)
+static SSL_SESSION *first_session(const struct load_options *options)
 {
     struct peer peer;
-    struct tls_session *session;
+    SSL_SESSION *session;
 
     peer_open(&peer, "first comer", &options->broker);
     session = peer.tls == NULL ? NULL : tls_session(peer.tls);
@@ -30,11 +30,11 @@ static struct tls_session *first_session(const struct load_options *options)
 
 void mode_handshake(const struct load_options *options)
 {
-    struct tls_session *first, *session;
+    SSL_SESSION *first, *session;
     uint64_t count = 0;
     uint64_t begun_ns, end_ns, now_ns, cpu_ns;
 
-    if (options->numbers[LOAD_RESUMED] && options->broker.tls == TLS_NONE)
+    if (options->numbers[LOAD_RESUMED] && options->broker.trust == NULL)
         fail("--resumed needs --tls");
     first = first_session(options);
     session = options->numbers[LOAD_RESUMED] ? first : NULL;
@@ -45,7 +45,7 @@ void mode_handshake(const struct load_options *options)
     for (; now_ns < end_ns; now_ns = clock_now_ns(), count++)
         connect_once(options, session);
     cpu_ns = probe_cpu_ns(options) - cpu_ns;
-    tls_session_free(first);
+    SSL_SESSION_free(first);
     printf("handshakes=%" PRIu64 " rate=%.0f cpu_ns=%.0f\n", count,
            (double)count * 1e9 / (double)(now_ns - begun_ns), (double)cpu_ns / (double)count);
 }

@@ -12,6 +12,16 @@
 
 #define IS_SWITCH UINT64_MAX /* in the column <max>: a switch without a value */
 
+/* The values of --tls, from 1; for both RSA and ECDSA certificates. */
+static const struct suite {
+    int version;
+    const char *names;
+} suites[] = {
+    {TLS1_2_VERSION, "ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384"},
+    {TLS1_2_VERSION, "ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"},
+    {TLS1_3_VERSION, "TLS_AES_256_GCM_SHA384"},
+};
+
 static const struct row {
     const char *name;
     uint64_t value; /* default */
@@ -54,13 +64,34 @@ static const struct row {
                   "idle: each connection has a subscription"},
     [LOAD_QUEUE] = {"queue", 0, IS_SWITCH, "the subscribers are one queue group"},
     [LOAD_PACED] = {"paced", 0, IS_SWITCH, "flow: publish at --rate, not at full speed"},
-    [LOAD_TLS] = {"tls", 0, TLS_1_3_AES_256_GCM,
+    [LOAD_TLS] = {"tls", 0, sizeof suites / sizeof *suites,
                   "TLS 1.2 with 1: AES-256-GCM, 2: ChaCha20-Poly1305; 3: TLS 1.3 with AES-256-GCM"},
     [LOAD_USER] = {"user", 0, 9, "log in as bench1, bench2, ...; 0: without a user"},
     [LOAD_RESUMED] = {"resumed", 0, IS_SWITCH, "resume the first TLS session"},
     [LOAD_RELAY] = {"relay", 0, IS_SWITCH, "the broker is natter-relay"},
     [LOAD_BEANSTALKD] = {"beanstalkd", 0, IS_SWITCH, "jobs: the broker is beanstalkd"},
 };
+
+static SSL *new_unverified_client(SSL_CTX *context, const char *)
+{
+    return SSL_new(context);
+}
+
+/* Benchmarks use one version, one cipher suite and the curve X25519, and verify no certificates. */
+static const struct tls_trust *offer_suite(const struct suite *suite)
+{
+    static struct tls_trust trust = {.new_client = new_unverified_client};
+    SSL_CTX *context = trust.context = SSL_CTX_new(TLS_client_method());
+
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, suite->version) != 1 ||
+        SSL_CTX_set_max_proto_version(context, suite->version) != 1 ||
+        (suite->version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, suite->names)
+                                          : SSL_CTX_set_cipher_list(context, suite->names)) != 1 ||
+        SSL_CTX_set1_groups_list(context, "X25519:P-256") != 1) /* P-256: for certificates */
+        fail("OpenSSL does not have %s with X25519", suite->names);
+    SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+    return &trust;
+}
 
 void load_options_print(void)
 {
@@ -126,8 +157,9 @@ void load_options_parse(struct load_options *options, int argc, char **argv)
     if (optind < argc && strcmp(argv[optind - 1], "--") != 0)
         fail("\"%s\" is not an option", argv[optind]);
     options->command = argv + optind;
-    options->broker = (struct load_broker){.at.v4.sin_family = AF_INET,
-                                           .tls = (enum tls_suite)options->numbers[LOAD_TLS]};
+    options->broker = (struct load_broker){.at.v4.sin_family = AF_INET};
+    if (options->numbers[LOAD_TLS] > 0)
+        options->broker.trust = offer_suite(&suites[options->numbers[LOAD_TLS] - 1]);
     options->broker.protocol = protocols[options->numbers[LOAD_PROTOCOL]];
     load_log_in(&options->broker, (unsigned)options->numbers[LOAD_USER]);
     options->broker.at.v4.sin_port = htons((uint16_t)options->numbers[LOAD_PORT]);

@@ -21,11 +21,11 @@ enum command_status load_target_open(struct load_target *t, const struct command
 
     if (status != COMMAND_DONE)
         return status;
-    *t = (struct load_target){.broker = {.trust = &t->trust, .login = &t->login}};
+    *t = (struct load_target){.broker.login = &t->login};
     memcpy(&t->broker.at, &c.peer, sizeof t->broker.at);
     snprintf(t->host, sizeof t->host, "%s", c.servers.items[0].tls_name);
     if (c.ssl != NULL) {
-        t->broker.tls = TLS_VERIFIED;
+        t->broker.trust = &t->trust;
         t->trust = (struct tls_trust){server_trust_new_client, SSL_get_SSL_CTX(c.ssl), t->host};
     }
     credentials_fill_login(&c.options, c.servers.items[0].url, &t->login);
