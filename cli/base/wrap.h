@@ -1,6 +1,6 @@
 /* wrap: breaks long lines for terminals.
  *
- * Wide characters, such as Chinese ones, take two columns. This needs a UTF-8 locale: see output_open().
+ * Wide characters, such as Chinese ones, take two columns. This needs a UTF-8 locale: see output_use_utf8().
  *
  * Threads   Any, each with its own buffer. */
 #ifndef NATTER_CLI_BASE_WRAP_H

@@ -37,10 +37,10 @@ static bool is_wide;
 static bool has_failed;
 static char stdout_buffer[BUFFER_BYTES];
 
-/* Messages and answers are UTF-8, so measure characters as UTF-8, whatever the locale is. */
-static void use_utf8(void)
+void output_use_utf8(void)
 {
-    if (setlocale(LC_CTYPE, "") == NULL || strcmp(nl_langinfo(CODESET), "UTF-8") != 0)
+    if (strcmp(nl_langinfo(CODESET), "UTF-8") != 0 &&
+        (setlocale(LC_CTYPE, "") == NULL || strcmp(nl_langinfo(CODESET), "UTF-8") != 0))
         setlocale(LC_CTYPE, "C.UTF-8");
 }
 
@@ -52,7 +52,6 @@ bool output_open(const struct command_common *common)
     is_coloured = report_colour_suits(STDOUT_FILENO);
     is_wide = common->is_wide || !isatty(STDOUT_FILENO);
     setvbuf(stdout, stdout_buffer, _IOFBF, sizeof stdout_buffer);
-    use_utf8();
     signal(SIGPIPE, SIG_IGN); /* the write fails instead, with a reason */
     signal(SIGXFSZ, SIG_IGN);
     return true;
@@ -190,6 +189,7 @@ void output_wrapped(struct bytes text, size_t indent)
     struct buffer lines;
 
     buffer_init(&lines, SIZE_MAX);
+    output_use_utf8();
     wrap_put(&lines, text, width, width > 2 * indent ? indent : 0);
     print_buffer(&lines, "\n");
 }

@@ -34,6 +34,9 @@ struct output_message {
  * reporting the error. */
 bool output_open(const struct command_common *common);
 
+/* Call it before measuring characters: messages and answers are UTF-8, whatever the locale is. */
+void output_use_utf8(void);
+
 /* From now on, the loop runs while standard output is full, so that messages are still received. Call it before
  * anything is printed. */
 void output_share_loop(void);

@@ -292,11 +292,13 @@ static bool print_columns(struct libscols_table *table, const struct table_colum
 
 void table_print_part(const struct table *layout, const json_t *rows, struct table_parts *parts)
 {
-    struct libscols_table *table = scols_new_table();
+    struct libscols_table *table;
     struct table_column shown[TABLE_COLUMNS_MAX];
     bool is_first = parts->shown == 0;
     size_t count = 0;
 
+    output_use_utf8();
+    table = scols_new_table();
     for (size_t i = 0; i < TABLE_COLUMNS_MAX; i++) {
         if (is_first && is_shown(&layout->columns[i], rows))
             parts->shown |= UINT32_C(1) << i;

@@ -19,6 +19,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -96,8 +97,8 @@ static enum connection_result send_request(struct request *r)
 
         if (at == 0 && !random_secure(replies->tokens, sizeof replies->tokens))
             return CONNECTION_NO_MEMORY;
-        snprintf(strrchr(r->inbox, '*'), TOKEN_DIGITS + 1, "%0*" PRIx64, TOKEN_DIGITS,
-                 replies->tokens[at]);
+        sodium_bin2hex(strrchr(r->inbox, '*'), TOKEN_DIGITS + 1,
+                       (const unsigned char *)&replies->tokens[at], sizeof *replies->tokens);
     }
     r->out.reply = r->inbox;
     r->sent_ns = clock_now_ns();
