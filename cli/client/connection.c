@@ -94,7 +94,6 @@ static void close_socket(struct connection *c)
     if (c->fd >= 0)
         close(c->fd);
     c->fd = -1;
-    c->is_paused = false;
     buffer_fini(&c->in);
     nats_client_reset(&c->client);
 }
@@ -318,7 +317,6 @@ static void send_output(struct connection *c)
     if (out->has_failed) {
         shutdown(c->fd, SHUT_RDWR);
         buffer_fini(out);
-        connection_pause(c, false);
     }
     ev_io_stop(loop_get(), &c->writer);
 }
@@ -336,9 +334,8 @@ static void log_in(struct connection *c)
 {
     struct nats_login login = {
         .name = c->options.connection_name,
-        /* A node before 1.2 tells only a verbose client that it has dropped a message. Also, each +OK is a sign of life
-         * while a rate limit holds back the answer to a PING. */
-        .is_verbose = publishes(c),
+        /* Each +OK is a sign of life while a rate limit holds back the answer to a PING. */
+        .is_verbose = c->use == CONNECTION_TO_PUBLISH_MANY,
         .has_tls = c->ssl != nullptr};
 
     credentials_fill_login(&c->options, c->servers.items[0].url, &login);
@@ -547,8 +544,6 @@ static void on_timer(struct ev_loop *, ev_timer *timer, int)
     } else if (!connection_is_open(c) || !nats_client_tick(&c->client, clock_now_ns())) {
         fail(c, nullptr);
     } else {
-        if (c->is_paused) /* the answer cannot be read, but the PING keeps the server content */
-            nats_client_note_life(&c->client, clock_now_ns());
         loop_set_timer(timer, c->client.ping_ns);
     }
 }
@@ -664,14 +659,6 @@ void connection_close(struct connection *c)
 }
 
 /* --- using it --------------------------------------------------------------------------------- */
-
-void connection_pause(struct connection *c, bool is_paused)
-{
-    if (!connection_is_open(c))
-        return;
-    c->is_paused = is_paused;
-    (is_paused ? ev_io_stop : ev_io_start)(loop_get(), &c->reader);
-}
 
 enum connection_result connection_publish(struct connection *c, const struct nats_message *message)
 {

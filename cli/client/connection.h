@@ -106,7 +106,6 @@ struct connection {
     int64_t attempt_ms;
     struct host_lookup *lookup;
     struct buffer in;
-    bool is_paused;
     ev_io reader, writer;
     ev_timer timer;
     ev_prepare sender;
@@ -160,9 +159,6 @@ static inline bool connection_was_interrupted(const struct connection *c, uint64
 {
     return connection_is_lost(c) || c->open_count != open_count;
 }
-
-/* Stops or resumes reading, so that the server has to wait. A reconnect resumes it. */
-void connection_pause(struct connection *c, bool is_paused);
 
 /* Never waits. */
 enum connection_result connection_publish(struct connection *c, const struct nats_message *message);

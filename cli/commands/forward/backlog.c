@@ -17,7 +17,7 @@ constexpr size_t MALLOC_BYTES = 32; /* its overhead for the blocks of an entry *
 
 static bool is_full(const struct backlog *b)
 {
-    return b->bytes >= b->options.bytes_max;
+    return b->bytes - b->value_bytes >= b->options.bytes_max;
 }
 
 /* Takes over the webhook. Returns false if memory runs out. */
@@ -59,6 +59,13 @@ static void add_notice(struct backlog *b, const char *type)
     b->dropped_count += !add_entry(b, webhook, bytes_of_str(b->options.pattern), (struct bytes){});
 }
 
+/* Any gap that is posted after a loss covers it. */
+static void note_loss(struct backlog *b)
+{
+    if (b->waiting_gap_count == 0)
+        add_notice(b, "gap");
+}
+
 struct backlog_entry *backlog_take(struct backlog *b)
 {
     struct backlog_entry *entry = b->waiting;
@@ -67,9 +74,8 @@ struct backlog_entry *backlog_take(struct backlog *b)
         return nullptr;
     b->waiting = entry->newer;
     b->bytes -= entry->bytes;
+    b->value_bytes -= entry->is_value ? entry->bytes : 0;
     b->waiting_gap_count -= entry->webhook.is_gap;
-    if (!is_full(b))
-        connection_pause(b->connection, false);
     return entry;
 }
 
@@ -116,13 +122,13 @@ static void receive(void *arg, const struct nats_message *message)
     bool is_history = has_id && !is_notice;
     /* Each new subscription receives the last values again. */
     bool is_value =
-        !has_id && b->is_resumable &&
+        !has_id && b->is_replaying &&
         headers_value(message->headers, bytes_of_str("\n" LAST_VALUE_AGE_HEADER ":")).len > 0;
-    /* A gap or last values come first. If they could crowd out the history, each new subscription would repeat them. */
-    bool has_room =
-        !is_full(b) || (is_history && !b->has_advanced) || (is_value && b->is_replaying);
+    /* Notices come first. If they could crowd out the history, each new subscription would repeat them. */
+    bool has_room = !is_full(b) || (is_history && !b->has_advanced) || is_value;
 
     b->has_answer = true;
+    b->has_plain |= !is_notice && !is_value && message->reply.len == 0;
     b->is_stale |= !has_room && is_history;
     if (b->is_stale && (has_id || is_notice || is_value)) {
         b->is_behind |= is_history;
@@ -135,12 +141,11 @@ static void receive(void *arg, const struct nats_message *message)
         receive_notice(b, message->payload);
     } else if (has_room && add_message(b, message, has_id ? id : (struct bytes){})) {
         b->has_advanced |= is_history;
-        if (is_value && b->is_replaying && is_full(b))
-            connection_pause(b->connection, true);
+        b->newest->is_value = is_value;
+        b->value_bytes += is_value ? b->newest->bytes : 0;
     } else {
         b->dropped_count++;
-        if (b->waiting_gap_count == 0) /* any gap that is posted after this loss covers it */
-            add_notice(b, "gap");
+        note_loss(b);
     }
     if (has_id)
         text_copy(id, b->event_id, sizeof b->event_id);
@@ -170,8 +175,6 @@ static bool end_subscription(struct backlog *b)
     struct connection *c = b->connection;
     enum connection_result result;
 
-    b->is_replaying = false;
-    connection_pause(c, false);
     nats_client_drain(&c->client, b->sid);
     result = connection_flush(c, LISTEN_DRAIN_MS);
     nats_client_unsubscribe(&c->client, b->sid);
@@ -240,7 +243,7 @@ bool backlog_open(struct backlog *b, struct connection *c, const struct backlog_
     c->hooks = (struct connection_hooks){.on_denial = on_denial, .arg = b};
     snprintf(b->event_id, sizeof b->event_id, "%s", text_or_empty(options->after));
     result = subscribe(b);
-    /* A PONG could wait behind more last values than there is room for. */
+    /* A PONG could wait behind many last values. */
     while (result == CONNECTION_OK && b->is_resumable && !b->has_answer && loop_run(deadline_ns))
         continue;
     if (result == CONNECTION_OK && !b->has_answer)
@@ -266,6 +269,17 @@ static void report_dropped(struct backlog *b)
     b->reported_dropped_count = b->dropped_count;
 }
 
+/* Only a history is fetched again. Nothing tells whether the pattern also has other subjects, except their messages. */
+static void note_interruption(struct backlog *b, const char *what)
+{
+    bool has_history = b->is_resumable && *b->event_id != '\0';
+
+    if (!has_history || b->has_plain)
+        note_loss(b);
+    report_error("interruption %" PRIu64 ": %s; messages %smay have been missed",
+                 ++b->interruption_count, what, has_history ? "that are not in a history " : "");
+}
+
 bool backlog_maintain(struct backlog *b)
 {
     struct connection *c = b->connection;
@@ -277,26 +291,22 @@ bool backlog_maintain(struct backlog *b)
         connection_failed(c, CONNECTION_LOST, "continue listening");
         return false;
     }
-    /* Without room, each new subscription would only add its notices and first values. */
-    if (!connection_is_open(c) ||
-        !(has_reconnected ? has_queue || !is_full(b) : b->is_stale && b->waiting == nullptr))
+    /* Without room, each new subscription would only add its notices and values. */
+    if (!connection_is_open(c) || !(has_reconnected ? has_queue || b->bytes < b->options.bytes_max
+                                                    : b->is_stale && b->waiting == nullptr))
         return !b->is_refused;
     if (!has_queue && ((!has_reconnected && !end_subscription(b)) || subscribe(b) != CONNECTION_OK))
         return true; /* the next call tries again */
     b->open_count = c->open_count;
-    report_error("interruption %" PRIu64
-                 ": subscribed again after %s; messages %smay have been missed",
-                 ++b->interruption_count, has_reconnected ? "a reconnect" : "a full backlog",
-                 b->is_resumable && *b->event_id != '\0' ? "that are not in a history " : "");
+    connection_flush(c, CONNECTION_TIMEOUT_MS); /* a backend may reload as soon as it has the gap */
+    note_interruption(b, has_reconnected ? "subscribed again after a reconnect"
+                                         : "subscribed again after a full backlog");
     return true;
 }
 
 void backlog_close(struct backlog *b)
 {
-    if (!end_subscription(b) || b->open_count != b->connection->open_count) {
-        report_error("interruption %" PRIu64
-                     ": the server was unreachable; messages may have been missed",
-                     ++b->interruption_count);
-    }
+    if (!end_subscription(b) || b->open_count != b->connection->open_count)
+        note_interruption(b, "the server was unreachable");
     report_dropped(b);
 }

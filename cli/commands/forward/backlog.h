@@ -6,8 +6,9 @@
  * then.
  *
  * Ownership  Owns its entries, also those that were taken, until backlog_remove(). It must not move.
- * Limits     <bytes_max> for the entries that wait, plus one read of the connection. Beyond this it makes the node wait
- *            with its last values, and drops other messages that are not in a history. A gap then follows. */
+ * Limits     <bytes_max> for the entries that wait. Beyond this it drops messages that are not in a history, and a gap
+ *            follows. The last values of one subscription come on top, because a node closes a client that reads them
+ *            as slowly as an endpoint may accept them. */
 #ifndef NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 #define NATTER_CLI_COMMANDS_FORWARD_BACKLOG_H
 
@@ -28,6 +29,7 @@ struct backlog_entry {
     struct webhook webhook;
     uint64_t number;     /* in the order of arrival, from 1 */
     size_t bytes;        /* of memory */
+    bool is_value;       /* a stored one */
     const char *subject; /* these three point into <texts> */
     const char *reply;   /* empty: it is not a request or a job */
     const char *after;   /* the event id from which it would arrive again; may be empty */
@@ -41,6 +43,7 @@ struct backlog {
     struct backlog_entry *oldest, *newest;
     struct backlog_entry *waiting; /* the oldest one that has not been taken */
     size_t bytes;                  /* of those that wait */
+    size_t value_bytes;            /* the part of the stored values in that */
     size_t waiting_gap_count;
     char event_id[BACKLOG_ID_SIZE]; /* of the newest entry, or newer; empty: there is no history */
 
@@ -49,7 +52,8 @@ struct backlog {
     bool is_resumable;
     bool has_answer;   /* the subscription has received something */
     bool has_advanced; /* it has queued a history message */
-    bool is_replaying; /* it is receiving last values, for which the node can wait */
+    bool is_replaying; /* it is receiving the stored messages */
+    bool has_plain;    /* the pattern has had a message that is neither stored nor a request */
     bool is_stale;
     bool is_refused;
     bool has_denied_reply;

@@ -248,7 +248,7 @@ const struct command command_forward = {
                "\n"
                "It gives a message up at once after 400, 413, 415 and 422, and stops after 410.\n"
                "It retries all other failures, with the same webhook-id. A webhook of the type\n"
-               "gap follows each message that it gives up or drops.\n"
+               "gap follows each message that it gives up or drops, or may have missed.\n"
                "For a request or a job, the response's body is the reply.\n"
                "Without --queue it also posts last values and deletions, and resumes a history\n"
                "after a reconnect.\n"

@@ -7,6 +7,7 @@ const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
+const net = require("node:net");
 const { buffer } = require("node:stream/consumers");
 const { after, before, describe, test } = require("node:test");
 const { Webhook } = require("standardwebhooks");
@@ -566,6 +567,63 @@ for (const [name, program] of [["a node"], ["a nats-server", natsServer]]) {
         },
     );
 }
+
+test("all last values follow a reset, even if the endpoint is slower than the node would wait", { skip }, async (t) => {
+    const node = await startNode(`${RULES}\nwrite_deadline: "1s"`, undefined, { killAfter: t });
+    const client = await joinRaw(node.port);
+    t.after(() => client.destroy());
+    for (const number of numbers(300)) await client.ask(pub(`prices.${number}`, "x".repeat(100_000)));
+    const to = await blockedEndpoint(t);
+    const program = await forward(t, node, "prices.*", to, "--max-pending", "1mb", "--http-timeout", "1m");
+    await until(async () => {
+        const { connections } = await node.page("connz");
+        return program.stderr.includes("lost the connection") || connections.some(({ out_msgs }) => out_msgs >= 300);
+    });
+    assert.doesNotMatch(program.stderr, /lost the connection/);
+    await client.ask(pub("prices.new", "y")); // the values leave room for it
+    to.release();
+    await until(() => to.payloads().includes("y") && to.hooks.length >= 302);
+    assert.equal(to.hooks.filter(({ type }) => type === "reset").length, 1);
+    await assertTotals(program, 0, { delivered: 302 });
+});
+
+test("a gap follows an interruption, unless only a history has had messages", { skip }, async (t) => {
+    const node = await startNode(RULES, undefined, { killAfter: t });
+    const sockets = [];
+    const proxy = net.createServer((near) => {
+        const far = net.connect(node.port, "127.0.0.1");
+        sockets.push(
+            near.on("error", () => {}),
+            far.on("error", () => {}),
+        );
+        near.pipe(far).pipe(near);
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    t.after(() => proxy.close());
+    const server = { url: `nats://127.0.0.1:${proxy.address().port}` };
+    const cases = [
+        ["plain.a", [], "x,gap"],
+        ["plain.a", ["--queue", "hooks"], "x,gap"],
+        ["*.a", [], "gap,x,h,gap"],
+        ["chat.a", [], "gap,h"],
+    ];
+    const ends = await Promise.all(cases.map(() => endpoint(t)));
+    const programs = await Promise.all(
+        cases.map(([pattern, args], i) => forward(t, server, pattern, ends[i], ...args)),
+    );
+    (await joinRaw(node.port, {}, pub("plain.a", "x") + pub("chat.a", "h"))).destroy();
+    await until(() => ends.every((to, i) => to.payloads().length === cases[i][2].match(/\b[xh]\b/g).length));
+    // The node keeps its history, so it has no gap of its own to report.
+    for (const socket of sockets) socket.destroy();
+    for (const program of programs) await program.says("stderr", /interruption 1: subscribed again after a reconnect/);
+    for (const program of programs) await program.signalled("SIGTERM");
+    const withoutResets = ({ all }) =>
+        all.map(({ type, data }) => data.payload ?? type).filter((word) => word !== "reset");
+    assert.deepEqual(
+        ends.map((to) => withoutResets(to).join()),
+        cases.map(([, , sequence]) => sequence),
+    );
+});
 
 test("a history arrives once and in order through a rolling restart and a kill", { skip }, async (t) => {
     const nodes = [];
