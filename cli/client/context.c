@@ -445,16 +445,15 @@ const char *context_choose(const struct command_common *common, enum command_pee
 
 bool context_apply(struct command_common *common, enum command_peer peer)
 {
-    static json_t *context; /* the options point into it */
+    static json_t *kept[2]; /* options point into them; a command may use a daemon and a server */
     const char *name = context_choose(common, peer);
-    bool is_usable;
+    json_t *context;
 
     /* Like --server, --lookupd may lead to another cluster, which must not get the selected context's login. */
     if (name == NULL || (common->lookupd != NULL && common->context == NULL))
         return true;
-    context = context_load(name);
-    is_usable = context != NULL && check_members(name, context);
-    if (!is_usable)
+    context = kept[peer == COMMAND_OF_LOOKUPD] = context_load(name);
+    if (context == NULL || !check_members(name, context))
         return false;
     if (peer == COMMAND_OF_LOOKUPD)
         fill(&common->lookupd, text_of(context, "lookupd"));

@@ -7,15 +7,12 @@
 #include "lib/json/read.h"
 
 #include <stdio.h>
-#include <stdlib.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #define ACCOUNT_SIZE 512
 #define ASK_MS 2000 /* to connect, and again for the answer */
 
-/* Writes the account of the context's user to <fd>, or nothing. */
-static void ask_server(const char *name, int fd)
+/* Writes the account of the context's user, or nothing. */
+static void ask_server(const char *name, char out[ACCOUNT_SIZE])
 {
     struct command_common common = {.context = name};
     struct connection connection;
@@ -26,32 +23,9 @@ static void ask_server(const char *name, int fd)
             COMMAND_DONE)
         return;
     if (answers_about_user(&connection, ASK_MS, &answers) == COMMAND_DONE)
-        dprintf(fd, "%s", json_read_text(rows_find(json_array_get(answers, 0), "data"), "account"));
+        snprintf(out, ACCOUNT_SIZE, "%s",
+                 json_read_text(rows_find(json_array_get(answers, 0), "data"), "account"));
     connection_close(&connection);
-}
-
-/* Asks in another process, because a connection that hangs ends its process (time_limit.h). The lookup
- * daemon is needed most when servers fail. */
-static void ask_in_child(const char *name, char out[ACCOUNT_SIZE])
-{
-    int ends[2];
-    pid_t child;
-    ssize_t len;
-
-    if (pipe(ends) != 0)
-        return;
-    child = fork();
-    if (child == 0) {
-        close(ends[0]);
-        ask_server(name, ends[1]);
-        _exit(0);
-    }
-    close(ends[1]);
-    len = read(ends[0], out, ACCOUNT_SIZE - 1);
-    out[len > 0 ? len : 0] = '\0';
-    close(ends[0]);
-    if (child > 0)
-        waitpid(child, NULL, 0);
 }
 
 static void find_account(const struct command_common *common, char out[ACCOUNT_SIZE])
@@ -65,7 +39,7 @@ static void find_account(const struct command_common *common, char out[ACCOUNT_S
     snprintf(out, ACCOUNT_SIZE, "%s", json_read_text(context, "account"));
     /* Without "url", the context's password would go to the server of NATS_URL. */
     if (*out == '\0' && *json_read_text(context, "url") != '\0') {
-        ask_in_child(name, out);
+        ask_server(name, out);
         if (*out == '\0') {
             report_notice("using the account $G, since the server does not report the context's "
                           "account; 'natter context add %s --account NAME' saves it",

@@ -1,6 +1,4 @@
-/* context_account: the account about which commands ask a lookup daemon.
- *
- * Threads   The main thread, before the first request: it may start a process. */
+/* context_account: the account about which commands ask a lookup daemon. */
 #ifndef NATTER_CLI_QUERY_CONTEXT_ACCOUNT_H
 #define NATTER_CLI_QUERY_CONTEXT_ACCOUNT_H
 

@@ -287,7 +287,6 @@ enum command_status server_source_open(struct server_source *s,
                              CONNECTION_TO_REQUEST, 0);
     if (status != COMMAND_DONE)
         return status;
-    s->is_connected = true;
     if (s->connection.client.info.server_id != NULL)
         snprintf(s->id, sizeof s->id, "%s", s->connection.client.info.server_id);
     if (meet_nats_servers(s))
@@ -303,9 +302,7 @@ enum command_status server_source_open(struct server_source *s,
 
 void server_source_close(struct server_source *s)
 {
-    if (s->is_connected)
-        connection_close(&s->connection);
-    s->is_connected = false;
+    connection_close(&s->connection);
     json_decref(s->http_servers);
     s->http_servers = NULL;
     daemon_urls_free(&s->urls);
@@ -370,7 +367,7 @@ enum command_status server_source_ask(struct server_source *s, const struct serv
     else if (!s->is_limited || is_for_any_user)
         ask_over_nats(s, q, list, &failure);
     /* The monitoring port keeps the names of clients from other machines, but a user may see its own account. */
-    if (failure.is_forbidden && s->is_connected && is_for_any_user) {
+    if (failure.is_forbidden && s->options->http == NULL && is_for_any_user) {
         s->is_limited = true;
         failure.text[0] = '\0';
         ask_over_nats(s, q, list, &failure);

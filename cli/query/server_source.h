@@ -34,7 +34,6 @@ extern const struct args_group server_filter_group; /* --host, --cluster */
 struct server_source {
     const struct server_options *options;
     struct connection connection;
-    bool is_connected;
     char id[NKEY_TEXT_LEN + 1]; /* of the connected server */
     struct daemon_urls urls;    /* no items: ask over NATS */
     json_t *http_servers;       /* the "server" object of each URL */

@@ -137,10 +137,11 @@ static bool use_pod_defaults(struct api_server *server)
 static bool check_server(const struct api_server *server)
 {
     const char *files[] = {server->ca_file, server->token_file};
-    struct bytes url = bytes_of_str(server->url);
-    bool has_tls = bytes_skip(&url, "https://");
+    struct url url;
+    bool is_valid = url_parse(bytes_of_str(server->url), URL_WITH_PATH, &url);
+    bool has_tls = bytes_equal_nocase(url.scheme, "https");
 
-    if (!has_tls && !bytes_skip(&url, "http://"))
+    if (!is_valid || !(has_tls || bytes_equal_nocase(url.scheme, "http")))
         return report_error("--api-server takes a URL, such as https://10.0.0.1:6443");
     if (server->period_ms < 1000 || server->period_ms % 1000 != 0)
         return report_error("--api-period takes whole seconds, and at least one");

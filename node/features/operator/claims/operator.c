@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/text.h"
 #include "lib/base/text_file.h"
+#include "lib/base/url.h"
 #include "lib/nats/leaf_connect.h"
 #include "lib/nats/version.h"
 #include "node/config/read/auth_read.h"
@@ -44,12 +45,14 @@ static void set_url(struct auth_reading *r, struct conf_place place, struct byte
                     const char *path)
 {
     struct resolver_options *o = &trust_of(r->auth)->resolver;
+    struct url parts;
     char *text;
 
     while (url.len > 0 && url.data[url.len - 1] == '/')
         url.len--;
-    if (!bytes_is_word(url) || (!bytes_start_with(url, bytes_of_str("http://")) &&
-                                !bytes_start_with(url, bytes_of_str("https://")))) {
+    url_parse(url, URL_WITH_PATH, &parts);
+    if (!bytes_is_word(url) ||
+        !(bytes_equal_str(parts.scheme, "http") || bytes_equal_str(parts.scheme, "https"))) {
         auth_report(r, place, "the URL of the account server must begin with http:// or https://");
     } else if (asprintf(&text, "%.*s%s/", BYTES_ARG(url), path) < 0) {
         auth_report(r, place, "out of memory");
