@@ -109,6 +109,8 @@ struct tls *tls_open(int fd, const struct tls_trust *trust, SSL_SESSION *session
     if (session != NULL)
         SSL_set_session(tls->ssl, session);
     perform_handshake(tls, fd);
+    if (SSL_version(tls->ssl) < SSL_get_max_proto_version(tls->ssl)) /* 0, unless it was set */
+        fail("the broker does not support TLS 1.3");
     if (session != NULL && !SSL_session_reused(tls->ssl))
         fail("the broker does not resume a TLS session");
     return tls;

@@ -83,7 +83,7 @@ static const struct tls_trust *offer_suite(const struct suite *suite)
     static struct tls_trust trust = {.new_client = new_unverified_client};
     SSL_CTX *context = trust.context = SSL_CTX_new(TLS_client_method());
 
-    if (context == NULL || SSL_CTX_set_min_proto_version(context, suite->version) != 1 ||
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, suite->version) != 1 ||
         (suite->version == TLS1_3_VERSION ? SSL_CTX_set_ciphersuites(context, suite->names)
                                           : SSL_CTX_set_cipher_list(context, suite->names)) != 1 ||
