@@ -301,13 +301,14 @@ describe("the syncer", { concurrency: 6 }, () => {
         const api = await startApi(t, service("gone/web"), kept, dropped);
         const listCount = () =>
             api.requests.filter(({ kind, query }) => kind === "EndpointSlice" && !query.watch).length;
-        startSyncer(t, node, "Gone", api, ...QUICK);
+        const syncer = startSyncer(t, node, "Gone", api, ...QUICK);
         await lists(daemon, "gone_web", "10.0.0.1 8080 ok", "10.0.0.2 8080 ok");
         const listed = listCount();
         api.put(service("gone/unselected", { labels: {} }));
         const version = String(api.changes.length);
         await until(() => [...api.watches].filter(({ query }) => query.resourceVersion === version).length === 2);
-        assert.equal(listCount(), listed);
+        // On a busy machine, a watch of one second can time out, and a list must then follow.
+        if (!syncer.log.includes("Timeout was reached")) assert.equal(listCount(), listed);
 
         const events = await recordEvents(t, daemon, "gone_web");
         api.watches.clear();
