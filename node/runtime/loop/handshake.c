@@ -22,6 +22,7 @@
 #include "node/runtime/loop/unfinished_logins.h"
 #include "node/runtime/loop/worker.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,29 +31,69 @@
 
 #define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
 
+/* What a handshake is waiting for. Only enter_stage() changes it. */
+enum stage : uint8_t {
+    STAGE_PROXY_HEADER, /* a PROXY header, or other data which shows that none will come */
+    STAGE_FIRST_BYTE,   /* the byte which shows whether the other side starts TLS */
+    STAGE_FIRST_RECORD, /* the rest of the first TLS record, which stays in the kernel meanwhile */
+    STAGE_TLS,          /* the end of the TLS handshake */
+    STAGE_UPGRADE,      /* the HTTP request for a WebSocket, or the answer to ours */
+};
+
+/* When INFO goes out. That is no stage, because it does not wait for a PROXY header. */
+enum info_time : uint8_t {
+    INFO_AT_ONCE,       /* in plaintext, until the other side starts TLS */
+    INFO_AFTER_TIMEOUT, /* the same, once the timer has fired */
+    INFO_AFTER_HANDSHAKE,
+};
+
 struct handshake {
     struct tls_entry due; /* first: queued while the handshake can continue */
     struct connection *conn;
     struct tls_context *context;
     ev_timer timer;
-    double seconds;       /* the current timeout */
-    uint64_t due_ns;      /* when it ends */
-    size_t info_left;     /* bytes of INFO still to be sent in plaintext */
-    bool is_optional;     /* the other side need not use TLS */
-    bool awaits_proxy;    /* a PROXY header may still come */
-    bool is_info_delayed; /* do not send INFO in plaintext */
-    /* Send INFO in plaintext when the timer fires, if the client has not started TLS by then. */
-    bool info_after_wait;
-    bool has_had_turn; /* handshake_event() has run */
-    bool has_timed_out;
-    bool has_tls_begun;          /* the first byte of a TLS record has arrived */
-    bool has_hello;              /* the first TLS record is complete */
-    bool by_websocket;           /* a WebSocket upgrade follows */
-    bool is_upgrading;           /* the upgrade has started */
+    double seconds;   /* the current timeout */
+    uint64_t due_ns;  /* when it ends */
+    size_t info_left; /* bytes of INFO still to be sent in plaintext */
+    enum stage stage;
+    enum info_time info_time;
+    bool is_optional;            /* the other side need not use TLS */
+    bool by_websocket;           /* the last stage is a WebSocket upgrade */
+    bool has_had_turn;           /* handshake_event() has run */
     char *url;                   /* the WebSocket URL that this node has dialled, or NULL */
     int64_t upgrade_ns;          /* with <url>: the time limit for the upgrade */
     struct http_opening opening; /* without <url>: the HTTP request of the other side */
 };
+
+static void enter_stage(struct handshake *handshake, enum stage next)
+{
+    enum stage stage = handshake->stage;
+
+    switch (next) {
+    case STAGE_PROXY_HEADER: /* every handshake begins there, and leaves at once without a proxy */
+        assert(false);
+        break;
+    case STAGE_FIRST_BYTE:
+        assert(stage == STAGE_PROXY_HEADER && handshake->context != nullptr);
+        break;
+    case STAGE_FIRST_RECORD:
+        assert(stage == STAGE_FIRST_BYTE);
+        break;
+    case STAGE_TLS: /* the side that dials awaits no first record */
+        assert(stage == STAGE_FIRST_BYTE || stage == STAGE_FIRST_RECORD);
+        break;
+    case STAGE_UPGRADE: /* TLS is never optional for a WebSocket */
+        assert(handshake->by_websocket &&
+               stage == (handshake->context != nullptr ? STAGE_TLS : STAGE_PROXY_HEADER));
+        break;
+    }
+    handshake->stage = next;
+}
+
+static void leave_proxy_stage(struct handshake *handshake)
+{
+    enter_stage(handshake, handshake->context != nullptr ? STAGE_FIRST_BYTE : STAGE_UPGRADE);
+}
 
 struct tls_offer handshake_offer(const struct handshake_terms *terms)
 {
@@ -74,17 +115,17 @@ static bool close_peer(struct connection *conn, enum status why)
 
 /* Logs the failure and closes the peer. Failed dials are reported to membership, as if the node had been
  * unreachable. */
-static bool fail_handshake(struct connection *conn, const char *reason)
+static bool report_failure(struct connection *conn, bool has_timed_out, const char *reason)
 {
     const struct peer *p = conn->peer;
+    enum stage stage = conn->handshake->stage;
     unsigned long long cid = p->cid;
 
     if (p->type == PEER_LEAF) {
         leaf_session_handshake_failed(leaf_of(conn->peer), reason);
     } else if (p->type == PEER_ROUTE && route_of(conn->peer)->link.is_dialled) {
         membership_end_dial(route_of(conn->peer),
-                            conn->handshake->has_timed_out || tls_stream_met_silence(&conn->stream),
-                            reason);
+                            has_timed_out || tls_stream_met_silence(&conn->stream), reason);
     } else if (p->type == PEER_CLIENT) {
         log_ratelimited(LOG_INFO, "client.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
@@ -92,10 +133,14 @@ static bool fail_handshake(struct connection *conn, const char *reason)
         log_ratelimited(LOG_INFO, "route.handshake_failed", "cid=%llu ip=%s port=%u reason=\"%s\"",
                         cid, p->ip, p->port, reason);
     }
-    peer_close(conn->peer, conn->handshake->awaits_proxy   ? STATUS_BAD_PROXY_HEADER
-                           : conn->handshake->is_upgrading ? STATUS_NOT_WEBSOCKET
-                                                           : STATUS_TLS_HANDSHAKE);
-    return false;
+    return close_peer(conn, stage == STAGE_PROXY_HEADER ? STATUS_BAD_PROXY_HEADER
+                            : stage == STAGE_UPGRADE    ? STATUS_NOT_WEBSOCKET
+                                                        : STATUS_TLS_HANDSHAKE);
+}
+
+static bool fail_handshake(struct connection *conn, const char *reason)
+{
+    return report_failure(conn, false, reason);
 }
 
 static void set_timeout(struct connection *conn, double seconds)
@@ -121,7 +166,6 @@ static bool await_upgrade(struct connection *conn, struct bytes received)
 {
     const struct options *options = conn->worker->shard.options;
 
-    conn->handshake->is_upgrading = true;
     if (conn->handshake->url != NULL) {
         set_timeout(conn, (double)conn->handshake->upgrade_ns / 1e9);
         peer_mark_dirty(conn->peer); /* to write the request */
@@ -195,6 +239,7 @@ static bool finish_tls(struct connection *conn)
 {
     if (!conn->handshake->by_websocket)
         return finish_handshake(conn);
+    enter_stage(conn->handshake, STAGE_UPGRADE);
     if (await_upgrade(conn, bytes_of("", 0)))
         return continue_upgrade(conn);
     return close_peer(conn, STATUS_OUT_OF_MEMORY);
@@ -204,7 +249,8 @@ static bool finish_tls(struct connection *conn)
 
 static bool has_plaintext_info(const struct handshake *handshake)
 {
-    return handshake->info_left > 0 && !handshake->is_info_delayed && !handshake->has_tls_begun;
+    return handshake->info_left > 0 && handshake->info_time == INFO_AT_ONCE &&
+           handshake->stage <= STAGE_FIRST_BYTE;
 }
 
 void handshake_flush(struct connection *conn)
@@ -327,14 +373,17 @@ static bool check_first_bytes(struct connection *conn)
 
         if (conn->peer->type == PEER_ROUTE)
             (void)stream_write(&conn->stream, &(struct iovec){text, strlen(text)}, 1);
-        return fail_handshake(conn, "the other side does not encrypt");
+        return fail_handshake(
+            conn, "the other side does not encrypt; give it TLS, or see no_tls and allow_non_tls");
     }
     if (hello == TLS_HELLO_NOTHING)
         return true;
-    if (!handshake->has_tls_begun)
+    if (handshake->stage == STAGE_FIRST_BYTE) {
         restart_timeout(conn);
-    handshake->has_tls_begun = true;
-    handshake->has_hello = hello == TLS_HELLO_WHOLE;
+        enter_stage(handshake, STAGE_FIRST_RECORD);
+    }
+    if (hello == TLS_HELLO_WHOLE)
+        enter_stage(handshake, STAGE_TLS);
     return true;
 }
 
@@ -342,7 +391,6 @@ static bool check_first_bytes(struct connection *conn)
 static bool read_proxy_header(struct connection *conn)
 {
     struct peer *p = conn->peer;
-    bool is_plain = conn->handshake->context == NULL && !conn->handshake->by_websocket;
     struct address_ip client;
     enum proxy_header header = proxy_header_read(conn->stream.fd, &client);
 
@@ -352,7 +400,6 @@ static bool read_proxy_header(struct connection *conn)
         return fail_handshake(conn, "its PROXY header is invalid");
     if (header == PROXY_HEADER_ENDED)
         return close_peer(conn, STATUS_PEER_CLOSED);
-    conn->handshake->awaits_proxy = false;
     if (header == PROXY_HEADER_CLIENT) {
         snprintf(p->ip, sizeof p->ip, "%.*s", (int)sizeof p->ip - 1, client.ip);
         p->port = client.port;
@@ -361,7 +408,10 @@ static bool read_proxy_header(struct connection *conn)
     }
     if (header != PROXY_HEADER_LOCAL)
         client_session_enter_address(client_of(p), address_network(p->ip));
-    return is_plain ? finish_handshake(conn) : !peer_is_closing(p);
+    if (conn->handshake->context == nullptr && !conn->handshake->by_websocket)
+        return finish_handshake(conn);
+    leave_proxy_stage(conn->handshake);
+    return !peer_is_closing(p);
 }
 
 struct http_opening *handshake_opening(struct connection *conn)
@@ -371,22 +421,22 @@ struct http_opening *handshake_opening(struct connection *conn)
 
 bool handshake_event(struct connection *conn)
 {
-    conn->handshake->has_had_turn = true;
+    struct handshake *handshake = conn->handshake;
+
+    handshake->has_had_turn = true;
     if (!peer_is_closing(conn->peer))
         handshake_flush(conn);
     if (peer_is_closing(conn->peer))
         return false;
-    if (conn->handshake->awaits_proxy && !read_proxy_header(conn))
+    /* One event can pass through several stages. */
+    if (handshake->stage == STAGE_PROXY_HEADER && !read_proxy_header(conn))
         return false;
-    if (conn->handshake->awaits_proxy)
-        return true;
-    if (conn->handshake->is_upgrading)
-        return continue_upgrade(conn);
-    if (!conn->handshake->has_hello && !check_first_bytes(conn))
+    if ((handshake->stage == STAGE_FIRST_BYTE || handshake->stage == STAGE_FIRST_RECORD) &&
+        !check_first_bytes(conn))
         return false;
-    if (conn->handshake->has_hello)
-        tls_queue_add(&conn->worker->handshakes, &conn->handshake->due, conn->worker->shard.now_ns);
-    return true;
+    if (handshake->stage == STAGE_TLS)
+        tls_queue_add(&conn->worker->handshakes, &handshake->due, conn->worker->shard.now_ns);
+    return handshake->stage != STAGE_UPGRADE || continue_upgrade(conn);
 }
 
 int handshake_wanted_events(const struct connection *conn)
@@ -433,28 +483,25 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
     if (awaits_first_turn(conn)) {
         login_of(conn->peer)->is_overdue = true;
         set_timeout(conn, handshake->seconds);
-    } else if (handshake->info_after_wait && !handshake->has_tls_begun) {
-        handshake->info_after_wait = false;
-        handshake->is_info_delayed = false;
+    } else if (handshake->info_time == INFO_AFTER_TIMEOUT && handshake->stage <= STAGE_FIRST_BYTE) {
+        handshake->info_time = INFO_AT_ONCE;
         restart_timeout(conn);
         peer_mark_dirty(conn->peer);
-    } else if (handshake->awaits_proxy) {
+    } else if (handshake->stage == STAGE_PROXY_HEADER) {
         fail_handshake(conn, "neither a PROXY header nor other data has arrived in time");
-    } else if (handshake->is_optional && !handshake->has_tls_begun &&
+    } else if (handshake->is_optional && handshake->stage == STAGE_FIRST_BYTE &&
                conn->peer->type != PEER_ROUTE) {
         /* a plain client may wait for INFO; a plain route would have sent CONNECT */
         finish_tls(conn);
     } else {
-        handshake->has_timed_out = true;
-        fail_handshake(conn, "handshake timed out");
+        report_failure(conn, true, "handshake timed out");
     }
 }
 
 /* The side that dials starts TLS. */
 static bool start_as_tls_client(struct connection *conn, const struct handshake_terms *terms)
 {
-    conn->handshake->has_tls_begun = true;
-    conn->handshake->has_hello = true;
+    enter_stage(conn->handshake, STAGE_TLS);
     peer_mark_dirty(conn->peer); /* to write the first message */
     if (!tls_stream_begin(&conn->stream, terms->context, terms->server_name))
         return false;
@@ -482,9 +529,9 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
             is_closing || terms->transport != TRANSPORT_TCP ? 0 : conn->peer->outbox.pending,
         .by_websocket = by_websocket,
         .is_optional = terms->is_optional,
-        .awaits_proxy = terms->is_from_proxy,
-        .is_info_delayed = terms->first_ns != 0,
-        .info_after_wait = info_after_wait,
+        .info_time = terms->first_ns == 0 ? INFO_AT_ONCE
+                     : info_after_wait    ? INFO_AFTER_TIMEOUT
+                                          : INFO_AFTER_HANDSHAKE,
         .upgrade_ns = terms->upgrade_ns};
     ev_timer_init(&handshake->timer, on_timeout, 0, 0);
     handshake->timer.data = conn;
@@ -498,6 +545,8 @@ bool handshake_begin(struct connection *conn, const struct handshake_terms *term
             handshake_end(conn); /* it gets INFO and its -ERR */
         return true;
     }
+    if (!terms->is_from_proxy)
+        leave_proxy_stage(handshake);
     if (!is_encrypted)
         return await_upgrade(conn, terms->received);
     set_timeout(conn, info_after_wait ? (double)terms->first_ns / 1e9
