@@ -98,7 +98,7 @@ static void fail_unstarted(struct ev_loop *loop, ev_timer *timer, int events)
             membership_resolved(&cluster_io->cluster, seed, NULL, 0, now_ns);
     }
     for (struct dial_target *c = dial_targets->first; c != NULL; c = c->next) {
-        if (c->state == DIAL_TARGET_DIALLING && !has_attempt(cluster_io, NULL, c) &&
+        if (dial_target_is_dialling(c) && !has_attempt(cluster_io, NULL, c) &&
             !has_route(cluster_io, c))
             membership_dial_failed(&cluster_io->cluster, c, DIAL_TARGET_SILENT, "out of memory",
                                    now_ns);

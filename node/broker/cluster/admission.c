@@ -77,7 +77,7 @@ static bool has_more_passwords(const struct dial_targets *targets, const struct 
 /* Returns when a node that is being dialled counts as silent. It may only be slow, so the attempt goes on. */
 static uint64_t silent_from_ns(const struct dial_targets *targets, const struct dial_target *target)
 {
-    if (target->state != DIAL_TARGET_DIALLING || target->answer != DIAL_TARGET_UNTRIED)
+    if (!dial_target_is_dialling(target) || target->answer != DIAL_TARGET_UNTRIED)
         return UINT64_MAX;
     return target->dialled_ns + (uint64_t)targets->options->cluster_auth_timeout_ns;
 }

@@ -43,53 +43,113 @@ uint64_t dial_target_jitter_ns(struct random *random)
     return random_below(random, DIAL_TARGET_JITTER_NS + 1);
 }
 
+enum change { DIAL_BEGINS, DIAL_ENDS, DIAL_FINDS_SELF, ROUTE_OPENS, ROUTE_IS_GONE };
+
+static void change_state(struct dial_target *target, enum change change)
+{
+    bool is_dialling = dial_target_is_dialling(target);
+    bool has_route = dial_target_has_route(target);
+
+    switch (change) {
+    case DIAL_BEGINS: /* also after SELF, because a load balancer may lead elsewhere next time */
+        assert(!is_dialling && !has_route);
+        target->state = DIAL_TARGET_DIALLING;
+        break;
+    case DIAL_ENDS:
+        assert(is_dialling);
+        target->state = has_route ? DIAL_TARGET_CONNECTED : DIAL_TARGET_WAITING;
+        break;
+    case DIAL_FINDS_SELF: /* a route to the node that was here before no longer counts */
+        assert(is_dialling && target->server_id[0] == '\0');
+        target->state = DIAL_TARGET_SELF;
+        break;
+    case ROUTE_OPENS: /* routes are matched to targets by id, and SELF has none */
+        assert(target->state != DIAL_TARGET_SELF && target->server_id[0] != '\0');
+        target->state = is_dialling ? DIAL_TARGET_DIALLING_WITH_ROUTE : DIAL_TARGET_CONNECTED;
+        break;
+    case ROUTE_IS_GONE: /* a dial goes on, because the runtime has a pointer to the target */
+        if (has_route)
+            target->state = is_dialling ? DIAL_TARGET_DIALLING : DIAL_TARGET_WAITING;
+        break;
+    }
+}
+
+void dial_target_resolved(struct dial_target *target, uint64_t now_ns)
+{
+    target->is_abandoned = false;
+    target->last_seen_ns = now_ns;
+}
+
+void dial_target_announced(struct dial_target *target, struct random *random, bool has_route,
+                           uint64_t now_ns)
+{
+    if (target->is_abandoned && target->state != DIAL_TARGET_SELF)
+        dial_target_retry_soon(target, random, now_ns);
+    dial_target_resolved(target, now_ns);
+    if (!has_route)
+        target->announced_until_ns = now_ns + DIAL_TARGET_GONE_NS;
+}
+
+void dial_target_begin_dial(struct dial_target *target, uint64_t now_ns)
+{
+    change_state(target, DIAL_BEGINS);
+    target->dialled_ns = now_ns;
+    target->skips_tls = false;
+}
+
+void dial_target_found_self(struct dial_target *target, struct random *random, uint64_t now_ns)
+{
+    change_state(target, DIAL_FINDS_SELF);
+    target->answer = DIAL_TARGET_IS_SELF;
+    target->failures++;
+    target->due_ns =
+        now_ns + DIAL_TARGET_SELF_BACKOFFS *
+                     dial_target_backoff_ns(random, DIAL_TARGET_BACKOFF_LAST_NS, target->failures);
+}
+
+void dial_target_abandon(struct dial_target *target)
+{
+    change_state(target, ROUTE_IS_GONE);
+    target->is_abandoned = true;
+}
+
 void dial_target_connected(struct dial_target *target, uint64_t now_ns)
 {
-    assert(target->state == DIAL_TARGET_DIALLING);
-    assert(target->server_id[0] != '\0');
-    if (!target->has_other_route)
-        target->route_opened_ns = now_ns;
-    target->state = DIAL_TARGET_CONNECTED;
-    target->has_other_route = false;
+    dial_target_route_opened(target, now_ns);
+    change_state(target, DIAL_ENDS);
 }
 
 void dial_target_route_opened(struct dial_target *target, uint64_t now_ns)
 {
     if (!dial_target_has_route(target))
         target->route_opened_ns = now_ns;
-    if (target->state == DIAL_TARGET_DIALLING)
-        target->has_other_route = true;
-    else
-        target->state = DIAL_TARGET_CONNECTED;
+    change_state(target, ROUTE_OPENS);
     target->is_abandoned = false;
     target->failures = 0;
     target->last_seen_ns = now_ns;
 }
 
-void dial_target_fail(struct dial_target *target, struct random *random, uint64_t last_ns,
-                      uint64_t now_ns)
+void dial_target_fail(struct dial_target *target, enum dial_target_answer answer,
+                      struct random *random, uint64_t last_ns, uint64_t now_ns)
 {
-    assert(target->state == DIAL_TARGET_DIALLING);
-    if (target->has_other_route) {
-        target->has_other_route = false;
-        target->state = DIAL_TARGET_CONNECTED;
+    change_state(target, DIAL_ENDS);
+    target->answer = answer;
+    if (answer == DIAL_TARGET_ABSENT) /* whoever listens there next was not announced */
+        target->announced_until_ns = 0;
+    if (dial_target_has_route(target))
         return;
-    }
     target->failures++;
-    target->state = DIAL_TARGET_WAITING;
     target->due_ns = now_ns + dial_target_backoff_ns(random, last_ns, target->failures);
 }
 
 void dial_target_retry_soon(struct dial_target *target, struct random *random, uint64_t now_ns)
 {
+    change_state(target, ROUTE_IS_GONE);
     target->is_abandoned = false;
-    target->has_other_route = false;
     target->failures = 0;
     target->last_seen_ns = now_ns;
-    if (target->state == DIAL_TARGET_DIALLING)
-        return;
-    target->state = DIAL_TARGET_WAITING;
-    target->due_ns = now_ns + dial_target_jitter_ns(random);
+    if (target->state == DIAL_TARGET_WAITING)
+        target->due_ns = now_ns + dial_target_jitter_ns(random);
 }
 
 /* A route that closes before the other node has accepted it counts as a refusal. */

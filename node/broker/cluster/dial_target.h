@@ -1,10 +1,11 @@
 /* dial_target: one address where another node may be, and the state of the attempts to reach it.
  *
  *     WAITING --due--> DIALLING --connected--> CONNECTED --route closed--> WAITING ...
+ *                               --failed--> WAITING
  *                               --it is this node itself--> SELF
  *
- * While we dial, the other node may open a route to us. The dial then still has to end: see <has_other_route>.
- * dial_targets.h decides which addresses there are and when to dial them.
+ * Each function below that changes a target stands for one event. dial_targets.h decides which addresses there are and
+ * when to dial them.
  *
  * Threads   the same as dial_targets. Allocates nothing; time and randomness are arguments. */
 #ifndef NATTER_NODE_BROKER_CLUSTER_DIAL_TARGET_H
@@ -34,9 +35,12 @@
 /* When a node stops, all others have noticed after this time. */
 #define DIAL_TARGET_GONE_NS (UINT64_C(15) * 1000 * 1000 * 1000)
 
-enum dial_target_state {
+/* Only change_state() in dial_target.c changes it. */
+enum dial_target_state : uint8_t {
     DIAL_TARGET_WAITING,
     DIAL_TARGET_DIALLING,
+    /* Another route to the node has opened meanwhile. The runtime still has to report the end of the dial. */
+    DIAL_TARGET_DIALLING_WITH_ROUTE,
     DIAL_TARGET_CONNECTED,
     DIAL_TARGET_SELF
 };
@@ -69,10 +73,9 @@ struct dial_target {
     /* The seed that resolves to this address. If several do, one for lookup daemons is preferred. NULL: the address is
      * known only from gossip. */
     struct seed *seed;
-    bool has_other_route; /* DIALLING: there is a route to this node already */
-    /* free it when it is not DIALLING, unless a route opens or a seed or gossip names it again */
+    /* free it once no dial is under way, unless a route opens or a seed or gossip names it again */
     bool is_abandoned;
-    bool skips_tls; /* DIALLING: see dial_targets_dial_without_tls() */
+    bool skips_tls; /* of the current dial: see dial_targets_dial_without_tls() */
     bool is_marked; /* used by dial_targets_resolved() */
     enum dial_target_answer answer;
     enum dial_target_readiness readiness;
@@ -94,7 +97,15 @@ struct dial_target {
 /* Whether there is a route to the node at this address. */
 static inline bool dial_target_has_route(const struct dial_target *target)
 {
-    return target->state == DIAL_TARGET_CONNECTED || target->has_other_route;
+    return target->state == DIAL_TARGET_CONNECTED ||
+           target->state == DIAL_TARGET_DIALLING_WITH_ROUTE;
+}
+
+/* Whether a dial is under way, whose result the runtime must report. */
+static inline bool dial_target_is_dialling(const struct dial_target *target)
+{
+    return target->state == DIAL_TARGET_DIALLING ||
+           target->state == DIAL_TARGET_DIALLING_WITH_ROUTE;
 }
 
 /* Whether the node at this address is known to be <server_id>. */
@@ -114,6 +125,22 @@ uint64_t dial_target_backoff_ns(struct random *random, uint64_t last_ns, uint32_
 /* Returns a random part of DIAL_TARGET_JITTER_NS. */
 uint64_t dial_target_jitter_ns(struct random *random);
 
+/* A seed has resolved to this address. */
+void dial_target_resolved(struct dial_target *target, uint64_t now_ns);
+
+/* Gossip has named this address. <has_route>: there is a route to the node that it names. */
+void dial_target_announced(struct dial_target *target, struct random *random, bool has_route,
+                           uint64_t now_ns);
+
+/* A dial begins. */
+void dial_target_begin_dial(struct dial_target *target, uint64_t now_ns);
+
+/* Dialling has reached this node itself. Clear the id first. */
+void dial_target_found_self(struct dial_target *target, struct random *random, uint64_t now_ns);
+
+/* The address is of no further use, and a route to it no longer counts. */
+void dial_target_abandon(struct dial_target *target);
+
 /* Dialling has reached a node, and there is a route to it now. Set its id first. */
 void dial_target_connected(struct dial_target *target, uint64_t now_ns);
 
@@ -122,8 +149,8 @@ void dial_target_route_opened(struct dial_target *target, uint64_t now_ns);
 
 /* Dialling has failed. Sets the next attempt after the backoff, unless there is another route by
  * now. */
-void dial_target_fail(struct dial_target *target, struct random *random, uint64_t last_ns,
-                      uint64_t now_ns);
+void dial_target_fail(struct dial_target *target, enum dial_target_answer answer,
+                      struct random *random, uint64_t last_ns, uint64_t now_ns);
 
 /* Starts again: dials soon, and forgets earlier failures. An attempt that is under way
  * continues. */

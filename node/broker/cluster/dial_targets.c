@@ -68,7 +68,7 @@ static uint64_t forget_due_ns(const struct dial_targets *targets, const struct d
 {
     int64_t after_ns = targets->options->cluster_forget_after_ns;
 
-    if (target->state == DIAL_TARGET_DIALLING || target->state == DIAL_TARGET_CONNECTED)
+    if (dial_target_is_dialling(target) || dial_target_has_route(target))
         return NEVER;
     if (target->is_abandoned)
         return 0;
@@ -218,7 +218,7 @@ static void detach_seed(struct dial_targets *targets, const struct seed *seed,
         return;
     target->seed = find_owner(targets, target, seed);
     if (target->seed == NULL && !dial_target_has_route(target))
-        target->is_abandoned = true;
+        dial_target_abandon(target);
 }
 
 static struct seed *find_seed(const struct dial_targets *targets, const struct seed_url *url)
@@ -359,7 +359,7 @@ static uint32_t count_free_dials(const struct dial_targets *targets)
     uint32_t dialling = 0;
 
     for (const struct dial_target *target = targets->first; target != NULL; target = target->next)
-        dialling += target->state == DIAL_TARGET_DIALLING && is_limited(target);
+        dialling += dial_target_is_dialling(target) && is_limited(target);
     return dialling < DIAL_TARGETS_AT_ONCE ? DIAL_TARGETS_AT_ONCE - dialling : 0;
 }
 
@@ -406,9 +406,7 @@ void dial_targets_tick(struct dial_targets *targets, uint64_t now_ns)
             continue;
         }
         if (is_due && !must_wait) {
-            target->dialled_ns = now_ns;
-            target->state = DIAL_TARGET_DIALLING;
-            target->skips_tls = false;
+            dial_target_begin_dial(target, now_ns);
             targets->callbacks.dial(targets->callbacks.arg, target);
         }
         at = &target->next;
@@ -447,8 +445,7 @@ static struct dial_target *add_seed_address(struct dial_targets *targets, struct
         return NULL;
     if (target->seed == NULL || (seed->is_lookupd && !target->seed->is_lookupd))
         target->seed = seed;
-    target->is_abandoned = false;
-    target->last_seen_ns = now_ns;
+    dial_target_resolved(target, now_ns);
     return target;
 }
 
@@ -520,16 +517,8 @@ void dial_targets_add_from_gossip(struct dial_targets *targets, const char *host
         target = add_target(targets, address, now_ns + dial_target_jitter_ns(&targets->random));
     if (target == NULL)
         return;
-    target->last_seen_ns = now_ns;
-    if (!has_route)
-        target->announced_until_ns = now_ns + DIAL_TARGET_GONE_NS;
-    if (target->state == DIAL_TARGET_SELF) {
-        target->is_abandoned = false;
-        return;
-    }
-    if (target->is_abandoned)
-        dial_target_retry_soon(target, &targets->random, now_ns);
-    if (server_id[0] == '\0')
+    dial_target_announced(target, &targets->random, has_route, now_ns);
+    if (target->state == DIAL_TARGET_SELF || server_id[0] == '\0')
         return;
     if (!dial_target_leads_to(target, server_id))
         change_server_id(targets, target, server_id, now_ns);
@@ -550,29 +539,23 @@ void dial_targets_connected(struct dial_targets *targets, struct dial_target *ta
 void dial_targets_found_self(struct dial_targets *targets, struct dial_target *target,
                              uint64_t now_ns)
 {
-    assert(target->state == DIAL_TARGET_DIALLING);
-    target->state = DIAL_TARGET_SELF;
-    target->has_other_route = false;
     set_server_id(targets, target, "");
-    target->failures++;
-    target->due_ns =
-        now_ns + DIAL_TARGET_SELF_BACKOFFS * dial_target_backoff_ns(&targets->random,
-                                                                    DIAL_TARGET_BACKOFF_LAST_NS,
-                                                                    target->failures);
+    dial_target_found_self(target, &targets->random, now_ns);
 }
 
-void dial_targets_failed(struct dial_targets *targets, struct dial_target *target, uint64_t now_ns)
+void dial_targets_failed(struct dial_targets *targets, struct dial_target *target,
+                         enum dial_target_answer answer, uint64_t now_ns)
 {
     int64_t retries = targets->options->connect_retries;
 
-    dial_target_fail(target, &targets->random, last_backoff_ns(target->seed), now_ns);
+    dial_target_fail(target, answer, &targets->random, last_backoff_ns(target->seed), now_ns);
     if (target->seed == NULL && retries >= 0 && (int64_t)target->failures > retries)
-        target->is_abandoned = true;
+        dial_target_abandon(target);
 }
 
 void dial_targets_dial_without_tls(struct dial_targets *targets, struct dial_target *target)
 {
-    assert(target->state == DIAL_TARGET_DIALLING);
+    assert(dial_target_is_dialling(target));
     target->skips_tls = true;
     targets->callbacks.dial(targets->callbacks.arg, target);
 }
@@ -613,12 +596,8 @@ bool dial_targets_has_seed_for(const struct dial_targets *targets, const char *s
 void dial_targets_abandon(struct dial_targets *targets, const char *server_id)
 {
     for (struct dial_target *target = targets->first; target != NULL; target = target->next) {
-        if (target->seed != NULL || (server_id != NULL && !dial_target_leads_to(target, server_id)))
-            continue;
-        target->has_other_route = false;
-        target->is_abandoned = true;
-        if (target->state == DIAL_TARGET_CONNECTED)
-            target->state = DIAL_TARGET_WAITING;
+        if (target->seed == NULL && (server_id == NULL || dial_target_leads_to(target, server_id)))
+            dial_target_abandon(target);
     }
 }
 

@@ -21,7 +21,7 @@
  * last stay. They may be the only way back to the cluster, since the seeds may no longer exist.
  *
  * Owns      its seeds and targets. Targets are freed by dial_targets_tick() and dial_targets_fini(), but
- *           never while DIALLING or CONNECTED, so the runtime may keep a pointer until it has reported the
+ *           never during a dial or with a route, so the runtime may keep a pointer until it has reported the
  *           result. Seeds are freed by dial_targets_set_options() and dial_targets_fini(), or by
  *           dial_targets_resolved() if they were being resolved.
  * Threads   one. No clock and no sockets: time is an argument, and struct dial_targets_callbacks does the I/O.
@@ -131,7 +131,8 @@ void dial_targets_found_self(struct dial_targets *targets, struct dial_target *t
                              uint64_t now_ns);
 
 /* Dialling, or the handshake after it, has failed. */
-void dial_targets_failed(struct dial_targets *targets, struct dial_target *target, uint64_t now_ns);
+void dial_targets_failed(struct dial_targets *targets, struct dial_target *target,
+                         enum dial_target_answer answer, uint64_t now_ns);
 
 /* Dialling has reached a server without TLS. The attempt continues with a second connection, with <skips_tls> set, and
  * does not count as a failure. The next attempt begins with TLS again: the server may have it by then. */

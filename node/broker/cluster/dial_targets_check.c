@@ -37,7 +37,6 @@ void dial_targets_check(const struct dial_targets *targets)
         assert(target->host[0] != '\0' && target->port != 0);
         assert(!target->is_marked);
         assert(target->state != DIAL_TARGET_SELF || target->server_id[0] == '\0');
-        assert(!target->has_other_route || target->state == DIAL_TARGET_DIALLING);
         assert(!dial_target_has_route(target) || target->server_id[0] != '\0');
         assert(!dial_target_has_route(target) || target->failures == 0);
         assert(!target->is_abandoned || (target->seed == NULL && !dial_target_has_route(target)));

@@ -298,10 +298,7 @@ void membership_dial_failed(struct cluster *cluster, struct dial_target *dial_ta
     log_event(must_log ? LOG_INFO : LOG_DEBUG, "route.unreachable",
               "host=%s port=%u failures=%u reason=\"%s\"", dial_target->host, dial_target->port,
               dial_target->failures + 1, reason);
-    dial_target->answer = answer;
-    if (answer == DIAL_TARGET_ABSENT) /* whoever listens there next was not announced */
-        dial_target->announced_until_ns = 0;
-    dial_targets_failed(&cluster->dial_targets, dial_target, now_ns);
+    dial_targets_failed(&cluster->dial_targets, dial_target, answer, now_ns);
     cluster->has_changed = true;
 }
 
@@ -539,7 +536,6 @@ static void record_self_dial(struct cluster *cluster, struct dial_target *dial_t
             "host=%s port=%u reason=\"this address leads to this node itself; trying again later\"",
             dial_target->host, dial_target->port);
     }
-    dial_target->answer = DIAL_TARGET_IS_SELF;
     dial_targets_found_self(&cluster->dial_targets, dial_target, now_of(cluster));
 }
 
@@ -751,7 +747,7 @@ static const char *close_reason(const struct route *route)
     switch (st) {
     case STATUS_AUTH_UNAVAILABLE:
         return "the address of a lost node gets no password, and this server takes no proof; list "
-               "nats-servers and 1.0.0 nodes in cluster.routes";
+               "nats-servers in cluster.routes";
     case STATUS_PEER_ERROR:
         return "rejected by the other side: see the route.error line in the log";
     case STATUS_CLIENT_PORT:

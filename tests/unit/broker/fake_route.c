@@ -272,7 +272,7 @@ struct fake_route *fake_route_is_reached(const char *name)
     struct fake_route *n = meet(name, dial_target);
 
     /* the route has not reported the result */
-    if (n == NULL && dial_target->state == DIAL_TARGET_DIALLING)
+    if (n == NULL && dial_target_is_dialling(dial_target))
         membership_dial_failed(&test_cluster, dial_target, DIAL_TARGET_SILENT, "memory is out",
                                fixture.now_ns);
     return n;

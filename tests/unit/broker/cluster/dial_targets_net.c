@@ -210,7 +210,7 @@ void answers(const char *address, const char *id)
 
 void refuses(const char *address)
 {
-    dial_targets_failed(&net.dial_targets, dialled(address), net.now);
+    dial_targets_failed(&net.dial_targets, dialled(address), DIAL_TARGET_SILENT, net.now);
     dial_targets_check(&net.dial_targets);
 }
 

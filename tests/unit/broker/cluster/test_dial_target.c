@@ -33,7 +33,7 @@ Test(dial_target, backoff_doubles_up_to_its_maximum_with_jitter)
 
 Test(dial_target, failed_dial_is_repeated_after_the_backoff)
 {
-    dial_target_fail(&dial_target, &chance, LAST_NS, NOW);
+    dial_target_fail(&dial_target, DIAL_TARGET_SILENT, &chance, LAST_NS, NOW);
     cr_expect_eq(dial_target.state, DIAL_TARGET_WAITING);
     cr_expect_eq(dial_target.failures, 1);
     cr_expect_geq(dial_target.due_ns, NOW + DIAL_TARGET_BACKOFF_FIRST_NS * 3 / 4);
@@ -43,9 +43,9 @@ Test(dial_target, failed_dial_does_not_matter_if_the_other_node_has_dialled_us)
 {
     dial_target_set_id(&dial_target, "B");
     dial_target_route_opened(&dial_target, NOW);
-    cr_expect_eq(dial_target.state, DIAL_TARGET_DIALLING);
+    cr_expect_eq(dial_target.state, DIAL_TARGET_DIALLING_WITH_ROUTE);
     cr_expect(dial_target_has_route(&dial_target));
-    dial_target_fail(&dial_target, &chance, LAST_NS, NOW);
+    dial_target_fail(&dial_target, DIAL_TARGET_SILENT, &chance, LAST_NS, NOW);
     cr_expect_eq(dial_target.state, DIAL_TARGET_CONNECTED);
     cr_expect_eq(dial_target.failures, 0);
 }
@@ -56,11 +56,11 @@ Test(dial_target, only_repeated_short_routes_count_as_failures)
     dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + 1);
     cr_expect_leq(dial_target.due_ns, NOW + 1 + DIAL_TARGET_JITTER_NS);
-    dial_target.state = DIAL_TARGET_DIALLING;
+    dial_target_begin_dial(&dial_target, NOW);
     dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + 1);
     cr_expect_geq(dial_target.due_ns, NOW + DIAL_TARGET_BACKOFF_FIRST_NS * 3 / 4);
-    dial_target.state = DIAL_TARGET_DIALLING;
+    dial_target_begin_dial(&dial_target, NOW);
     dial_target_connected(&dial_target, NOW);
     dial_target_route_closed(&dial_target, &chance, LAST_NS, NOW + DIAL_TARGET_SHORT_ROUTE_NS);
     cr_expect_leq(dial_target.due_ns, NOW + DIAL_TARGET_SHORT_ROUTE_NS + DIAL_TARGET_JITTER_NS);

@@ -172,7 +172,7 @@ static void end_a_dial(bool may_fail)
     dial_target = dialled(net.dials[below((uint32_t)net.dial_count)]->host);
     node = walk.node_at[index_of(dial_target)];
     if (node == NO_NODE || (may_fail && below(4) == 0)) {
-        dial_targets_failed(&net.dial_targets, dial_target, net.now);
+        dial_targets_failed(&net.dial_targets, dial_target, DIAL_TARGET_SILENT, net.now);
     } else if (node == THIS_NODE) {
         dial_targets_found_self(&net.dial_targets, dial_target, net.now);
     } else {
