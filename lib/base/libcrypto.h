@@ -16,7 +16,6 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
-#include <openssl/provider.h>
 #include <openssl/rsa.h>
 #include <openssl/x509v3.h>
 
@@ -33,8 +32,13 @@
     X(EC_POINT_oct2point)                                                                          \
     X(EC_POINT_point2oct)                                                                          \
     X(ERR_clear_error)                                                                             \
+    X(EVP_CIPHER_CTX_ctrl)                                                                         \
+    X(EVP_CIPHER_CTX_free)                                                                         \
+    X(EVP_CIPHER_CTX_new)                                                                          \
     X(EVP_CIPHER_fetch)                                                                            \
-    X(EVP_CIPHER_get0_provider)                                                                    \
+    X(EVP_CipherFinal_ex)                                                                          \
+    X(EVP_CipherInit_ex2)                                                                          \
+    X(EVP_CipherUpdate)                                                                            \
     X(EVP_DecodeBlock)                                                                             \
     X(EVP_EncodeBlock)                                                                             \
     X(EVP_PKEY_CTX_free)                                                                           \
@@ -62,9 +66,6 @@
     X(OSSL_PARAM_construct_end)                                                                    \
     X(OSSL_PARAM_construct_octet_string)                                                           \
     X(OSSL_PARAM_construct_utf8_string)                                                            \
-    X(OSSL_PROVIDER_get0_provider_ctx)                                                             \
-    X(OSSL_PROVIDER_query_operation)                                                               \
-    X(OSSL_PROVIDER_unquery_operation)                                                             \
     X(OpenSSL_version)                                                                             \
     X(d2i_AutoPrivateKey)                                                                          \
     X(i2d_PUBKEY)                                                                                  \

@@ -3,41 +3,24 @@
 #include "lib/base/libcrypto.h"
 
 #include <assert.h>
-#include <openssl/core_dispatch.h>
-#include <openssl/core_names.h>
+#include <limits.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 /* Up to this length, it is faster to copy the pieces of a record together than to encrypt each. */
 #define SHORT_BYTES 1024
 
 enum direction { SEAL, UNSEAL, DIRECTIONS };
 
-/* The functions of a cipher in libcrypto's provider: see provider-cipher(7). EVP_CipherInit_ex2() and its relatives
- * call the same, but those of OpenSSL 3.0 first look up the lengths of key and nonce by name. That takes longer than
- * encrypting a short record. */
-struct cipher {
-    EVP_CIPHER *fetched; /* keeps the provider loaded */
-    void *provider;
-    OSSL_FUNC_cipher_newctx_fn *new_context;
-    OSSL_FUNC_cipher_freectx_fn *free_context;
-    OSSL_FUNC_cipher_encrypt_init_fn *init[DIRECTIONS];
-    OSSL_FUNC_cipher_update_fn *update;
-    OSSL_FUNC_cipher_final_fn *final;
-    OSSL_FUNC_cipher_get_ctx_params_fn *get;
-    OSSL_FUNC_cipher_set_ctx_params_fn *set;
-};
-
-static struct cipher ciphers[TLS_CIPHER_COUNT];
+static EVP_CIPHER *ciphers[TLS_CIPHER_COUNT];
 static pthread_key_t contexts_key; /* frees a thread's contexts */
 static bool is_ready;
 
 /* A context of libcrypto, and the key that it was last given. */
 struct slot {
-    void *context; /* NULL: none yet */
+    EVP_CIPHER_CTX *context; /* NULL: none yet */
     unsigned char key[TLS_KEY_BYTES_MAX];
 };
 
@@ -49,10 +32,10 @@ struct contexts {
 static _Thread_local struct contexts *contexts;
 
 /* libcrypto overwrites a context when it frees it. */
-static void clear_slot(struct slot *slot, enum tls_cipher cipher)
+static void clear_slot(struct slot *slot)
 {
     if (slot->context != NULL)
-        ciphers[cipher].free_context(slot->context);
+        libcrypto.EVP_CIPHER_CTX_free(slot->context);
     slot->context = NULL;
     sodium_memzero(slot->key, sizeof slot->key);
 }
@@ -60,8 +43,8 @@ static void clear_slot(struct slot *slot, enum tls_cipher cipher)
 void tls_seal_forget_keys(void)
 {
     for (enum tls_cipher cipher = 0; contexts != NULL && cipher < TLS_CIPHER_COUNT; cipher++) {
-        clear_slot(&contexts->of[SEAL][cipher], cipher);
-        clear_slot(&contexts->of[UNSEAL][cipher], cipher);
+        clear_slot(&contexts->of[SEAL][cipher]);
+        clear_slot(&contexts->of[UNSEAL][cipher]);
     }
 }
 
@@ -70,57 +53,6 @@ static void free_contexts(void *mine)
     tls_seal_forget_keys();
     free(mine);
     contexts = NULL;
-}
-
-/* False if one is missing. */
-static bool take_functions(struct cipher *cipher, const OSSL_DISPATCH *function)
-{
-    for (; function->function_id != 0; function++) {
-        if (function->function_id == OSSL_FUNC_CIPHER_NEWCTX)
-            cipher->new_context = OSSL_FUNC_cipher_newctx(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_FREECTX)
-            cipher->free_context = OSSL_FUNC_cipher_freectx(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_ENCRYPT_INIT)
-            cipher->init[SEAL] = OSSL_FUNC_cipher_encrypt_init(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_DECRYPT_INIT)
-            cipher->init[UNSEAL] = OSSL_FUNC_cipher_decrypt_init(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_UPDATE)
-            cipher->update = OSSL_FUNC_cipher_update(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_FINAL)
-            cipher->final = OSSL_FUNC_cipher_final(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_GET_CTX_PARAMS)
-            cipher->get = OSSL_FUNC_cipher_get_ctx_params(function);
-        else if (function->function_id == OSSL_FUNC_CIPHER_SET_CTX_PARAMS)
-            cipher->set = OSSL_FUNC_cipher_set_ctx_params(function);
-    }
-    return cipher->new_context != NULL && cipher->free_context != NULL &&
-           cipher->init[SEAL] != NULL && cipher->init[UNSEAL] != NULL && cipher->update != NULL &&
-           cipher->final != NULL && cipher->get != NULL && cipher->set != NULL;
-}
-
-/* A provider lists the names of a cipher with colons between them. <name> must be the first. */
-static bool find_cipher(struct cipher *cipher, const char *name)
-{
-    const OSSL_PROVIDER *provider;
-    const OSSL_ALGORITHM *all;
-    bool is_found = false;
-    int is_temporary;
-
-    cipher->fetched = libcrypto.EVP_CIPHER_fetch(NULL, name, NULL);
-    if (cipher->fetched == NULL)
-        return false;
-    provider = libcrypto.EVP_CIPHER_get0_provider(cipher->fetched);
-    cipher->provider = libcrypto.OSSL_PROVIDER_get0_provider_ctx(provider);
-    all = libcrypto.OSSL_PROVIDER_query_operation(provider, OSSL_OP_CIPHER, &is_temporary);
-    if (all == NULL)
-        return false;
-    for (const OSSL_ALGORITHM *at = all; at->algorithm_names != NULL && !is_found; at++) {
-        is_found = strcspn(at->algorithm_names, ":") == strlen(name) &&
-                   strncasecmp(at->algorithm_names, name, strlen(name)) == 0 &&
-                   take_functions(cipher, at->implementation);
-    }
-    libcrypto.OSSL_PROVIDER_unquery_operation(provider, OSSL_OP_CIPHER, all);
-    return is_found;
 }
 
 /* libcrypto's configuration file could name other implementations: natter does not read it. */
@@ -132,8 +64,10 @@ static void init_once(void)
     bool has_all = libcrypto_load() == NULL &&
                    libcrypto.OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) == 1;
 
-    for (int i = 0; i < TLS_CIPHER_COUNT && has_all; i++)
-        has_all = find_cipher(&ciphers[i], names[i]);
+    for (int i = 0; i < TLS_CIPHER_COUNT && has_all; i++) {
+        ciphers[i] = libcrypto.EVP_CIPHER_fetch(nullptr, names[i], nullptr);
+        has_all = ciphers[i] != nullptr;
+    }
     is_ready =
         has_all && sodium_init() >= 0 && pthread_key_create(&contexts_key, free_contexts) == 0;
 }
@@ -180,35 +114,36 @@ static bool has_key(const struct slot *slot, const struct tls_sealing *how)
 }
 
 /* Returns this thread's context, with the key and nonce of <how>. NULL if out of memory. */
-static void *prepare(const struct tls_sealing *how, enum direction direction)
+static EVP_CIPHER_CTX *prepare(const struct tls_sealing *how, enum direction direction)
 {
-    const struct cipher *cipher = &ciphers[how->cipher];
-    const unsigned char *key = NULL; /* a context keeps its key if it is given NULL */
-    size_t key_len = 0;
+    /* A context keeps its cipher and its key if it is given NULL for them. */
+    const EVP_CIPHER *cipher = nullptr;
+    const unsigned char *key = nullptr;
     struct slot *slot;
 
     if (!has_contexts())
-        return NULL;
+        return nullptr;
     slot = &contexts->of[direction][how->cipher];
-    if (slot->context == NULL || !has_key(slot, how)) {
-        key_len = tls_seal_key_bytes(how->cipher);
-        key = memcpy(slot->key, how->key, key_len);
+    if (slot->context == nullptr || !has_key(slot, how))
+        key = memcpy(slot->key, how->key, tls_seal_key_bytes(how->cipher));
+    if (slot->context == nullptr) {
+        slot->context = libcrypto.EVP_CIPHER_CTX_new();
+        cipher = ciphers[how->cipher];
     }
-    if (slot->context == NULL)
-        slot->context = cipher->new_context(cipher->provider);
-    if (slot->context == NULL || cipher->init[direction](slot->context, key, key_len, how->nonce,
-                                                         TLS_NONCE_BYTES, NULL) != 1)
-        clear_slot(slot, how->cipher);
+    if (slot->context == nullptr ||
+        libcrypto.EVP_CipherInit_ex2(slot->context, cipher, key, how->nonce, direction == SEAL,
+                                     nullptr) != 1)
+        clear_slot(slot);
     return slot->context;
 }
 
 /* Without <out>, the bytes are only authenticated. */
-static bool update(const struct cipher *cipher, void *context, unsigned char *out,
-                   const unsigned char *in, size_t len)
+static bool update(EVP_CIPHER_CTX *context, unsigned char *out, const unsigned char *in, size_t len)
 {
-    size_t n;
+    int n;
 
-    return len == 0 || cipher->update(context, out, &n, len, in, len) == 1;
+    assert(len <= INT_MAX);
+    return len == 0 || libcrypto.EVP_CipherUpdate(context, out, &n, in, (int)len) == 1;
 }
 
 static void gather(const struct iovec *pieces, size_t count, unsigned char *out)
@@ -220,20 +155,12 @@ static void gather(const struct iovec *pieces, size_t count, unsigned char *out)
     }
 }
 
-/* Names the tag for libcrypto. */
-#define TAG_AT(tag)                                                                                \
-    (OSSL_PARAM[])                                                                                 \
-    {                                                                                              \
-        OSSL_PARAM_octet_string(OSSL_CIPHER_PARAM_AEAD_TAG, tag, TLS_TAG_BYTES), OSSL_PARAM_END    \
-    }
-
 bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces, size_t count,
                       unsigned char *out)
 {
     struct iovec whole = {.iov_base = out};
-    const struct cipher *cipher = &ciphers[how->cipher];
-    void *context;
-    size_t n;
+    EVP_CIPHER_CTX *context;
+    int n;
 
     assert(is_ready);
     for (size_t i = 0; i < count; i++)
@@ -244,27 +171,28 @@ bool tls_seal_encrypt(const struct tls_sealing *how, const struct iovec *pieces,
         count = 1;
     }
     context = prepare(how, SEAL);
-    if (context == NULL || !update(cipher, context, NULL, how->more, how->more_len))
+    if (context == NULL || !update(context, NULL, how->more, how->more_len))
         return false;
     for (size_t i = 0; i < count; i++) {
-        if (!update(cipher, context, out, pieces[i].iov_base, pieces[i].iov_len))
+        if (!update(context, out, pieces[i].iov_base, pieces[i].iov_len))
             return false;
         out += pieces[i].iov_len;
     }
-    return cipher->final(context, out, &n, 0) == 1 && cipher->get(context, TAG_AT(out)) == 1;
+    return libcrypto.EVP_CipherFinal_ex(context, out, &n) == 1 &&
+           libcrypto.EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, TLS_TAG_BYTES, out) == 1;
 }
 
 bool tls_seal_decrypt(const struct tls_sealing *how, const unsigned char *in, size_t len,
                       unsigned char *out)
 {
     unsigned char *tag = (unsigned char *)in + len; /* libcrypto only reads it */
-    const struct cipher *cipher = &ciphers[how->cipher];
-    void *context;
-    size_t n;
+    EVP_CIPHER_CTX *context;
+    int n;
 
     assert(is_ready);
     context = prepare(how, UNSEAL);
-    return context != NULL && update(cipher, context, NULL, how->more, how->more_len) &&
-           update(cipher, context, out, in, len) && cipher->set(context, TAG_AT(tag)) == 1 &&
-           cipher->final(context, out + len, &n, 0) == 1;
+    return context != NULL && update(context, NULL, how->more, how->more_len) &&
+           update(context, out, in, len) &&
+           libcrypto.EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, TLS_TAG_BYTES, tag) == 1 &&
+           libcrypto.EVP_CipherFinal_ex(context, out + len, &n) == 1;
 }

@@ -3,7 +3,6 @@
 #include "lib/base/libcrypto.h"
 
 #include <criterion/criterion.h>
-#include <openssl/core_dispatch.h>
 #include <string.h>
 
 /* From RFC 8439, 2.8.2. */
@@ -105,39 +104,14 @@ Test(tls_seal, short_and_long_records_are_encrypted_alike)
     cr_expect_arr_eq(sealed[0], sealed[1], 1024);
 }
 
-static __typeof__(OSSL_PROVIDER_query_operation) *real_query;
-static OSSL_FUNC_cipher_encrypt_init_fn *real_init;
+static typeof(EVP_CipherInit_ex2) *real_init;
 static int keys_set;
 
-static int count_keys(void *context, const unsigned char *key, size_t key_len,
-                      const unsigned char *nonce, size_t nonce_len, const OSSL_PARAM *more)
+static int count_keys(EVP_CIPHER_CTX *context, const EVP_CIPHER *cipher, const unsigned char *key,
+                      const unsigned char *nonce, int encrypts, const OSSL_PARAM *more)
 {
-    keys_set += key != NULL;
-    return real_init(context, key, key_len, nonce, nonce_len, more);
-}
-
-/* Returns the provider's ciphers, with count_keys() in AES-256-GCM. */
-static const OSSL_ALGORITHM *query_counting(const OSSL_PROVIDER *provider, int operation,
-                                            int *is_temporary)
-{
-    static OSSL_ALGORITHM all[1000];
-    static OSSL_DISPATCH functions[100];
-    const OSSL_ALGORITHM *real = real_query(provider, operation, is_temporary);
-
-    for (size_t i = 0; real[i].algorithm_names != NULL; i++) {
-        all[i] = real[i];
-        if (strncmp(real[i].algorithm_names, "AES-256-GCM:", strlen("AES-256-GCM:")) != 0)
-            continue;
-        all[i].implementation = functions;
-        for (size_t k = 0; real[i].implementation[k].function_id != 0; k++) {
-            functions[k] = real[i].implementation[k];
-            if (functions[k].function_id == OSSL_FUNC_CIPHER_ENCRYPT_INIT) {
-                real_init = OSSL_FUNC_cipher_encrypt_init(&functions[k]);
-                functions[k].function = (void (*)(void))count_keys;
-            }
-        }
-    }
-    return all;
+    keys_set += key != nullptr;
+    return real_init(context, cipher, key, nonce, encrypts, more);
 }
 
 /* The keys differ only in their last byte. */
@@ -147,8 +121,8 @@ Test(tls_seal, key_is_set_only_when_it_changes)
     unsigned char sealed[3][sizeof aes_text + TLS_TAG_BYTES];
 
     cr_assert_null(libcrypto_load());
-    real_query = libcrypto.OSSL_PROVIDER_query_operation;
-    libcrypto.OSSL_PROVIDER_query_operation = query_counting;
+    real_init = libcrypto.EVP_CipherInit_ex2;
+    libcrypto.EVP_CipherInit_ex2 = count_keys;
     cr_assert(tls_seal_init());
     for (enum tls_cipher cipher = 0; cipher < TLS_CIPHER_COUNT; cipher++) {
         unsigned char key[TLS_KEY_BYTES_MAX] = {0};
@@ -162,5 +136,5 @@ Test(tls_seal, key_is_set_only_when_it_changes)
         cr_expect_arr_neq(sealed[0], sealed[1], sizeof sealed[0]);
         cr_expect_arr_eq(sealed[0], sealed[2], sizeof sealed[0]);
     }
-    cr_expect_eq(keys_set, 3);
+    cr_expect_eq(keys_set, 3 * TLS_CIPHER_COUNT);
 }
