@@ -1,6 +1,6 @@
 "use strict";
-// Releases of the chart and the servers of 1.0.0 go to this version and back, on a real Kubernetes: ./kubernetes runs
-// this script inside. The client is the CLI of 1.0.0. The releases run side by side, since they mostly wait.
+// Releases of the chart and the servers of 1.1.0 go to this version and back, on a real Kubernetes: ./kubernetes runs
+// this script inside. The client is the CLI of 1.1.0. The releases run side by side, since they mostly wait.
 
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -92,7 +92,7 @@ async function replaceServers(release, image, ...args) {
     assert.ok(wereMixed, "nodes of both versions served together");
 }
 
-describe("a release of 1.0.0 locks nobody out in an upgrade and a rollback", { concurrency: true }, () => {
+describe("a release of 1.1.0 locks nobody out in an upgrade and a rollback", { concurrency: true }, () => {
     before(() => kubectl("create", "namespace", "natter"));
 
     for (const { name, title, flags, users = [], login = [] } of RELEASES) {

@@ -1,6 +1,6 @@
 "use strict";
-// Each configuration in the documents and examples of 1.0.0 still passes -t, or the changelog names its upgrade step.
-// That includes the command lines of its compose files.
+// Each configuration in the documents and examples of 1.1.0 gets no new message from -t, or the changelog names its
+// upgrade step. That includes the command lines of its compose files.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -13,46 +13,38 @@ const { older, olderFiles, readOlder, root } = require("./older.js");
 
 // These blocks only look like working configurations.
 const OTHER_BLOCKS = [
-    "docs/guides/configuration.md:138", // shows a mistake
-    "docs/guides/kubernetes.md:414", // a Corefile
-    "docs/reference/http.md:34", // an event
-    "docs/reference/lookupd-api.md:310", // an event
-    "node/protocols/http/js_client/README.md:6", // JavaScript
+    "docs/guides/cli.md:169", // JavaScript
+    "docs/guides/kubernetes.md:408", // a Corefile
+    "docs/guides/production.md:30", // writes a file to include
+    "docs/guides/production.md:31", // the same
+    "docs/reference/http.md:35", // an event
+    "docs/reference/lookupd-api.md:319", // an event
+    "lib/js/README.md:5", // JavaScript
 ];
 
 // These blocks are incomplete. Each function adds what the text around the block describes.
 const COMPLETIONS = {
-    "docs/guides/accounts.md:216": (text) => text.replace("SHOP {", "SHOP { users: [ { user: a, password: b } ]"),
-    "docs/guides/cluster.md:193": (text) => text.replace("{", "{ name: shop, port: 6222"),
-    "docs/guides/getting-started.md:34": (text) => `${text}\nlookupd: ["127.0.0.1"]`,
-    "docs/guides/jetstream.md:166": (text) => text.replace("[..., ", "[").replace("{", "{ name: shop, port: 6222,"),
-    "docs/guides/leaf-nodes.md:151": (text) => `${text}\naccounts { SHOP {}, LAB {} }`,
-    "docs/guides/leaf-nodes.md:165": (text) => `${text}\naccounts { WORKSHOP {} }`,
-    "docs/guides/security.md:169": (text) => text.replace(/\$\(.*\)/, new Key("U").public),
-    "docs/guides/security.md:201": (text) => `authorization { users: [ { user: ali, password: s3cret\n${text} } ] }`,
+    "docs/guides/accounts.md:206": (text) => text.replace("SHOP {", "SHOP { users: [ { user: a, password: b } ]"),
+    "docs/guides/getting-started.md:35": (text) => `${text}\nlookupd: ["127.0.0.1"]`,
+    "docs/reference/differences.md:133": (text) =>
+        text.replace("[..., ", "[").replace("{", "{ name: shop, port: 6222,"),
+    "docs/guides/leaf-nodes.md:123": (text) => `${text}\naccounts { SHOP {}, LAB {} }`,
+    "docs/guides/leaf-nodes.md:137": (text) => `${text}\naccounts { WORKSHOP {} }`,
+    "docs/guides/security.md:120": (text) => text.replace(/\$\(.*\)/, new Key("U").public),
+    "docs/guides/security.md:152": (text) => `authorization { users: [ { user: ali, password: s3cret\n${text} } ] }`,
 };
 
-// What -t may say about these configurations, and the words of the changelog for that step. If the message makes -t
-// fail, <flags> take the step.
+// What -t may newly say about these configurations, and the words of the changelog for that step.
 const STEPS = [
-    { says: /anybody can read at the HTTP port/, step: "`http.host: 0.0.0.0`", flags: ["--http", "0.0.0.0:4161"] },
-    { says: /anybody can register at the port for nodes/, step: "pass `--addr 0.0.0.0`", flags: ["--addr", "0.0.0.0"] },
     {
-        says: /anybody can connect to the (mqtt|redis) port/,
-        step: "So do the MQTT and Redis ports",
-        flags: ["--addr", "0.0.0.0"],
+        says: /leafnodes\.port uses the top-level tls block/,
+        step: "The top-level `tls` block applies to the leaf port",
     },
-    { says: /\w+\.port listens only on .*, the value of host/, step: "Every port listens on `host`" },
-    { says: /no CORS and no JSONP/, step: "The monitoring port has no CORS and no JSONP" },
-    { says: /answer only localhost/, step: "that name clients or subjects answer only `localhost`" },
-    { says: /web pages of other origins/, step: "A foreign web page gets nothing without a password or token" },
-    { says: /a lost node gets no cluster password/, step: "The cluster password goes only to addresses that are" },
-    { says: /revokes all earlier tokens/, step: "A revoked token stays revoked after a restart of all nodes" },
-    { says: /an MQTT 3 device is disconnected/, step: "MQTT 3 has no negative acknowledgement" },
-    { says: /twice its max_payload per second/, step: "An end user may publish twice its `max_payload` per second" },
 ];
 
 const VARIABLES = {
+    ADMIN_HASH: "s3cret",
+    APP_HASH: "s3cret",
     DNS_PORT: "4163",
     HUB_URL: "nats-leaf://site:s3cret@hub.example:7422",
     METRICS_TOKEN: "a-token-for-the-metrics",
@@ -77,13 +69,13 @@ function* configurationsIn(document) {
     yield* find(/^ *echo ["'](?<text>.*)["'] >\S+\.conf$/gm);
     for (const { line, name, flags } of find(/^ *natter-(?<name>node|lookupd)(?<flags>(?: -.*)?) &$/gm)) {
         const args = flags.split(" ").slice(1);
-        // -t of 1.0.0 needs a file with an option.
+        // -t needs a file with an option if there are no flags.
         if (!args.includes("-c"))
             yield { line, text: "logtime: true", args, server: name === "node" ? "node" : "daemon" };
     }
 }
 
-// Returns the command lines of a compose file. The daemons have no configuration file, but -t of 1.0.0 needs one.
+// Returns the command lines of a compose file. The daemons have no configuration file.
 function* commandsIn(compose) {
     for (const [, service, list] of compose.matchAll(/^ {2}([\w-]+):\n(?: {4}.*\n)*? {4}command: (\[[^\]]*\])/gm)) {
         const args = JSON.parse(list.replace(/\$\{\w+:-(.*?)\}/g, "$1"));
@@ -123,16 +115,17 @@ function makeFiles() {
     }))
         for (const name of names) fs.copyFileSync(at(source), at(name));
     for (const name of ["passwords", "access", "node"]) fs.mkdirSync(at(name));
-    for (const name of ["token.secret", "route-password", "passwords/cluster"])
+    for (const name of ["token.secret", "route.secret", "route-password", "passwords/cluster"])
         fs.writeFileSync(at(name), "a-secret-of-at-least-thirty-two-bytes\n");
-    fs.writeFileSync(at("access/access.conf"), "");
+    for (const name of ["access/access.conf", "node/node-secrets.conf", "node/lookupd-secrets.conf"])
+        fs.writeFileSync(at(name), "");
     fs.writeFileSync(at("operator.jwt"), readOlder("tests/integration/configs/operator.conf").match(/eyJ[\w.-]+/)[0]);
     return directory;
 }
 
 const directory = makeFiles();
 
-// Runs <program> with -t, and returns its exit status and its errors, warnings and notes.
+// Runs <program> with -t, and returns its errors, warnings and notes.
 function check(program, text, args = []) {
     const passwords = text.matchAll(/\$(\w+_PASSWORD)/g).map(([, name]) => [name, "s3cret"]);
 
@@ -144,17 +137,20 @@ function check(program, text, args = []) {
         timeout: TIMEOUT_MS,
     });
     assert.ifError(error);
-    const lines = (stdout + stderr).split("\n").filter((line) => /^natter-\w+: (?!configuration file )/.test(line));
-    return { status, lines };
+    assert.ok(status === 0 || status === 1, stderr);
+    return (stdout + stderr).split("\n").filter((line) => /^natter-\w+: (?!configuration file )/.test(line));
 }
+
+// A warning can make -t fail, but the server starts.
+const isAccepted = (lines) => lines.every((line) => /^natter-\w+: (warning|note): /.test(line));
 
 const configurations = [...allConfigurations()];
 const changelog = fs.readFileSync(path.join(root, "CHANGELOG.md"), "utf8").replace(/\s+/g, " ");
 
-it("finds the configurations of 1.0.0", () => {
+it("finds the configurations of 1.1.0", () => {
     const places = configurations.map(({ place }) => place);
 
-    assert.equal(places.length, 105);
+    assert.equal(places.length, 101);
     for (const place of [...OTHER_BLOCKS, ...Object.keys(COMPLETIONS)]) assert.ok(places.includes(place), place);
 });
 
@@ -164,23 +160,18 @@ for (const { place, text: original, args = [], server } of configurations) {
     it(`${place} works, or has its step in the changelog`, () => {
         const text = COMPLETIONS[place]?.(original) ?? original;
         // A block does not say which server it is for, and some suit both.
-        const servers = (server ? [server] : ["node", "daemon"]).filter(
-            (each) => check(older[each], text, args).status === 0,
-        );
-        if (servers.length === 0) assert.fail(`1.0.0 refuses it: ${check(older[server ?? "node"], text, args).lines}`);
+        const results = (server ? [server] : ["node", "daemon"]).map((each) => [each, check(older[each], text, args)]);
+        const accepted = results.filter(([, lines]) => isAccepted(lines));
+        assert.notEqual(accepted.length, 0, `1.1.0 refuses it: ${results}`);
 
-        for (const each of servers) {
-            const { status, lines } = check(programs[each], text, args);
-            const flags = [];
-            for (const line of lines) {
+        for (const [each, before] of accepted) {
+            const lines = check(programs[each], text, args);
+            assert.ok(isAccepted(lines), lines.join("\n"));
+            for (const line of new Set(lines).difference(new Set(before))) {
                 const known = STEPS.find(({ says }) => says.test(line));
                 assert.ok(known, `add a step to CHANGELOG.md and to this test for: ${line}`);
                 assert.ok(changelog.includes(known.step), `CHANGELOG.md lacks "${known.step}"`);
-                flags.push(...(known.flags ?? []));
             }
-            if (status === 0) continue;
-            const after = check(programs[each], text, [...args, ...flags]);
-            assert.equal(after.status, 0, `the steps are not enough: ${after.lines.join("\n")}`);
         }
     });
 }

@@ -1,5 +1,5 @@
 "use strict";
-// The files that 1.0.0 writes open whole: a resolver's directory, and the contexts of the CLI.
+// The files that each earlier release writes open whole: a resolver's directory, and the contexts of the CLI.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
@@ -14,7 +14,7 @@ const {
     newDirectory,
     operatorServer,
 } = require("../../support/js/resolvers.js");
-const { older } = require("./older.js");
+const { older, oldest } = require("./older.js");
 
 const contentsOf = (directory) =>
     Object.fromEntries(
@@ -25,20 +25,20 @@ const contentsOf = (directory) =>
             .map((name) => [name, fs.readFileSync(name, "utf8")]),
     );
 
-it("a resolver's directory keeps its accounts, revocations and deletions through an upgrade and back", async (t) => {
+async function checkResolver(t, release) {
     const operator = await Operator.create();
     const accounts = await Promise.all(Array.from({ length: 20 }, (_, i) => accountWithUsers(operator, `shop-${i}`)));
     const [deleted, ...kept] = accounts;
     const [revoking] = kept;
     const options = { dir: newDirectory(), more: "allow_delete: true" };
 
-    const writer = await operatorServer(t, operator, { ...options, program: older.node });
+    const writer = await operatorServer(t, operator, { ...options, program: release.node });
     await revoking.update({ revocations: { [revoking.bob.public]: Math.floor(Date.now() / 1000) } });
     for (const account of accounts) assert.equal((await writer.admin.push(account.jwt)).data.code, 200);
     assert.equal((await writer.admin.delete(deletion(operator.key, [deleted]))).data.code, 200);
     await writer.stop();
 
-    for (const program of [programs.node, older.node]) {
+    for (const program of [programs.node, release.node]) {
         const written = contentsOf(options.dir);
         const node = await operatorServer(t, operator, { ...options, program });
         assert.deepEqual(await node.admin.list(), [operator.system, ...kept].map((each) => each.public).sort());
@@ -54,7 +54,7 @@ it("a resolver's directory keeps its accounts, revocations and deletions through
         assert.equal((await node.admin.push(kept.at(-1).jwt)).data.code, 200);
         await node.stop();
     }
-});
+}
 
 // Returns a function that runs a CLI with a directory of contexts of its own, and returns its output.
 function withContexts() {
@@ -67,7 +67,7 @@ function withContexts() {
     return Object.assign(natter, { home });
 }
 
-it("contexts keep each field and the selection, and still log in", async (t) => {
+async function checkContexts(t, release) {
     const natter = withContexts();
     const password = ' p"\\$é ${NAME} ';
     const key = new Key("U");
@@ -95,21 +95,21 @@ it("contexts keep each field and the selection, and still log in", async (t) => 
     };
     for (const [name, options] of Object.entries(contexts)) {
         const args = Object.entries(options).flatMap(([option, value]) => [`--${option}`, value]);
-        await natter(older.natter, "context", "add", name, "--description", `the "${name}" café`, ...args);
+        await natter(release.natter, "context", "add", name, "--description", `the "${name}" café`, ...args);
     }
-    await natter(older.natter, "context", "select", "password");
+    await natter(release.natter, "context", "select", "password");
     const written = contentsOf(natter.home);
 
     const info = async (program, ...name) => JSON.parse(await natter(program, "context", "info", ...name, "--json"));
     assert.equal((await info(programs.natter)).name, "password");
     for (const name of Object.keys(contexts)) {
-        assert.partialDeepStrictEqual(await info(programs.natter, name), await info(older.natter, name));
+        assert.partialDeepStrictEqual(await info(programs.natter, name), await info(release.natter, name));
         assert.match(await natter(programs.natter, "context", "list"), new RegExp(`^[* ] +${name} `, "m"));
         await natter(programs.natter, "pub", "news", "hello", "--context", name);
     }
     assert.deepEqual(contentsOf(natter.home), written);
 
-    // A change rewrites the file. It must keep the other fields, in a form that 1.0.0 can read after a rollback.
+    // A change rewrites the file. It must keep the other fields, in a form that the release can read after a rollback.
     for (const name of Object.keys(contexts)) {
         const saved = path.join(natter.home, `nats/context/${name}.json`);
         await natter(programs.natter, "context", "add", name, "--description", "changed");
@@ -117,6 +117,12 @@ it("contexts keep each field and the selection, and still log in", async (t) => 
             ...JSON.parse(written[saved]),
             description: "changed",
         });
-        await natter(older.natter, "pub", "news", "hello", "--context", name);
+        await natter(release.natter, "pub", "news", "hello", "--context", name);
     }
-});
+}
+
+for (const [name, release] of Object.entries({ "1.0.0": oldest, "1.1.0": older })) {
+    it(`a resolver's directory of ${name} keeps its accounts, revocations and deletions, also in a rollback`, (t) =>
+        checkResolver(t, release));
+    it(`contexts of ${name} keep each field and the selection, and still log in`, (t) => checkContexts(t, release));
+}

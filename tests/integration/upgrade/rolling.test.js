@@ -1,10 +1,11 @@
 "use strict";
-// Two lookup daemons, three nodes and a leaf node go from 1.0.0 to this version and back, one server at a time. The
-// test adds data before each replacement, and afterwards expects all of it at every node.
+// Two lookup daemons, three nodes and a leaf node change their version, one server at a time. The tests add data before
+// each replacement, and afterwards expect all of it at every node.
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const fs = require("node:fs");
 const net = require("node:net");
 const {
     TIMEOUT_MS,
@@ -20,7 +21,7 @@ const {
     writeFile,
 } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
-const { older, readOlder } = require("./older.js");
+const { older, oldest } = require("./older.js");
 
 const CLUSTER = "name: shop, authorization { user: route, password: s3cret, timeout: 45 }";
 const RULES = `
@@ -67,21 +68,21 @@ async function isAccepted(node, token) {
 // Like until(), but a failure shows how the last result of <read> differs from <expected>.
 const becomes = (read, expected, what) => until(async () => assert.deepEqual(await read(), expected) ?? true, what);
 
-// Each server restarts on its own ports, with the configuration that it had under 1.0.0.
+// Each server restarts on its own ports, with the configuration that it began with.
 class Site {
     daemons = [];
     nodes = [];
 
-    async start(t) {
+    async start(t, version) {
         for (let i = 0; i < 2; i++) {
             const ports = [await freePort(), await freePort()];
             const config = `listen: "127.0.0.1:${ports[0]}", http { listen: "127.0.0.1:${ports[1]}" }
                 cluster { ${CLUSTER} }`;
-            const daemon = new Process(older.daemon, { ports }).start(["-c", writeFile(`daemon-${i}.conf`, config)]);
+            const daemon = new Process(version.daemon, { ports }).start(["-c", writeFile(`daemon-${i}.conf`, config)]);
             t.after(() => daemon.kill());
             this.daemons.push(await daemon.isUp());
         }
-        const options = { program: older.node, killAfter: t };
+        const options = { program: version.node, killAfter: t };
         for (const name of ["n1", "n2", "n3"]) {
             const config = (node) => `${RULES}
                 server_name: ${name}
@@ -141,16 +142,19 @@ class Site {
     }
 }
 
-it("keeps history, last values, revocations and jobs through an upgrade and back", async (t) => {
+// Starts the servers of <first>, and then replaces them by those of each of <later>.
+async function changeVersions(t, first, ...later) {
     const site = new Site();
-    await site.start(t);
+    await site.start(t, first);
     const { daemons, nodes, leaf } = site;
     const [history, prices, jobs, revoked] = [[], [], [], []];
     const positions = []; // an event id, and the number of messages up to it
-    const spared = tokenOf("spared");
+    // A node of 1.1.0 refuses the tokens of the second in which its cluster has started.
+    let spared;
+    for (const node of nodes) await until(() => isAccepted(node, (spared = tokenOf("spared"))), "tokens are accepted");
 
-    // This browser loaded natter.js from 1.0.0, and stays open throughout.
-    const { connect } = await import(writeFile("natter.mjs", readOlder("node/protocols/http/js_client/natter.js")));
+    // This browser loaded natter.js from the first version, and stays open throughout.
+    const { connect } = await import(writeFile("natter.mjs", fs.readFileSync(first.client)));
     const browser = connect({ url: site.url, token: tokenOf("browser") });
     const seen = [];
     t.after(() => browser.close());
@@ -220,16 +224,12 @@ it("keeps history, last values, revocations and jobs through an upgrade and back
         worker.destroy();
     }
 
-    // The second upgrade replaces the servers in the opposite order. A worker connects only at the end, so the first
+    // A third change replaces the servers in the opposite order. A worker connects only at the end, so the first
     // job stays queued through every replacement.
     const servers = [...daemons, ...nodes, leaf];
     let step = 0;
-    for (const [version, order] of [
-        [programs, servers],
-        [older, servers],
-        [programs, servers.toReversed()],
-    ]) {
-        for (const server of order) {
+    for (const [i, version] of later.entries()) {
+        for (const server of i < 2 ? servers : servers.toReversed()) {
             await addData(step++);
             await site.replace(server, version);
             await expectData();
@@ -238,4 +238,9 @@ it("keeps history, last values, revocations and jobs through an upgrade and back
     await addData(step);
     await expectData();
     await expectJobs();
-});
+}
+
+it("keeps history, last values, revocations and jobs through an upgrade and back", (t) =>
+    changeVersions(t, older, programs, older, programs));
+
+it("brings the data of 1.0.0 to this version by way of 1.1.0", (t) => changeVersions(t, oldest, older, programs));
