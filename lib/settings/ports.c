@@ -75,18 +75,8 @@ static const char *port_option(const struct reading *reading, const char *name)
 
 void port_follow_host(struct reading *reading, struct options *options, const char *name)
 {
-    const char *host = main_host(reading, options);
-    const char *port = port_option(reading, name);
-
-    if (port_host_is_written(reading, name))
-        return;
-    set_host(reading, options, name, host);
-    if (!address_is_any(host)) {
-        reading_note(reading, reading_place(reading, port, nullptr),
-                     "%s listens only on %s, the value of host; to listen on all addresses, set "
-                     "%s: 0.0.0.0",
-                     port, host, name);
-    }
+    if (!port_host_is_written(reading, name))
+        set_host(reading, options, name, main_host(reading, options));
 }
 
 void port_keep_local(struct reading *reading, struct options *options, const char *name,

@@ -61,7 +61,7 @@ bool port_host_is_loopback(const char *host);
  * merged options of a reload, whose addresses were chosen at the start. */
 bool port_host_is_written(const struct reading *reading, const char *name);
 
-/* Unless the option <name> is written, sets it to the value of "host". If that limits the port, -t says so. */
+/* Unless the option <name> is written, sets it to the value of "host". */
 void port_follow_host(struct reading *reading, struct options *options, const char *name);
 
 /* The same for a port that must not be public by default: it gets a loopback address. If "host" is none, a warning

@@ -94,7 +94,7 @@ __attribute__((format(printf, 4, 5))) void reading_report(struct reading *readin
 __attribute__((format(printf, 3, 4))) void
 reading_warn(struct reading *reading, struct conf_place place, const char *format, ...);
 
-/* Reports a consequence of a default that an operator may not expect. Only -t prints it, and still succeeds. */
+/* Names the upgrade step for a default that this release has changed. Only -t prints it, and still succeeds. */
 [[gnu::format(printf, 3, 4)]] void reading_note(struct reading *reading, struct conf_place place,
                                                 const char *format, ...);
 

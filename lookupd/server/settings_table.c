@@ -349,11 +349,6 @@ static void place_ports(struct reading *reading, struct options *options)
     }
     if (options->dns_port != 0)
         port_follow_host(reading, options, "dns.host");
-    if (options->dns_port != 0 && !port_host_is_loopback(options->dns_host)) {
-        reading_note(reading, READING_NOWHERE,
-                     "DNS clients with public addresses get at most 512 bytes over UDP; if HAProxy "
-                     "has such an address, write \"nameserver NAME tcp@ADDRESS:PORT\"");
-    }
 }
 
 static void check_reload(struct reading *reading, const struct options *running,

@@ -125,12 +125,6 @@ static void derive(struct reading *r, struct options *o)
 
     build_auth(r, o, own);
     o->retained_bytes_max = own->port.port == 0 ? 0 : own->max_retained_bytes;
-    if (own->port.port != 0) {
-        reading_note(
-            r, reading_place(r, "mqtt.port", nullptr),
-            "an MQTT 3 device is disconnected if the node drops its message at QoS 1 or 2; make "
-            "sure that its permissions, its limits and max_payload allow all its messages");
-    }
 }
 
 static void check_options(struct reading *r, const struct options *o)

@@ -403,51 +403,6 @@ static void warn_of_open_clients(struct reading *r, const struct options *o)
     }
 }
 
-static bool admits_anonymous_pages(const struct options *o)
-{
-    bool admits = false;
-
-    /* MQTT over WebSocket and HTTP count as ports of their own. */
-    for (enum port_kind kind = 0; o->websocket_port != 0 && kind < client_protocol_count; kind++) {
-        if (kind == PORT_WEBSOCKET || shares_websocket_port(o, kind)) {
-            admits |= default_user_of_port(o, kind) != nullptr ||
-                      client_protocol_auth(kind, o)->also_enters != nullptr ||
-                      needs_certificate(o, kind);
-        }
-    }
-    return admits;
-}
-
-/* These rules also affect configurations that are as intended, so they are no warnings. */
-static void note_restrictions(struct reading *r, const struct options *o)
-{
-    bool has_monitoring = o->http_port != 0 || o->https_port != 0;
-
-    if (admits_anonymous_pages(o) && !text_is_set(o->websocket_login.origins.allowed)) {
-        reading_note(r, READING_NOWHERE,
-                     "web pages of other origins, or behind a proxy on this machine, need a "
-                     "password or token; to admit yours without one, list them in "
-                     "websocket.allowed_origins, or write \"*\"");
-    }
-    if (has_monitoring && !options_has_monitoring_host(o) && !port_host_is_loopback(o->host) &&
-        (auth_asks(o->auth) || o->tls.verify)) {
-        reading_note(
-            r, READING_NOWHERE,
-            "/connz and other endpoints that name clients or subjects answer only localhost; for "
-            "tools on other machines, write the address, as in http: \"0.0.0.0:8222\"");
-    }
-    if (has_monitoring) {
-        reading_note(r, READING_NOWHERE,
-                     "the monitoring port has no CORS and no JSONP; serve it and a dashboard "
-                     "through one proxy, which on this machine must send \"Host: localhost\"");
-    }
-    if (options_have_cluster(o) && text_is_set(o->cluster_user) && !options_require_route_tls(o)) {
-        reading_note(r, READING_NOWHERE,
-                     "the address of a lost node gets no cluster password; list nats-servers and "
-                     "1.0.0 nodes in cluster.routes, and set cluster.advertise behind NAT");
-    }
-}
-
 void port_access_check(struct reading *r, struct options *o)
 {
     for (enum port_kind kind = PORT_OF_MODULES; kind < client_protocol_count; kind++) {
@@ -460,7 +415,6 @@ void port_access_check(struct reading *r, struct options *o)
     check_trust(r, o);
     place_ports(r, o);
     warn_of_open_clients(r, o);
-    note_restrictions(r, o);
 }
 
 /* --- the summary of -t --- */

@@ -198,12 +198,6 @@ static void check_own_port(struct reading *r, const struct options *o, enum port
         reading_report(r, true, place_in_block(r, block, "no_tls"),
                        "%s: no_tls contradicts the tls block; remove one of them", block);
     }
-    if (client_protocol_options(kind, o).tls == &o->tls && tls_is_configured(&o->tls)) {
-        reading_note(r, port,
-                     "%s.port uses the top-level tls block; for clients without TLS, set "
-                     "%s.no_tls: true",
-                     block, block);
-    }
 }
 
 static struct non_tls_options non_tls_options_of(const struct options *options)
@@ -373,32 +367,6 @@ static void add_modules(struct options *o, struct auth_sources *sources)
     }
 }
 
-/* Mentions the defaults for end users that an application may not expect. */
-static void note_token_defaults(struct reading *r, const struct auth *auth)
-{
-    for (const struct token_issuer *issuer = auth->issuers; issuer != nullptr;
-         issuer = issuer->next) {
-        const struct user *user = &issuer->user;
-        const struct permissions *p = user->permissions;
-        bool may_publish =
-            issuer->permissions_claim != nullptr || p->publish_allow.count > 0 || p->has_responses;
-
-        /* Only an entry for clients has end users. */
-        if (may_publish && user->is_end_user && user->has_default_byte_rate &&
-            (user->connection_types &
-             ~(unsigned)(CONNECTION_LEAFNODE | CONNECTION_LEAFNODE_WEBSOCKET)) != 0) {
-            reading_note(r, user->place,
-                         "tokens: each end user may publish twice its max_payload per second, and "
-                         "at least 128kb; for more, set limits.max_bytes_per_second");
-        }
-        if (issuer->is_revocable) {
-            reading_note(r, user->place,
-                         "tokens: a restart of all nodes revokes all earlier tokens; let clients "
-                         "fetch a new token when theirs is refused");
-        }
-    }
-}
-
 void settings_derive(struct reading *r, struct options *o)
 {
     struct auth_listener listener = {
@@ -443,7 +411,6 @@ void settings_derive(struct reading *r, struct options *o)
     check_leafnodes(r, o);
     check_store_sources(r, o);
     unreachable_rules_check(r, o, &sources);
-    note_token_defaults(r, o->auth);
     if (!auth_is_external(o->auth) && o->websocket_login.jwt_cookie[0] != '\0') {
         reading_report(r, true, reading_place(r, "websocket.jwt_cookie", NULL),
                        "websocket.jwt_cookie needs an operator; for the tokens of an application, "

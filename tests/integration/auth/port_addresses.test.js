@@ -42,7 +42,7 @@ async function publicPorts(t, program, config, args = []) {
 
 async function assertCheck(program, config, status, pattern) {
     const result = await run(program, ["-t", "-c", writeFile("checked.conf", config)]);
-    if (pattern === null) assert.doesNotMatch(result.stderr, /warning/);
+    if (pattern === null) assert.doesNotMatch(result.stderr, /warning|note/);
     else assert.match(result.stderr, pattern);
     assert.equal(result.status, status, result.stderr);
 }
@@ -58,8 +58,7 @@ it("opens every port of a node on its host, unless the port has its own", async 
     );
     for (const block of ["websocket", "leafnodes", "cluster", "redis", "mqtt"]) {
         const more = { websocket: "no_tls: true", cluster: 'routes: ["nats://127.0.0.1:7001"]' }[block] ?? "";
-        const step = new RegExp(`set ${block}.host: 0.0.0.0`);
-        await assertCheck(programs.node, `host: 127.0.0.1, ${block} { listen: 7000, ${more} }`, 0, step);
+        await assertCheck(programs.node, `host: 127.0.0.1, ${block} { listen: 7000, ${more} }`, 0, null);
     }
 });
 
@@ -145,7 +144,7 @@ it("keeps the ports of a lookup daemon without a login on this machine, unless a
     await assertCheck(programs.daemon, `http { ${HTTP_USERS} }`, 1, /set cluster.authorization .* host: 0.0.0.0/);
     await assertCheck(programs.daemon, login, 1, /set http.users .* http.host: 0.0.0.0/);
     await assertCheck(programs.daemon, `${login}, http { ${HTTP_USERS} }`, 0, null);
-    await assertCheck(programs.daemon, 'host: 127.0.0.1, dns { port: 53, accounts: ["$G"] }', 0, /dns.host: 0.0.0.0/);
+    await assertCheck(programs.daemon, 'host: 127.0.0.1, dns { port: 53, accounts: ["$G"] }', 0, null);
 });
 
 it("offers no public cluster port without a login beside clients that log in", async (t) => {

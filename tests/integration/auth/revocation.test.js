@@ -429,6 +429,8 @@ it("survives a rolling upgrade and a rollback", { skip: !process.env.NATTER_OLDE
         killAfter: t,
         program: older,
     });
+    // A node of 1.1.0 refuses the tokens of the second in which it has started.
+    await until(() => isValid(node, tokenOf("spared")), "tokens are accepted");
     const names = ["a", "b", "c", "d", "e", "spared"];
     const tokens = names.map((name) => tokenOf(name));
     for (const [i, program] of [programs.node, programs.node, older, older, programs.node].entries()) {
@@ -540,10 +542,6 @@ it("refuses configurations in which it could not work", () => {
         );
     assert.match(importing('"news.>"'), /revocable needs \$SYS.REVOKE.\* in cluster.permissions.import/);
     assert.match(importing('"news.>", "$SYS.REVOKE.*"'), /is valid/);
-    assert.match(check(admins), /restart of all nodes revokes all earlier tokens/);
-    assert.match(check("permissions { publish: a }"), /set limits\.max_bytes_per_second/);
-    for (const other of [entry(""), "permissions { publish: a }, limits { max_bytes_per_second: -1 }"])
-        assert.doesNotMatch(check(other), /tokens:/);
     assert.match(check(admins, entry("account: A")), /must all be revocable/);
     for (const other of ["account: B", "account: A, backends: true", "account: A, revocable: true"])
         assert.match(check(admins, entry(other)), /is valid/);
