@@ -24,8 +24,7 @@
 /* The widths of the fields, in characters of six bits. */
 enum { ACCOUNT_LEN = 3, COUNT_LEN = 2, SEQUENCE_LEN = 5, TIME_LEN = 11, DIGEST_LEN = 6 };
 
-/* The field "count" also carries two flags, and the rank of the id's message (rank_of()). Version 1.0 ignores the rank,
- * and writes 0, which is nearly always right. */
+/* The field "count" also carries two flags, and the rank of the id's message (rank_of()). */
 enum { COUNT_MASK = 63, HAS_FLOOR = 64, IS_CUT = 128, RANK_SHIFT = 8, NO_MESSAGE = 15 };
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -106,7 +105,7 @@ static uint64_t reached_ns(const struct sequences *sequences, const struct versi
     return position == NULL ? sequences->items[i].released_ns : position->items[i].time_ns;
 }
 
-/* Appends a second id, whose only pair is the message. Versions 1.0 and 1.1 ignore it. The position has just reached
+/* Appends a second id, whose only pair is the message. Version 1.1 ignores it. The position has just reached
  * the message, so if the store has forgotten its sequence, the default is its time. */
 static void write_message(const struct store *store, const struct version_vector *position,
                           uint32_t sequence_id, struct buffer *out)

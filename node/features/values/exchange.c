@@ -37,7 +37,7 @@
 #define STALL_NS (30 * CLOCK_NS_PER_SEC) /* see exchange_delays_readiness() */
 #define RETRY_NS CLOCK_NS_PER_SEC        /* before a failed transfer is repeated */
 #define NAME_SIZE 512
-#define REPAIRED_WORD " repaired=" /* ends a HAVE, where version 1.0 ignores it */
+#define REPAIRED_WORD " repaired=" /* ends a HAVE */
 
 /* --- lines ------------------------------------------------------------------------------------ */
 
@@ -126,7 +126,7 @@ static void write_want(struct exchange *x, struct buffer *out)
         if (sequence->change > 0 && !wants_whole_sequence(x, sequence->id))
             progress_write(progress_of(sequence), out);
     }
-    buffer_put_str(out, " " MESSAGE_IDS_WORD);
+    buffer_put_str(out, " message_ids"); /* version 1.1 sends no ids without it */
     buffer_put_str(out, store->retains ? " retained" : "");
     buffer_put_str(out, shard_view(x->partner->home).is_joining ? " joining" : "");
     buffer_put_str(out, revocations_are_stored(store) ? " " REVOCATIONS_WORD : "");
@@ -578,7 +578,7 @@ static enum status on_done(struct exchange *x, struct bytes words)
         other->announced = 0;
     if (horizon_ns > store->sequences.horizon_ns && horizon_ns <= store->sequences.clock_ns)
         sequences_adopt_horizon(store, horizon_ns);
-    revocations_adopt_time(store, all_words, !x->was_unready);
+    revocations_adopt_time(store, all_words);
     store_write_end(store, x->partner->home);
     if (x->taken > 0) {
         log_ratelimited(LOG_INFO, "last_values.received", "account=%s count=%llu peer=\"%s\"",

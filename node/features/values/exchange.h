@@ -48,7 +48,6 @@ struct transfer {
     uint64_t tombstone_change; /* the change of the last tombstone that was looked at */
     uint64_t tombstone_count;
     uint64_t marker_change;  /* the same for markers */
-    bool wants_ids;          /* WANT has MESSAGE_IDS_WORD */
     bool wants_revocations;  /* WANT has REVOCATIONS_WORD */
     uint64_t all_revoked_ns; /* of the store, when the transfer began */
     char *done;              /* the arguments of DONE; NULL: no transfer is running */

@@ -82,14 +82,12 @@ void revocations_maintain(struct store *store)
         store_maintain_in(store, CLOCK_NS_PER_SEC);
 }
 
-void revocations_adopt_time(struct store *store, struct bytes done, bool is_ready)
+void revocations_adopt_time(struct store *store, struct bytes done)
 {
     uint64_t time_ns;
 
-    /* Version 1.0 sends no time. It accepts all tokens that its store does not revoke, and so may this node. */
-    if (!progress_parse_suffix(done, " " REVOCATIONS_WORD "=", NEVER, &time_ns))
-        time_ns = is_ready ? 0 : NEVER;
-    if (revocations_are_stored(store))
+    if (revocations_are_stored(store) &&
+        progress_parse_suffix(done, " " REVOCATIONS_WORD "=", NEVER, &time_ns))
         store->all_revoked_ns = min_of(store->all_revoked_ns, time_ns);
 }
 

@@ -575,9 +575,6 @@ void message_id_evict(struct store *store, struct entry *e, bool is_for_share);
 bool message_ids_are_complete(const struct store *store, const struct rule *rule, uint64_t end_user,
                               uint64_t age_ns);
 
-/* The flag in WANT that asks for ids. A node of version 1.0 would take them for deletions. */
-#define MESSAGE_IDS_WORD "message_ids"
-
 /* --- rules: rules.c --------------------------------------------------------------------------- */
 
 /* Gives the store the rules of <option>, and with <retains> the rule for retained messages. Takes the lock itself.
@@ -630,8 +627,8 @@ void revocations_maintain(struct store *store);
 /* The flag in WANT that asks for a last word "revocations=TIME" in DONE, with the sender's <all_revoked_ns>. */
 #define REVOCATIONS_WORD "revocations"
 
-/* Call it when a transfer has ended. <done> are the words of DONE, and <is_ready> describes their sender. */
-void revocations_adopt_time(struct store *store, struct bytes done, bool is_ready);
+/* Call it when a transfer has ended. <done> are the words of DONE. */
+void revocations_adopt_time(struct store *store, struct bytes done);
 
 /* See revoked_ns() in api/store.h. Takes the lock itself. */
 uint64_t revocations_find_ns(const struct account *account, struct bytes subject);

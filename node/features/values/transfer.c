@@ -8,8 +8,7 @@
  *     LVAL account subject kind version age sequence time end-user header-size size
  *
  * The kind is "message", "retained", "gone" for a tombstone, or "id" with the digest in place of the version. It is
- * "past" for a history message whose subject has lost its value, and must not get it back from that message. Version
- * 1.0 takes this kind for "message". */
+ * "past" for a history message whose subject has lost its value, and must not get it back from that message. */
 #include "node/features/values/dispatch.h"
 #include "node/features/values/markers.h"
 #include "node/features/values/scan.h"
@@ -56,7 +55,6 @@ static enum status begin_transfer(struct exchange *x, struct bytes words)
     if (headers_mention(words, "joining"))
         x->sent_check = CHECK_OF_JOINING;
     x->transfer.wants_revocations = headers_mention(words, REVOCATIONS_WORD);
-    x->transfer.wants_ids = headers_mention(words, MESSAGE_IDS_WORD);
     x->transfer.all_revoked_ns = x->store->all_revoked_ns;
     if (!version_vector_align(has, sequences))
         return STATUS_OUT_OF_MEMORY;
@@ -195,8 +193,7 @@ static bool write_entries(struct exchange *x, struct chunk *chunk)
          t->after = entry_key_of(e)) {
         if (!has_room(chunk))
             return false;
-        if (e->time_ns > version_vector_time(&t->has, e->sequence_id) &&
-            (!e->is_id || t->wants_ids))
+        if (e->time_ns > version_vector_time(&t->has, e->sequence_id))
             write_entry(x, chunk, e);
     }
     return true;

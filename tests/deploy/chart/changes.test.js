@@ -233,10 +233,9 @@ describe("the password of clients", () => {
         assert.match(access(await install(plain, users, { clientSecret: "mine" })), /"ann"[^]*CLIENT_USER/);
     });
 
-    it("does not lock out the anonymous clients of a running release, also of version 1.0", async () => {
+    it("does not lock out the anonymous clients of a running release", async () => {
         const old = await install(plain, { anonymousClients: true });
         const record = find(old, "ConfigMap", "shop-natter-deployed");
-        delete record.data.clients;
         for (const [objects, running] of [
             [old, undefined],
             [old, []],

@@ -1,6 +1,6 @@
 {{/* The grant that lets the syncer's ServiceAccount register every service, as YAML. Takes the root. */}}
 {{- define "natter.syncerGrant" -}}
-{{- if and (.Values.syncer).enabled (not (.Values.syncer).secretName) -}}
+{{- if and .Values.syncer.enabled (not .Values.syncer.secretName) -}}
 {{ include "natter.namespace" . }}/{{ include "natter.name" . }}-syncer: {services: ["*"], publish: [_INBOX.*.lookupd.*]}
 {{- end -}}
 {{- end }}
@@ -22,8 +22,7 @@
 {{- end }}
 
 {{- define "natter.syncer" }}
-{{- /* After `helm upgrade --reuse-values` from 1.0.0, the values have no `syncer`. */}}
-{{- if (.Values.syncer).enabled }}
+{{- if .Values.syncer.enabled }}
 {{- $name := printf "%s-syncer" (include "natter.name" .) }}
 {{- $args := dict "root" . "component" "syncer" }}
 {{- $isOpen := include "natter.lacksLogin" (dict "root" . "port" (include "natter.port" (list . "nats") | fromYaml)) }}

@@ -163,16 +163,13 @@ Test(message_ids, duplicate_is_confirmed_when_the_other_nodes_have_the_original)
     cr_expect_str_eq(history_of("c.a"), "1 ");
 }
 
-Test(message_ids, transfer_has_ids_only_for_a_node_that_asks_for_them)
+Test(message_ids, transfer_has_the_ids)
 {
-    struct fake_route *b;
     const char *line;
 
     begin(1, ROOMS);
     sayf(join(0), "%sPUB c.a 1\r\n2\r\nPUB c.a 1\r\n3\r\n", hpub("c.a", "x", "1"));
-    b = met_node("b");
-    cr_expect_eq(count_of(fetch(b, ""), " id "), 0);
-    line = strstr(fetch(b, " message_ids"), "LVAL $G c.a id ");
+    line = strstr(fetch(met_node("b"), ""), "LVAL $G c.a id ");
     cr_assert_not_null(line);
     line = text_of("%.*s\r\n\r\n", (int)strcspn(line, "\r"), line);
     line = strdup(line);
