@@ -122,7 +122,7 @@ natter_test_run(configs SHARDS auto
     COMMAND ${here}/configs/run $<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/unit/support/make_keys)
 
 natter_test_run(permissions LABELS same_in_asan COMMAND ${here}/permissions/run 1 3 5)
-natter_test_run(outcomes SHARDS auto LABELS same_in_asan COMMAND ${here}/outcomes/run 1-11 13 21 23)
+natter_test_run(outcomes SHARDS auto LABELS same_in_asan COMMAND ${here}/outcomes/run 1-13 21 23 24)
 
 if(NOT NATTER_SANITIZE)
     natter_add_test(integration/modules/builds LABELS integration slow TIMEOUT 1500
@@ -206,7 +206,7 @@ natter_test_with_nats_server(interop/confirm LABELS slow)
 natter_test_with_nats_server(interop/resolver LABELS slow)
 natter_test_with_nats_server(work_queues/cluster)
 
-# These need a build of 1.0.0.
+# These need builds of earlier releases.
 foreach(path upgrade/configurations upgrade/files upgrade/rolling)
     natter_test_unsanitized(${path} LABELS slow WRAPPER ${here}/upgrade/with_older)
 endforeach()

@@ -56,7 +56,7 @@ const queueRules = ({ name, queues }) =>
 const list = (rules) => JSON.stringify(rules).replaceAll(`"${TIGHT_BYTES}"`, TIGHT_BYTES);
 
 // Returns the accounts and users of the node with the name <node>.
-function accountsOf({ channels, bareNode }, node, epoch) {
+function accountsOf({ channels, bareNode, hasLanes }, node, epoch) {
     const stored = channels.filter(({ store }) => store && node !== bareNode);
     const services = channels.filter(({ sharedAs }) => sharedAs === "service").map(({ name }) => `${name}.>`);
     const streams = channels.filter(({ sharedAs }) => sharedAs === "stream").map(({ name }) => `${name}.>`);
@@ -72,6 +72,7 @@ function accountsOf({ channels, bareNode }, node, epoch) {
             allow_trace: true,
         })),
     ];
+    const withoutLanes = hasLanes ? "last_value: unused" : ""; // so that the markers of B take the routes
     const endUsers = tokenEntry(`account: A, permissions { publish: ">", subscribe: ">" }
         limits { max_messages_per_second: -1, max_bytes_per_second: -1 }`);
     return `max_payload: 32kb
@@ -91,7 +92,7 @@ accounts {
         last_value: ${list(stored.map(storeRule))}
         work_queues: ${list(node === "leaf" ? [] : channels.flatMap(queueRules))}
     }
-    B { users: [ { user: partner, password: x } ], imports: ${list(imported)} }
+    B { users: [ { user: partner, password: x } ], imports: ${list(imported)}, ${withoutLanes} }
 }`;
 }
 

@@ -44,7 +44,8 @@ class Deployment {
         }
         const routes = [...route].filter(([other]) => other !== name).map(([, { address }]) => `"nats://${address}"`);
         const cluster = `cluster { name: east, listen: "127.0.0.1:${server.routePort}", routes: [ ${routes} ]
-            advertise: "${route.get(name)?.address}", ping_interval: 2m, ${timeout} }`;
+            advertise: "${route.get(name)?.address}", ping_interval: 2m, ${timeout}
+            lanes: ${this.scenario.hasLanes ? "always" : "never"} }`;
         const hub = `leafnodes { listen: "127.0.0.1:${server.leafPort}", no_advertise: true, ${timeout} }`;
         return [route.has(name) ? cluster : "", leaf.has(name) ? hub : ""].join("\n");
     }
@@ -111,7 +112,8 @@ class Deployment {
     }
 
     // Waits until a new subscription of <user> at each node has had a message from each node. Links keep their order,
-    // so the account's older subscriptions are then in force, and its older messages have crossed the links.
+    // so the account's older subscriptions are then in force, and its older messages have crossed the links,
+    // unless it has lanes.
     async barrier(user) {
         const servers = [...this.servers.values()].filter(({ name }) => user.account === "A" || name !== "leaf");
         const subject = `marker.${this.#markers++}`;
@@ -165,6 +167,10 @@ class Deployment {
         for (const gate of this.#allGates) gate.close();
         const faulty = crashed ?? this.#started.find(({ log }) => /\w+Sanitizer|runtime error:/.test(log));
         if (faulty) throw new Error(`${faulty.name} has crashed:\n${faulty.log.slice(-5000)}`);
+    }
+
+    get openedLanes() {
+        return this.logs.match(/lane\.opened .*direction=out/g) ?? [];
     }
 
     get logs() {

@@ -127,6 +127,7 @@ class Experiment {
             const rows = await this.deployment.queues();
             return queues.every((queue) => isAtRest(queue, rows));
         }, "the work queues come to rest");
+        if (this.scenario.hasLanes) await this.deployment.barrier(USERS.partner); // a lane can overtake its route
         await this.deployment.barrier(USERS.backend); // now all nodes know which queues are full
     }
 

@@ -3,6 +3,7 @@
 //
 //     nodes        the names of the cluster's nodes. With <hasLeaf>, there is also the node "leaf"
 //     bareNode     a node without last_value rules, if any
+//     hasLanes     the shards of the nodes have lanes. No channel has a store then, because that would rule them out
 //     channels     { name, store, queues, sharedAs }: the features that meet on the subjects NAME.>
 //     publishers   { name, protocol, user, node }
 //     readers      the same, with a <role> and a <channel>
@@ -14,6 +15,7 @@ const { WHOLE_HISTORY } = require("./config.js");
 const ROUNDS = 5;
 const THREADS = 4;
 const STEPS_PER_THREAD = 7;
+const SEEDS_PER_LANE_SEED = 12;
 const KEYS = ["k0", "k1", "k2", "k3"];
 
 // The drivers that publish, and what each can send.
@@ -51,13 +53,15 @@ class Generator {
 
     constructor(seed) {
         Object.assign(this, newRandom(seed));
-        const nodes = ["n0", "n1", "n2"].slice(0, this.pick([1, 2, 2, 3, 3]));
-        const bareNode = nodes.length > 1 && this.chance(0.15) ? nodes.at(-1) : undefined;
+        const hasLanes = seed % SEEDS_PER_LANE_SEED === 0;
+        const nodes = ["n0", "n1", "n2"].slice(0, this.pick(hasLanes ? [2, 3] : [1, 2, 2, 3, 3]));
+        const bareNode = nodes.length > 1 && !hasLanes && this.chance(0.15) ? nodes.at(-1) : undefined;
         this.scenario = {
             nodes,
             bareNode,
             hasLeaf: this.chance(0.35),
-            shards: this.pick([1, 4]),
+            hasLanes,
+            shards: hasLanes ? 4 : this.pick([1, 4]),
             delayMs: this.pick([0, 0, 1, 5]),
         };
         this.ruledNodes = nodes.filter((node) => node !== bareNode);
@@ -73,7 +77,7 @@ class Generator {
         return { kind, isTight, history: lengths && this.pick(lengths) };
     }
 
-    // Every scenario has a whole history, versions, a queue that fills, and a plain channel.
+    // Every scenario has a queue that fills and a plain channel, and without lanes also a whole history and versions.
     addChannels() {
         const { chance, pick, scenario } = this;
         const anyStore = () => this.newStore(pick([undefined, "value", "history", "history", "versioned", "presence"]));
@@ -93,6 +97,7 @@ class Generator {
         if (this.isRollingRestart) channels[3].store = pick([{ kind: "value" }, { kind: "history", history: 2 }]);
         // A bare node publishes to this history, although it does not have the rule.
         if (scenario.bareNode) channels[4].store = { ...this.newStore("history"), isUneven: true };
+        if (scenario.hasLanes) for (const channel of channels) delete channel.store;
         const share = ({ store }) => (store?.kind === "presence" ? undefined : pick([undefined, "service", "stream"]));
         scenario.channels = channels.map((channel, i) => ({ name: `c${i}`, ...channel, sharedAs: share(channel) }));
         this.busyChannels = [...scenario.channels];
@@ -137,7 +142,7 @@ class Generator {
         const { chance, pick, scenario, busyChannels, allNodes, storingNodes } = this;
         scenario.readers = [];
         for (const protocol of READERS.plain) this.addReader("plain", pick(busyChannels), allNodes, { protocol });
-        for (const protocol of READERS.resumable)
+        for (const protocol of scenario.hasLanes ? [] : READERS.resumable)
             this.addReader("resumable", busyChannels[0], storingNodes, { protocol });
         for (const [i, channel] of busyChannels.entries()) {
             this.addReader("plain", channel, storingNodes, { protocol: "nats" });
@@ -250,7 +255,9 @@ class Generator {
         const kinds = [
             ...Array(11).fill(this.publishSome),
             ...Array(5).fill(this.retry),
-            ...[this.joinAndPublish, this.reconnect, this.reconnect, this.publishAndRead, this.disconnect],
+            ...[this.joinAndPublish, this.reconnect, this.reconnect],
+            ...(this.scenario.hasLanes ? [] : [this.publishAndRead]),
+            this.disconnect,
         ];
         return Array.from({ length: STEPS_PER_THREAD }, () => this.pick(kinds).call(this, focus)).flat();
     }

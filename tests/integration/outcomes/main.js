@@ -63,7 +63,7 @@ async function runOne(name, options) {
     const lines = [describeSetup(record), ...describeFindings(findings)];
     if (findings.length > 0 && options.verbose) lines.push(...describeRecord(record), deployment.logs);
 
-    const traffic = isSeed && findings.length === 0 ? countTraffic(record) : [];
+    const traffic = isSeed && findings.length === 0 ? countTraffic(experiment) : [];
     const scarce = traffic.filter(({ count, least }) => count < least);
     lines.push(...scarce.map(({ name, count }) => `TOO LITTLE TRAFFIC: ${name}: ${count}`));
     if (traffic.length > 0) lines.push(traffic.map(({ name, count }) => `${name} ${count}`).join(", "));

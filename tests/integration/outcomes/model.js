@@ -76,6 +76,7 @@ function precedes(record, a, b) {
     if (a.number >= b.number || a.round.fault || b.round.fault) return false;
     if (sharesConnection(a, b) || isReplicatedBefore(record, a, b)) return true;
     return (
+        !record.scenario.hasLanes &&
         a.server === b.server &&
         isConfirmed(a) &&
         a.answeredAt < b.sentAt &&

@@ -48,7 +48,7 @@ function describeAttempt(attempt) {
 }
 
 function describeSetup({ scenario, rounds }) {
-    const { nodes, bareNode, hasLeaf, shards, delayMs } = scenario;
+    const { nodes, bareNode, hasLeaf, hasLanes, shards, delayMs } = scenario;
     const members = [
         ...nodes.map((node) => (node === bareNode ? `${node} (bare)` : node)),
         ...(hasLeaf ? ["leaf"] : []),
@@ -57,9 +57,12 @@ function describeSetup({ scenario, rounds }) {
         fault && `round ${index}: ${fault.type} ${fault.node ?? fault.nodes.join("-")}`,
         isSlow && `round ${index} was slow`,
     ]);
-    return [`nodes ${members.join(", ")}`, `${shards} shards`, `${delayMs} ms delay`, ...events.filter(Boolean)].join(
-        "; ",
-    );
+    return [
+        `nodes ${members.join(", ")}`,
+        `${shards} shards${hasLanes ? " with lanes" : ""}`,
+        `${delayMs} ms delay`,
+        ...events.filter(Boolean),
+    ].join("; ");
 }
 
 // Returns the lines for the first finding of each kind.
