@@ -241,8 +241,8 @@ static void place_cluster_port(struct reading *r, struct options *o)
     } else {
         port_follow_host(r, o, "cluster.host");
         reading_warn(r, place,
-                     "other nodes may not reach this one at %s; if they do, set cluster.host to "
-                     "that address",
+                     "other nodes may not reach this one at %s, the value of host; set "
+                     "cluster.host: 0.0.0.0, or set it to that address if they do",
                      o->host);
     }
 }
