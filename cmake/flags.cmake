@@ -33,7 +33,11 @@ find_program(NATTER_CCACHE ccache)
 if(NATTER_CCACHE AND NOT CMAKE_C_COMPILER_LAUNCHER)
     set(CMAKE_C_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_DEPEND=1 ${NATTER_CCACHE})
 endif()
-target_compile_options(natter_flags INTERFACE -ffile-prefix-map=${CMAKE_SOURCE_DIR}=.)
+# ccache also compares the build directory, so a preset that is to share the objects of another maps it to that one's.
+if(NOT NATTER_PREFIX_MAP)
+    set(NATTER_PREFIX_MAP ${CMAKE_SOURCE_DIR}=.)
+endif()
+target_compile_options(natter_flags INTERFACE -ffile-prefix-map=${NATTER_PREFIX_MAP})
 
 target_compile_definitions(natter_flags INTERFACE _GNU_SOURCE)
 target_include_directories(natter_flags INTERFACE ${CMAKE_SOURCE_DIR})

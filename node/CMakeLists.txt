@@ -1,10 +1,15 @@
 # The broker and its modules call each other through tables, so they form one library. tests/tools/tidy/run checks which
 # directory may include which.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS config/*.c auth/*.c broker/*.c monitor/*.c)
+list(FILTER sources EXCLUDE REGEX /auth/certificate\\.c$)
 add_library(natter_broker STATIC modules.c ${sources})
 target_link_libraries(natter_broker
     PUBLIC natter_flags natter_nats natter_jwt natter_login natter_settings natter_websocket
-    PRIVATE natter::ev natter::sodium natter::mbedx509)
+    PRIVATE natter::ev natter::sodium natter_certificate)
+
+# Only this file gets the flags of mbedTLS, so that builds with different versions share the others in ccache.
+add_library(natter_certificate OBJECT auth/certificate.c)
+target_link_libraries(natter_certificate PRIVATE natter_flags natter::mbedx509)
 
 # Each directory in protocols and features is a module, and has an option such as NATTER_WITH_REDIS.
 option(NATTER_MODULES "The default of all NATTER_WITH_ options, in a new build directory" ON)

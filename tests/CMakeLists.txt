@@ -11,6 +11,25 @@ function(natter_find_tests variable pattern)
     set(${variable} ${names} PARENT_SCOPE)
 endfunction()
 
+# Gives the label `tls` to the tests of these directories that depend on the version of mbedTLS. Their binaries get its
+# headers, and make up the target natter_tls_tests.
+function(natter_label_tls_tests)
+    set(pattern "tls|certificate|cert_auth|unauthenticated|test_jwt$|websocket_upgrade")
+    add_custom_target(natter_tls_tests)
+    foreach(directory ${ARGN})
+        get_directory_property(tests DIRECTORY ${directory} TESTS)
+        list(FILTER tests INCLUDE REGEX ${pattern})
+        set_property(TEST ${tests} DIRECTORY ${directory} APPEND PROPERTY LABELS tls)
+        get_directory_property(targets DIRECTORY ${directory} BUILDSYSTEM_TARGETS)
+        list(FILTER targets INCLUDE REGEX "^(test|integration)_")
+        list(FILTER targets INCLUDE REGEX ${pattern})
+        add_dependencies(natter_tls_tests ${targets})
+        foreach(target ${targets})
+            target_link_libraries(${target} PRIVATE natter::mbedtls)
+        endforeach()
+    endforeach()
+endfunction()
+
 if(NATTER_COVERAGE) # only the lines of the binaries count
     set_property(DIRECTORY PROPERTY COMPILE_OPTIONS "")
     add_compile_definitions(NATTER_COVERAGE)
@@ -55,6 +74,7 @@ if(NATTER_TESTS AND NOT NATTER_FUZZ)
     add_subdirectory(integration)
     add_subdirectory(unit)
     add_subdirectory(integration/threads)
+    natter_label_tls_tests(integration unit)
     # Replaying a corpus needs no coverage instrumentation, so this build can do it.
     if(NATTER_SANITIZE MATCHES "address" AND CMAKE_C_COMPILER_ID STREQUAL "Clang")
         add_subdirectory(fuzz)
