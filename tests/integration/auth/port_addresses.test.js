@@ -295,12 +295,7 @@ it("encrypts the Redis and MQTT ports with the node's certificate, unless they h
     const node = await startServer({ killAfter: t, config: (node) => tlsBlock() + modulePorts(node) });
     assert.deepEqual(await servesModules(node, dial), [false, false]);
     assert.deepEqual(await servesModules(node, dialTls), [true, true]);
-    await assertCheck(
-        programs.node,
-        fs.readFileSync(node.config),
-        0,
-        /set redis.no_tls: true[^]*set mqtt.no_tls: true/,
-    );
+    await node.logs(/client\.handshake_failed .*does not encrypt; .*no_tls/);
 
     const plain = await startServer({ killAfter: t, config: (node) => tlsBlock() + modulePorts(node, "no_tls: true") });
     assert.deepEqual(await servesModules(plain, dial), [true, true]);
