@@ -13,6 +13,7 @@ const { connectLine, natsClient } = require("../../../support/harness");
 
 const CLIENT_PORT = 4222;
 const READ_BYTES = 256 * 1024;
+const GROUP_READ_BYTES = 500 * READ_BYTES;
 const WRITE_BYTES = 64 * 1024;
 const READ_CREDIT_MS = 20; // how much a slow subscriber may catch up after a late timer
 const REQUEST_INTERVAL_MS = 10;
@@ -27,16 +28,19 @@ const repeat = (frame, count) => Buffer.alloc(frame.length * count, frame);
 // A NATS connection that counts messages and skips their payloads. It calls onMessage(subject, reply) for each.
 class Connection {
     received = 0;
+    readBytes = 0;
 
     constructor(address, { onMessage, onRead, readBytes = READ_BYTES } = {}) {
+        this.onMessage = onMessage;
         const callback = (length, buffer) => {
             this.socket.feed(buffer.subarray(0, length));
+            this.readBytes += length;
             onRead?.(length);
         };
         const onOperation = (operation) => {
             if (!operation.head.startsWith("MSG ")) return assert.match(operation.head, /^(INFO|-ERR) /);
             this.received++;
-            onMessage?.(operation.message.subject, operation.message.reply);
+            this.onMessage?.(operation.message.subject, operation.message.reply);
         };
         const onread = { buffer: Buffer.allocUnsafe(readBytes), callback };
         const socket = net.connect({ host: address, port: CLIENT_PORT, noDelay: true, onread });
@@ -60,6 +64,7 @@ class Connection {
 
 // The runner calls connect() and start(). When the load ends it calls stop(), and then drain(). status() returns:
 //     sent, received   messages of the scenario's size
+//     readBytes        including incomplete messages
 //     closed           connections
 //     isBusy           the group still has to send something, to end a pause, or to get an answer
 class Group {
@@ -96,6 +101,7 @@ class Group {
             sent,
             isBusy,
             received: sum(connections, (c) => c.received),
+            readBytes: sum(connections, (c) => c.readBytes),
             closed: sum(connections, (c) => Number(c.isClosed)),
         };
     }
@@ -140,10 +146,13 @@ class Subscribers extends Group {
         const sid = (i) => (this.hasOwnSid ? 10_000 + i : 1);
         this.connections = times(this.count, () => {
             if (this.bytesPerSec) return this.#connectSlowly();
-            return new Connection(this.address);
+            return new Connection(this.address, { readBytes: Math.min(READ_BYTES, GROUP_READ_BYTES / this.count) | 0 });
         });
         const pattern = (i) => (this.rooms && !this.isStalled ? `${this.subject}.*` : this.subjectOf(i));
-        const sub = (i) => `SUB ${pattern(i)} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
+        const sub = (i) =>
+            this.groups
+                ? times(this.groups, (n) => `SUB ${pattern(i)} ${this.queue}${n} ${n}\r\n`).join("")
+                : `SUB ${pattern(i)} ${this.queue ? `${this.queue} ` : ""}${sid(i)}\r\n`;
         await Promise.all(this.connections.map((connection, i) => connection.flush(sub(i))));
     }
 
@@ -164,10 +173,19 @@ class Subscribers extends Group {
 
     async work() {
         this.#isLimited = true;
+        if (this.callsEveryMs) this.#callService(this.connections[0]);
         if (this.isStalled || this.pauseMs) this.connections.forEach(({ socket }) => socket.pause());
         if (!this.pauseMs) return;
         await pause(this.pauseMs);
         this.connections.forEach(({ socket }) => socket.resume());
+    }
+
+    // The replies queue up behind the client's other messages, and do not count as received.
+    async #callService(connection) {
+        connection.onMessage = (subject) => (connection.received -= Number(subject === "_INBOX.caller"));
+        connection.send("SUB _INBOX.caller inbox\r\n");
+        for (; !this.isStopped; await pause(this.callsEveryMs))
+            connection.send("PUB service.0 _INBOX.caller 2\r\nhi\r\n");
     }
 
     drain() {

@@ -7,6 +7,7 @@ const path = require("node:path");
 const { parseArgs } = require("node:util");
 const { programs } = require("../../../support/harness");
 const { times } = require("./clients.js");
+const { canLimitCpu } = require("./cpu_limit.js");
 const { runScenario } = require("./runner.js");
 const { NAMED, namedScenario, randomScenario } = require("./scenarios.js");
 
@@ -146,6 +147,10 @@ async function main() {
         Object.assign(scenario, JSON.parse(options.set ?? "{}"), options.shards && { shards: Number(options.shards) });
         if (options.print) {
             console.log(`${title}: ${JSON.stringify(scenario)}`);
+            continue;
+        }
+        if (scenario.cpuLimit && !canLimitCpu()) {
+            console.log(`SKIP  ${title.padEnd(33)} it needs a control group with a CPU limit; run it as root`);
             continue;
         }
         const begin = Date.now();

@@ -12,10 +12,13 @@ const HOSTS = [0, 1, 2];
 const QUEUE_SECONDS = 0.03;
 const QUEUE_BYTES_MIN = 100_000;
 
+const setReceiveBuffer = (bytes) => `echo 4096 ${bytes ?? 131072} ${bytes ?? 6291456} >/proc/sys/net/ipv4/tcp_rmem`;
+const setSendBuffer = (bytes) => `echo 4096 16384 ${bytes ?? 4194304} >/proc/sys/net/ipv4/tcp_wmem`;
+
 // Kernels differ in their defaults, so we set the common ones where that is allowed.
 const tuneTcp = (device) => `{ ip route replace 10.0.0.0/24 dev ${device} congctl cubic
-    echo 4096 131072 6291456 >/proc/sys/net/ipv4/tcp_rmem
-    echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem; } 2>/dev/null || true`;
+    ${setReceiveBuffer()}
+    ${setSendBuffer()}; } 2>/dev/null || true`;
 
 const holders = []; // for each host, a process that keeps its namespace alive
 
@@ -83,4 +86,11 @@ function limitLinks(links, mbitPerSec) {
     return () => hosts.splice(0).forEach((host) => runOnHost(host, "tc qdisc del dev eth0 root"));
 }
 
-module.exports = { addressOf, createNetwork, limitLinks, onHost };
+// Limits the send buffers of the hosts' new sockets, and the receive buffers of new clients. null: the defaults.
+function limitBuffers(bytes) {
+    const quietly = (script) => `{ ${script}; } 2>/dev/null || true`;
+    execFileSync("sh", ["-c", quietly(setReceiveBuffer(bytes))]);
+    for (const host of HOSTS) runOnHost(host, quietly(setSendBuffer(bytes)));
+}
+
+module.exports = { addressOf, createNetwork, limitBuffers, limitLinks, onHost };

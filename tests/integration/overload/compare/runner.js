@@ -5,7 +5,8 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { Process, file, pause, until } = require("../../../support/harness");
 const { CLIENT_PORT, Connection, startGroup, sum, times } = require("./clients.js");
-const { addressOf, createNetwork, limitLinks, onHost } = require("./network.js");
+const { limitCpu } = require("./cpu_limit.js");
+const { addressOf, createNetwork, limitBuffers, limitLinks, onHost } = require("./network.js");
 
 const POLL_MS = 50;
 const LOAD_MS_MIN = 1000;
@@ -46,7 +47,7 @@ const peakMibOf = ({ pid }) => /VmHWM:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pi
 class Run {
     servers = [];
     groups = [];
-    removeLimits = () => {};
+    limits = []; // functions that remove them
 
     constructor(scenario) {
         this.scenario = scenario;
@@ -54,8 +55,9 @@ class Run {
     }
 
     async startServers(program) {
-        const { shards, maxMemoryMib, messageBytes } = this.scenario;
+        const { shards, maxMemoryMib, messageBytes, socketBytes } = this.scenario;
         const limit = `max_payload: ${Math.max(messageBytes, 2 ** 20)}`;
+        limitBuffers(socketBytes);
         const { isReference } = new Process(program);
         const args = isReference
             ? []
@@ -132,12 +134,14 @@ class Run {
         const sentTo = (subject) => sum(groups, (group) => (group.subject === subject ? group.sent : 0));
         const copiesFor = (reader) => {
             if (!reader.queue) return reader.count;
+            if (reader.groups) return reader.groups;
             return reader === readers.find(({ queue }) => queue === reader.queue) ? 1 : 0;
         };
         return {
             sent: sum(groups, ({ sent }) => sent),
             expected: sum(readers, (reader) => copiesFor(reader) * sentTo(reader.subject)),
             received: sum(readers, ({ received }) => received),
+            readBytes: sum(readers, ({ readBytes }) => readBytes),
             closed: sum(groups, ({ closed }) => closed),
             isBusy: this.isHanging || groups.some(({ isBusy }) => isBusy),
         };
@@ -151,7 +155,7 @@ class Run {
         for (;;) {
             await pause(POLL_MS);
             const totals = await this.count();
-            if (totals.sent !== last.sent || totals.received !== last.received || totals.isBusy !== last.isBusy)
+            if (totals.sent !== last.sent || totals.readBytes !== last.readBytes || totals.isBusy !== last.isBusy)
                 progressAt = Date.now();
             last = totals;
             const isComplete = !totals.isBusy && totals.received >= totals.expected;
@@ -171,12 +175,18 @@ class Run {
         }, forMs);
     }
 
+    removeLimits() {
+        for (const remove of this.limits.splice(0)) remove();
+    }
+
     async measure(quietMs) {
-        const { linkMbit, hung, seconds, messageBytes } = this.scenario;
-        if (linkMbit) this.removeLimits = limitLinks(this.topology.links, linkMbit);
+        const { linkMbit, cpuLimit, hung, seconds, messageBytes } = this.scenario;
+        if (linkMbit) this.limits.push(limitLinks(this.topology.links, linkMbit));
+        if (cpuLimit) this.limits.push(limitCpu(this.servers[cpuLimit.node].pid, cpuLimit.cpus));
         if (hung) this.hang(hung);
         for (const group of this.groups) await group.call("start"); // subscribers first, and publishers last
-        const [load] = await Promise.all([this.watch(seconds * 1000, quietMs), pause(LOAD_MS_MIN)]);
+        const loadQuietMs = cpuLimit ? Infinity : quietMs; // a starved node may send nothing for seconds
+        const [load] = await Promise.all([this.watch(seconds * 1000, loadQuietMs), pause(LOAD_MS_MIN)]);
         const services = (await this.callAll("stop")).filter(Boolean);
 
         // Messages that are only late must not count as lost, so everything may now drain at full speed.

@@ -15,8 +15,12 @@ const DEFAULTS = {
     messageBytes: KB,
     seconds: 4, // the load ends after this time at the latest
     publishers: [], // { node, count, bytes, bytesPerSec, confirmsEach }; the amounts are for the whole group
-    subscribers: [], // { node, count, queue, hasOwnSid }, and one of bytesPerSec (of each), pauseMs, isStalled
+    // { node, count, queue, groups, hasOwnSid, callsEveryMs }, and one of bytesPerSec (of each), pauseMs, isStalled.
+    // With <groups>, each client joins so many queue groups. With <callsEveryMs>, one client calls the first service.
+    subscribers: [],
     services: [], // { node, requester, replyBytes, eventBytes, everyMs }; <requester> is the requester's node
+    cpuLimit: null, // { node, cpus }: the CPU time that a control group gives this node during the load
+    socketBytes: null, // limits the kernel's buffers towards each client, which would hide a small backlog
     hung: null, // { node, forMs }; without forMs, the node stays stopped
 };
 
@@ -112,6 +116,22 @@ const NAMED = {
         publishers: [burst(0, 300 * MB)],
         subscribers: [queued(fast(0, 2)), queued(slow(0, 10 * MB))],
         services: [bystander(0, 0)],
+    },
+    slow_readers_with_own_copies: {
+        maxMemoryMib: 48,
+        socketBytes: 64 * KB,
+        messageBytes: 200,
+        seconds: 6,
+        publishers: [burst(0, 2.5 * MB)],
+        subscribers: [{ ...queued(slow(0, 250 * KB, 150)), groups: 150 }],
+        services: [bystander(0, 0)],
+    },
+    queue_groups_on_two_shards: {
+        shards: 2,
+        maxMemoryMib: 96,
+        messageBytes: 4 * KB,
+        publishers: [burst(0, 240 * KB)],
+        subscribers: [fast(0), { ...queued(stalled(0, 8)), groups: 3000 }],
     },
 
     // Three nodes
@@ -219,6 +239,25 @@ const NAMED = {
         publishers: [burst(0, 120 * MB)],
         subscribers: [fast(1, 200)],
         services: [bystander(0, 1)],
+    },
+    fan_out_with_little_cpu: {
+        ...cluster(),
+        cpuLimit: { node: 1, cpus: 0.02 },
+        messageBytes: MB,
+        seconds: 20,
+        publishers: [burst(0, MB)],
+        subscribers: [fast(1, 3000)],
+    },
+    late_subscriber_calls_a_service: {
+        ...cluster(),
+        cpuLimit: { node: 1, cpus: 0.1 },
+        maxMemoryMib: 48, // so subscribers are behind from 6 MiB
+        socketBytes: 256 * KB,
+        messageBytes: MB,
+        seconds: 12,
+        publishers: [burst(0, 20 * MB)],
+        subscribers: [{ ...fast(1, 200), callsEveryMs: 1000 }],
+        services: [bystander(1, 1)],
     },
 
     // Two hubs and a leaf node
