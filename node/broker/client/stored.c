@@ -128,7 +128,7 @@ static void set_charged_bytes(struct waiting *w, size_t bytes)
 
 static bool reads_slowly(const struct client *c)
 {
-    return c->peer.blocked_ns != 0 && c->peer.shard->now_ns > c->peer.blocked_ns + SLOW_READER_NS;
+    return peer_stalled_ns(&c->peer) > SLOW_READER_NS;
 }
 
 static void leave_refill_queue(struct waiting *w)

@@ -47,7 +47,8 @@ static void renew_silence(struct client *c)
     struct peer *p = &c->peer;
     uint64_t silence_ns = silence_of(c);
 
-    if (silence_ns == 0 || p->final_reads > 0 || p->ping_due_ns >= p->heard_ns + silence_ns / 6 * 5)
+    if (silence_ns == 0 || keepalive_is_overdue(p) ||
+        p->ping_due_ns >= p->heard_ns + silence_ns / 6 * 5)
         return;
     keepalive_ping_at(p, p->heard_ns + silence_ns);
     /* The timer would ask TCP which messages have arrived, but it does not fire. */

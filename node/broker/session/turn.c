@@ -14,6 +14,7 @@
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/session/leaf_session.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/traffic.h"
 
@@ -108,6 +109,7 @@ static void serve_ready(struct shard *shard, const struct turn_callbacks *callba
         if (p->is_end_user && move_end_user(p))
             continue;
         peer_unmark(p);
+        keepalive_note_turn(p);
         if (leaf_of(p) != NULL && leaf_is_behind(leaf_of(p))) {
             leaf_catch_up(leaf_of(p));
             step_end(shard);

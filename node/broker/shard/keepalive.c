@@ -9,8 +9,6 @@
 #define FIRST_PING_DELAY_NS (2 * CLOCK_NS_PER_SEC)
 #define LATE_TIMER_NS CLOCK_NS_PER_SEC
 #define LAST_READ_DELAY_NS (80 * CLOCK_NS_PER_MS)
-/* A client with unread input gets this many delays before its login times out: four seconds. */
-#define TURN_CHECKS_MAX 50
 #define AUTH_TIMEOUT_AFTER_STOP_NS (2 * CLOCK_NS_PER_SEC)
 #define RTT_REFRESH_NS (3600 * CLOCK_NS_PER_SEC)
 
@@ -85,7 +83,8 @@ void keepalive_set_timer(struct peer *p)
 static void check_socket_progress(struct peer *p)
 {
     p->write_checked_ns = p->shard->now_ns;
-    if (p->shard->has_write_progress != NULL && p->shard->has_write_progress(p))
+    if ((p->shard->has_write_progress != NULL && p->shard->has_write_progress(p)) ||
+        p->has_room_again)
         p->write_progress_ns = p->shard->now_ns;
 }
 
@@ -93,7 +92,7 @@ static void check_socket_progress(struct peer *p)
 static bool is_alive(struct peer *p, uint64_t since_ns)
 {
     check_socket_progress(p);
-    return p->heard_ns >= since_ns ||
+    return p->heard_ns >= since_ns || p->has_room_again ||
            (p->write_progress_ns > since_ns && !p->kind->ping_rules(p).needs_answer);
 }
 
@@ -130,6 +129,23 @@ void keepalive_ping(struct peer *p)
     peer_send(p, bytes_of_str("PING\r\n"));
 }
 
+/* Sends a PING whose answer has a deadline. */
+static void demand_pong(struct peer *p)
+{
+    if (p->deadlines == DEADLINES_RUN && p->blocked_ns == 0)
+        p->deadlines = DEADLINES_AWAIT_WRITE;
+    keepalive_ping(p);
+}
+
+/* The PING of demand_pong() has not left before now, so the time for its answer begins again. */
+static void restart_wait_for_pong(struct peer *p, uint64_t now_ns)
+{
+    if (p->probed_ns > p->heard_ns && p->watch != WATCH_WAITING)
+        p->probed_ns = now_ns;
+    if (p->pings_out > 0 && p->ping_sent_ns > p->heard_ns)
+        p->ping_due_ns = now_ns + ping_interval_ns(p);
+}
+
 void keepalive_ask_tcp(struct peer *p)
 {
     if (p->shard->probe_socket != NULL && p->shard->probe_socket(p) && p->outbox.pending == 0)
@@ -164,7 +180,7 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
     p->is_timing_rtt = true;
     p->pings_out++;
     check_socket_progress(p);
-    keepalive_ping(p);
+    demand_pong(p);
 }
 
 static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
@@ -177,12 +193,6 @@ static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
         p->kind->set_silent(p, stage == WATCH_SILENT);
 }
 
-/* Whether the client's socket has input that waits for its turn. */
-static bool is_unread(const struct peer *p)
-{
-    return peer_is_in_flow(p) && !p->is_dirty;
-}
-
 /* Returns the stage of keepalive_watch() that follows the one that has just ended. */
 static enum watch next_watch_stage(struct peer *p)
 {
@@ -191,9 +201,8 @@ static enum watch next_watch_stage(struct peer *p)
     if (p->watch == WATCH_SILENT)
         return WATCH_SILENT;
     check_socket_progress(p);
-    if (p->watch == WATCH_WAITING || p->write_progress_ns > p->probed_ns)
-        return WATCH_ASKED;
-    return is_unread(p) ? WATCH_IDLE : WATCH_SILENT;
+    return p->watch == WATCH_WAITING || p->write_progress_ns > p->probed_ns ? WATCH_ASKED
+                                                                            : WATCH_SILENT;
 }
 
 static void continue_watch(struct peer *p, uint64_t now_ns)
@@ -201,14 +210,13 @@ static void continue_watch(struct peer *p, uint64_t now_ns)
     enter_watch_stage(p, next_watch_stage(p), now_ns);
     if (p->watch == WATCH_ASKED && p->pongs_due == 0) { /* otherwise an earlier PING serves */
         p->owes_watch_pong = true;
-        keepalive_ping(p);
+        demand_pong(p);
     }
 }
 
 void keepalive_watch(struct peer *p)
 {
-    /* The peer has missed a deadline, and the timer for its last read must not move. */
-    if (p->final_reads > 0)
+    if (keepalive_is_overdue(p))
         return;
     enter_watch_stage(p, WATCH_WAITING, p->shard->now_ns);
     keepalive_set_timer(p);
@@ -269,7 +277,8 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
 {
     p->heard_ns = now_ns;
     p->pings_out = 0;
-    p->final_reads = 0;
+    if (keepalive_is_overdue(p))
+        p->deadlines = DEADLINES_RUN;
     p->ping_due_ns = now_ns + ping_interval_ns(p);
     if (p->blocked_ns != 0)
         p->blocked_ns = now_ns;
@@ -282,11 +291,29 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
     keepalive_set_timer(p);
 }
 
-/* Returns how many more delays a peer gets after the first one. On a busy node, its CONNECT may have arrived in time,
- * and still be unread. */
-static unsigned final_reads_max(const struct peer *p, enum status why)
+static bool has_unread_input(const struct peer *p)
 {
-    return why == STATUS_AUTH_TIMEOUT && is_unread(p) ? TURN_CHECKS_MAX : 0;
+    return p->shard->has_unread_input != nullptr && p->shard->has_unread_input(p);
+}
+
+/* Whether the node is not reading what the peer may have sent, so that its silence means nothing. */
+static bool is_unheard(const struct peer *p)
+{
+    return p->is_paused || peer_is_held(p) || peer_is_waiting(p) || has_unread_input(p);
+}
+
+/* Handles a missed deadline. The peer's answer may be in its socket, so it is closed only at a later check. A CONNECT
+ * can wait for its turn as long as that takes, but further input does not prolong the login. */
+static void miss_deadline(struct peer *p, enum status why, uint64_t now_ns)
+{
+    if (!keepalive_is_overdue(p)) {
+        p->deadlines = DEADLINES_MISSED;
+    } else if (why != STATUS_AUTH_TIMEOUT || p->deadlines == DEADLINES_FINAL ||
+               !has_unread_input(p)) {
+        peer_close(p, why);
+        return;
+    }
+    timers_set(&p->shard->timers, &p->deadline.timer, now_ns + LAST_READ_DELAY_NS);
 }
 
 static void end_wait(struct peer *p, uint64_t now_ns)
@@ -305,9 +332,7 @@ static void ping_soon_if_held(struct peer *p)
         p->ping_due_ns = min_of(p->ping_due_ns, p->shard->now_ns + PROBE_NS / 2);
 }
 
-/* Runs when the peer's timer fires: ends timed waits, sends PINGs, and closes expired, stale and blocked connections. A
- * missed deadline does not close the peer at once, because its answer may be in the socket. The timer fires again after
- * LAST_READ_DELAY_NS, and <final_reads> counts these delays. */
+/* The peer's timer: ends timed waits, sends PINGs, and closes expired, stale and blocked connections. */
 static void on_timer(struct deadline *deadline, uint64_t now_ns)
 {
     struct peer *p = (struct peer *)((char *)deadline - offsetof(struct peer, deadline));
@@ -336,18 +361,17 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
         restart_deadlines(p, now_ns);
         return;
     }
-    if (p->is_paused || peer_is_held(p) || peer_is_waiting(p))
-        p->heard_ns = now_ns; /* we are not reading its socket, so silence means nothing */
+    if (is_unheard(p))
+        p->heard_ns = now_ns;
+    if (p->deadlines == DEADLINES_AWAIT_WRITE)
+        restart_wait_for_pong(p, now_ns);
     st = check_deadlines(p, now_ns);
-    if (st != STATUS_OK && p->final_reads > final_reads_max(p, st)) {
-        peer_close(p, st);
+    if (st != STATUS_OK) {
+        miss_deadline(p, st, now_ns);
         return;
     }
-    p->final_reads = st == STATUS_OK ? 0 : (uint8_t)(p->final_reads + 1);
-    if (p->final_reads > 0) {
-        timers_set(&p->shard->timers, &p->deadline.timer, now_ns + LAST_READ_DELAY_NS);
-        return;
-    }
+    if (keepalive_is_overdue(p))
+        p->deadlines = DEADLINES_RUN;
     if (now_ns >= p->ping_due_ns)
         send_ping_if_needed(p, now_ns);
     ping_soon_if_held(p);
@@ -413,7 +437,7 @@ static void begin_probe(struct peer *p)
 {
     check_socket_progress(p); /* progress counts from now on */
     p->probed_ns = p->shard->now_ns;
-    keepalive_ping(p);
+    demand_pong(p);
     keepalive_set_timer(p);
 }
 
@@ -460,6 +484,10 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->kind->writable(p, n);
     if (!p->is_closing)
         peer_refill(p, REFILL_SOME);
+    if (p->deadlines == DEADLINES_AWAIT_WRITE && (is_blocked || p->outbox.pending == 0)) {
+        p->deadlines = DEADLINES_RUN;
+        restart_wait_for_pong(p, now_ns);
+    }
     /* A full socket has room again, so the peer is slow, not gone: its PONG is queued behind this data. Filling the
      * socket proves nothing, since the kernel of a hung process accepts that much too. */
     if (n > 0 && was_blocked) {

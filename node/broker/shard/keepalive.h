@@ -9,10 +9,13 @@
  * direction. A link that brings messages gets a PING in each interval, so that the sender of a backlog hears this node.
  * write_deadline does not close a route while the other side speaks.
  *
- * If a timer fires late, the process itself was stopped or starved, and could not read from anyone. Then all
- * deadlines start again, except for the expiry of a login. A link whose own PINGs may be unread still gets a PING
- * (may_answer_late()). Before a missed deadline closes a connection, the node has one more chance to read its socket.
- * That does not apply to an expired login.
+ * A peer never pays for the node's own lateness, except that its login expires on time:
+ *
+ * - Input that the node has not read counts as heard, and a socket with room as accepting data.
+ * - The time for an answer begins when the PING is written.
+ * - A missed deadline closes a connection only after the node has had one more chance to read its socket.
+ * - If a timer fires late, the process was stopped or starved, and all deadlines start again. A link whose own PINGs
+ *   may be unread then gets a PING (may_answer_late()).
  *
  * Each peer has one timer, for the earliest of all its deadlines. Start reading at on_timer(). Besides the regular
  * PINGs, there are three checks, which share the field <probed_ns>:
@@ -30,12 +33,7 @@
 #ifndef NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 #define NATTER_NODE_BROKER_SHARD_KEEPALIVE_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-struct peer;
-struct shard;
+#include "node/broker/shard/peer.h"
 
 /* Whether a timer fired more than a second late: this one, which was set for <due_ns>, or another
  * one within the last second. Then the process was stopped or had no CPU time, and missed
@@ -59,6 +57,19 @@ void keepalive_note_hold(struct peer *p);
 /* Sets the peer's one timer to the earliest of its deadlines, which include that of peer_wait_until(). If memory
  * runs out, the connection goes on without deadlines. */
 void keepalive_set_timer(struct peer *p);
+
+/* Whether the peer has missed a deadline. The timer for its last read must not move then. */
+static inline bool keepalive_is_overdue(const struct peer *p)
+{
+    return p->deadlines >= DEADLINES_MISSED;
+}
+
+/* Call this when the peer has its turn. */
+static inline void keepalive_note_turn(struct peer *p)
+{
+    if (p->deadlines == DEADLINES_MISSED)
+        p->deadlines = DEADLINES_FINAL;
+}
 
 /* Sends a PING now. It does not count towards ping_max. */
 void keepalive_ping(struct peer *p);

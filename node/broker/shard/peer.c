@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "lib/base/log.h"
+#include "lib/base/minmax.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/lost.h"
@@ -129,10 +130,16 @@ size_t peer_max_pending(const struct peer *p)
     return fixed != 0 ? fixed : (size_t)p->shard->options->max_pending;
 }
 
+uint64_t peer_stalled_ns(const struct peer *p)
+{
+    bool is_blocked = p->blocked_ns != 0 && !p->has_room_again;
+
+    return is_blocked ? subtract_or_zero(p->shard->now_ns, p->blocked_ns) : 0;
+}
+
 bool peer_has_stopped(const struct peer *p)
 {
-    return p->blocked_ns != 0 && !p->has_room_again &&
-           p->shard->now_ns >= p->blocked_ns + 2 * CLOCK_NS_PER_SEC;
+    return peer_stalled_ns(p) >= 2 * CLOCK_NS_PER_SEC;
 }
 
 void peer_wait(struct peer *p, enum wait_reason reason)

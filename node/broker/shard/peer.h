@@ -84,6 +84,14 @@ enum wait_reason {
  * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
 
+/* Whether the deadlines of keepalive.h count. They do not while it is the node that has to act. */
+enum deadlines : uint8_t {
+    DEADLINES_RUN,
+    DEADLINES_AWAIT_WRITE, /* a PING is still in the outbox, although the socket has room */
+    DEADLINES_MISSED,      /* what the peer owes may be in its socket, so it gets one more turn */
+    DEADLINES_FINAL        /* it has had that turn */
+};
+
 /* The limits of an end user, with the names that the log and the metric give them. */
 enum end_user_limit {
     END_USER_NO_LIMIT,
@@ -190,8 +198,7 @@ struct peer {
     bool sends_history : 1;    /* its latest message went to a subject with history */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
-    /* How often its closing was put off after a missed deadline, to read its socket again. */
-    uint8_t final_reads;
+    enum deadlines deadlines;
     uint16_t refused_subscriptions; /* of a client; it stops at its maximum */
     uint32_t last_plan_serial;      /* of the last plan that includes it */
     uint64_t out_msgs;
@@ -503,7 +510,11 @@ size_t peer_fixed_max_pending(const struct peer *p);
 /* Returns that limit, or else the option max_pending. A link may exceed the latter: see link_messages_max(). */
 size_t peer_max_pending(const struct peer *p);
 
-/* Whether its socket is full, and has accepted no data for two seconds. */
+/* Returns for how long its full socket has accepted no data. 0 if the socket has room, even if the node has yet to use
+ * that. */
+uint64_t peer_stalled_ns(const struct peer *p);
+
+/* Whether it has stalled for two seconds. */
 bool peer_has_stopped(const struct peer *p);
 
 static inline uint32_t peer_cid_hash(uint64_t cid)

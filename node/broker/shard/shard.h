@@ -106,6 +106,8 @@ struct shard {
     /* Whether the socket of <p> is making progress: it has sent some, but not all, of the data that
      * was queued in the kernel at the last call. Provided by the runtime. NULL: unknown. */
     bool (*has_write_progress)(struct peer *p);
+    /* Whether input of <p> has arrived that the node has yet to process. Provided by the runtime. NULL: never. */
+    bool (*has_unread_input)(const struct peer *p);
     /* Replaces a PING: lets TCP watch the peer by its ping_rules. True if it has acknowledged all that was written. */
     bool (*probe_socket)(struct peer *p);
     /* Implements client_is_abandoned() of api/protocol.h. Provided by the runtime. NULL: never. */

@@ -21,6 +21,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 
 static_assert(PEER_FRONT_BYTES >= STREAM_BEGUN_BYTES_MAX,
               "a closing peer keeps what TLS has begun");
@@ -80,15 +81,17 @@ static bool accepts_input(const struct connection *conn)
 }
 
 /* While <awaited_shards> is above 0, the peer is neither read nor written: its PONG must wait until other shards
- * have delivered its messages. EV_WRITE is only needed after a write has found the socket full. */
+ * have delivered its messages. EV_WRITE is only needed after a write has found the socket full. A peer that waits so
+ * still needs it once, or it would count as stalled. */
 static int wanted_events(const struct connection *conn)
 {
+    int room = conn->peer->blocked_ns != 0 && !conn->is_reset ? EV_WRITE : 0;
+
     if (conn->handshake != NULL)
         return handshake_wanted_events(conn);
     if (conn->peer->awaited_shards > 0)
-        return 0;
-    return (accepts_input(conn) ? EV_READ : 0) |
-           (conn->peer->blocked_ns != 0 && !conn->is_reset ? EV_WRITE : 0);
+        return conn->peer->has_room_again ? 0 : room;
+    return (accepts_input(conn) ? EV_READ : 0) | room;
 }
 
 /* TLS or WebSocket may already hold decoded bytes, which epoll does not report. */
@@ -165,8 +168,13 @@ bool connection_open(struct worker *worker, const struct connection_setup *setup
     conn->watcher.data = conn;
     ev_io_start(worker->loop, &conn->watcher);
     unfinished_logins_count(conn, 0);
+    /* The timeouts run already, so INFO must not wait for a turn. */
     if (has_terms && !handshake_begin(conn, setup->terms))
         connection_abort(conn);
+    else if (conn->handshake != nullptr)
+        handshake_flush(conn);
+    else
+        connection_write_early(conn);
     return true;
 }
 
@@ -267,6 +275,15 @@ bool connection_has_write_progress(struct peer *p)
     struct connection *conn = p->owner;
 
     return tcp_socket_has_write_progress(conn->stream.fd, &conn->progress);
+}
+
+bool connection_has_unread_input(const struct peer *p)
+{
+    const struct connection *conn = p->owner;
+    int bytes = 0;
+
+    return (conn->events & EV_READ) != 0 || conn->was_waiting ||
+           (ioctl(conn->stream.fd, FIONREAD, &bytes) == 0 && bytes > 0);
 }
 
 bool connection_probe_socket(struct peer *p)
@@ -494,8 +511,8 @@ void connection_secured(struct connection *conn)
         on_readable(conn);
 }
 
-/* A connection whose events are noted already is waiting for its turn. Stop watching its socket until then: with
- * thousands of these, asking the kernel about them all would take most of the time. */
+/* A connection whose events are noted already is waiting for its turn. Stop watching for these events until then:
+ * with thousands of such sockets, asking the kernel about them all would take most of the time. */
 static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
 {
     struct connection *conn = watcher->data;
@@ -509,7 +526,7 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
         conn->peer->has_room_again |= (events & EV_WRITE) != 0;
         peer_mark_polled(conn->peer);
     } else {
-        connection_watch(conn, 0);
+        connection_watch(conn, watcher->events & (EV_READ | EV_WRITE) & ~conn->events);
     }
 }
 

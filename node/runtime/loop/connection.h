@@ -113,6 +113,9 @@ void connection_write_early(struct connection *connection);
 /* Implements has_write_progress of struct shard. */
 bool connection_has_write_progress(struct peer *peer);
 
+/* Implements has_unread_input of struct shard. */
+bool connection_has_unread_input(const struct peer *peer);
+
 /* Implements probe_socket of struct shard. */
 bool connection_probe_socket(struct peer *peer);
 

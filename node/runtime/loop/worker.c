@@ -505,6 +505,7 @@ bool worker_init(struct worker *worker, const struct worker_setup *setup)
     worker->shard.callbacks.post = post_task;
     worker->shard.callbacks.visit_all = worker_call_all;
     worker->shard.has_write_progress = connection_has_write_progress;
+    worker->shard.has_unread_input = connection_has_unread_input;
     worker->shard.probe_socket = connection_probe_socket;
     worker->shard.is_abandoned = is_abandoned;
     worker->shard.step.clock = (struct step_clock){.now_ns = now_ns, .thread_ns = thread_ns};

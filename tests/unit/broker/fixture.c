@@ -722,6 +722,10 @@ static void go_on(void)
 static void tick(uint64_t now_ns)
 {
     for (unsigned i = 0; i < fixture.shard_count; i++) {
+        for (struct peer *p = fixture.shards[i]->peers; p != nullptr; p = p->next) {
+            if (p->deadlines == DEADLINES_AWAIT_WRITE && !fixture.writes_late)
+                p->deadlines = DEADLINES_RUN;
+        }
         turn_tick(fixture.shards[i], now_ns);
         end_turn(fixture.shards[i]);
     }

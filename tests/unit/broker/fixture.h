@@ -66,6 +66,7 @@ struct fixture {
     enum fixture_pieces pieces;
     bool is_still;            /* records wait until fixture_carry() */
     bool keeps_holds;         /* otherwise each input ends all holds of pace.h */
+    bool writes_late;         /* otherwise a PING counts as written before the next timer runs */
     void (*closed)(void);     /* called at the end of fixture_close(); or NULL */
     bool has_handshake;       /* new clients begin with a TLS or WebSocket handshake */
     enum port_kind port_kind; /* of new clients; leaf nodes use its transport */

@@ -89,6 +89,38 @@ Test(silent_member, is_avoided_for_a_member_on_another_shard)
     check_share(0, 1);
 }
 
+Test(silent_member, member_has_its_full_time_after_a_late_ping)
+{
+    struct client *c = enlist(join(0));
+
+    fixture.writes_late = true;
+    publish(join(0));
+    pass(5);
+    cr_assert_eq(count_of(heard(c), "PING\r\n"), 1);
+    pass(0.37);
+    cr_assert_not(c->is_silent);
+    pass(0.01);
+    cr_expect(c->is_silent);
+}
+
+static bool has_input(const struct peer *)
+{
+    return true;
+}
+
+Test(silent_member, member_whose_pong_is_unread_behind_new_jobs_is_not_silent)
+{
+    struct client *c = enlist(join(0));
+    struct client *from = join(0);
+
+    publish(from);
+    pass(0.3);
+    fixture.shards[0]->has_unread_input = has_input;
+    publish(from);
+    pass(1);
+    cr_expect_not(c->is_silent);
+}
+
 Test(silent_member, keeps_its_share_if_all_are_silent)
 {
     struct fake_route *b = natter_dials_in("b");

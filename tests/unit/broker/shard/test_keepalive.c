@@ -491,3 +491,62 @@ Test(keepalive, write_deadline_longer_than_ping_interval_is_enforced)
     pass(0.2);
     cr_expect_eq(c->peer.status, STATUS_SLOW_DEADLINE);
 }
+
+/* ---- a late node ---- */
+
+static bool has_input(const struct peer *)
+{
+    return true;
+}
+
+Test(keepalive, client_whose_socket_has_room_meets_every_deadline)
+{
+    struct client *c = join_and_block();
+
+    c->peer.has_room_again = true;
+    pass(10 * SHORT);
+    cr_assert_not(peer_is_closing(&c->peer));
+    take(c, 1);
+    pass(1.1 * SHORT);
+    cr_expect_eq(c->peer.status, STATUS_SLOW_DEADLINE);
+}
+
+Test(keepalive, client_with_unread_input_is_not_stale)
+{
+    struct client *c = join(0);
+
+    pass(2.5);
+    fixture.shards[0]->has_unread_input = has_input;
+    pass(10 * SHORT);
+    cr_assert_not(peer_is_closing(&c->peer));
+    fixture.shards[0]->has_unread_input = nullptr;
+    pass(4 * SHORT);
+    cr_expect_eq(c->peer.status, STATUS_STALE);
+}
+
+Test(keepalive, time_for_a_pong_begins_when_the_ping_is_written)
+{
+    struct client *c = join(0);
+
+    fixture.options.ping_max = 1;
+    fixture.writes_late = true;
+    pass(10 * SHORT);
+    cr_assert(receives_ping(c));
+    pass(SHORT - 0.1);
+    cr_assert_not(peer_is_closing(&c->peer));
+    pass(0.3);
+    cr_expect_eq(c->peer.status, STATUS_STALE);
+}
+
+Test(keepalive, overdue_login_with_unread_input_gets_one_turn_however_late)
+{
+    struct client *c = join_saying(0, nullptr);
+
+    keepalive_expect(&c->peer, fixture.now_ns + CLOCK_NS_PER_SEC);
+    fixture.shards[0]->has_unread_input = has_input;
+    pass(MINUTE);
+    cr_assert_not(peer_is_closing(&c->peer));
+    fixture_serve();
+    pass(0.1);
+    cr_expect_eq(c->peer.status, STATUS_AUTH_TIMEOUT);
+}
