@@ -56,6 +56,7 @@ struct flow {
     bool is_listed;         /* in <fresh> or <waiting> */
     uint64_t bulk_pause_ns; /* how long <peers> may be served before the next bulk peer */
     int64_t left_ns;        /* of its quantum; negative if serving it took longer */
+    uint64_t late_until_ns; /* see takes_late_allowance() in pace.c */
     struct flow *next;
 };
 

@@ -78,6 +78,21 @@ static bool may_be_slow(const struct peer *receiver)
     return !receiver->is_end_user && !peer_has_stopped(receiver);
 }
 
+/* Whether <bytes> for a late client need no hold. Without this, one short reply would stop a service until another
+ * source's burst is written. The late clients of an account share one guaranteed rate for it, and each copy counts, so
+ * the sources that make the node late still wait. */
+static bool takes_late_allowance(const struct peer *receiver, size_t bytes)
+{
+    const struct shard *shard = receiver->shard;
+    uint64_t until_ns =
+        max_of(receiver->flow->late_until_ns, shard->now_ns) + bytes * CLIENT_NS_PER_BYTE;
+
+    if (until_ns > shard->now_ns + TOLERANCE_NS || shard->memory.is_under_pressure)
+        return false;
+    receiver->flow->late_until_ns = until_ns;
+    return true;
+}
+
 void pace_note_backlog(const struct source *from, const struct pace_backlog *backlog)
 {
     struct peer *receiver = backlog->receiver;
@@ -88,6 +103,8 @@ void pace_note_backlog(const struct source *from, const struct pace_backlog *bac
     bool is_between_links = from->client_ref.type != PEER_CLIENT && receiver->type != PEER_CLIENT;
     bool is_slow = may_be_slow(receiver) && !backlog->has_slow_rule && !is_between_links;
     bool is_late = is_writable_client(receiver);
+    bool is_route = from->client_ref.type == PEER_ROUTE;
+    bool is_allowed;
 
     /* The excuse shrinks only as the receiver catches up. If it ended with the holds, the first message after a long
      * wait for a late node would close the receiver. */
@@ -95,14 +112,15 @@ void pace_note_backlog(const struct source *from, const struct pace_backlog *bac
         peer_has_stopped(receiver) ? 0 : min_of(receiver->excused_bytes, excess);
     if (excess == 0 || from->client_ref.cid == 0 || !(is_slow || is_late))
         return;
-    /* A route goes on although the node is late. The receiver is not to blame for what piles up then. */
-    if (is_late && from->client_ref.type == PEER_ROUTE)
+    is_allowed = is_late && !is_route && takes_late_allowance(receiver, backlog->bytes);
+    /* These sources go on although the node is late. The receiver is not to blame for what piles up then. */
+    if (is_late && (is_route || is_allowed))
         receiver->excused_bytes += backlog->bytes;
     receiver->excused_bytes =
         min_of(max_of(receiver->excused_bytes, pace->held_bytes + backlog->bytes), excess);
 
     notes->copied_bytes += backlog->bytes;
-    notes->is_late |= is_late;
+    notes->is_late |= is_late && !is_allowed;
     if (receiver->type == PEER_CLIENT && excess > notes->client_excess) {
         notes->client_excess = excess;
         notes->receivers.flow = receiver->flow;

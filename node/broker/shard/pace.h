@@ -4,7 +4,8 @@
  * A source is a client or a link. A receiver is a client, a link or an intake. If a client is behind, its socket tells
  * whose fault that is:
  *
- *   late   The socket has room. The source waits until no client of that account is late on this shard.
+ *   late   The socket has room. The source waits until no client of that account is late on this shard,
+ *          unless all sources together add only little to the backlog.
  *   slow   The socket is full. The source waits at most as long as its bytes take at a guaranteed rate.
  *
  * The receiver's shard owns a hold, and tells the source's shard when it begins and ends. The holds of several shards

@@ -43,9 +43,10 @@ Test(slow_consumers, backend_above_max_pending_that_still_reads_gets_its_pending
 
     fixture.options.max_pending = 100000;
     say(slow, "SUB foo 1\r\n");
-    for (int i = 0; i < 9; i++)
+    for (int i = 0; i < 9; i++) {
         say_large(from, "foo", 'x', 10000);
-    take(slow, 0);
+        take(slow, 0); /* its socket is full, so the node is not late */
+    }
     pass(1.5);
     take(slow, 1);
     pass(1.5);

@@ -408,7 +408,7 @@ Test(pace, source_waits_until_no_client_of_the_account_is_late)
 
         late[0]->peer.is_end_user = late[1]->peer.is_end_user = true;
         fill("foo", 6);
-        say(from, "PUB foo 0\r\n\r\n");
+        say_large(from, "foo", 'x', 40000); /* within its own rate */
         pass_late(5);
         cr_assert(peer_is_held(&from->peer));
         keepalive_written(&late[0]->peer, MB, false, fixture.now_ns);
@@ -429,11 +429,40 @@ Test(pace, full_socket_that_has_room_again_makes_the_node_late)
     struct client *from = join(0);
 
     c->peer.has_room_again = true;
-    say(from, "PUB foo 0\r\n\r\n");
+    say_large(from, "foo", 'x', SIZE);
     pass_late(1);
     cr_expect(peer_is_held(&from->peer));
     take(c, 1);
     cr_expect_leq(held_ms(&from->peer), 1);
+}
+
+Test(pace, service_may_reply_to_a_late_client_which_does_not_pay_for_that)
+{
+    struct client *caller = consumer(1, "foo");
+    struct client *service = join(0);
+
+    fill("foo", 7);
+    for (int i = 0; i < 200; i++) {
+        say_large(service, "foo", 'x', 20000);
+        cr_assert_not(peer_is_held(&service->peer));
+        pass_late(0.01);
+    }
+    cr_expect_not(peer_is_closing(&caller->peer));
+}
+
+Test(pace, sources_that_together_send_much_to_a_late_client_are_held)
+{
+    unsigned held = 0;
+
+    consumer(1, "foo");
+    fill("foo", 6);
+    for (unsigned i = 0; i < 20; i++) {
+        struct client *from = join(i % SHARDS);
+
+        say_large(from, "foo", 'x', 20000);
+        held += peer_is_held(&from->peer);
+    }
+    cr_expect_geq(held, 15);
 }
 
 Test(pace, late_client_of_another_account_holds_nobody)

@@ -157,6 +157,7 @@ Test(replay, reader_that_falls_behind_meanwhile_is_a_slow_consumer)
     begin(PRICES);
     publish_many();
     say(reader, "SUB > 1\r\n");
+    take(reader, 0);             /* its socket is full, so the node is not late */
     for (int i = 0; i < 21; i++) /* the latest message does not count */
         say_large(feed, "q", 'x', 10000);
     cr_expect_eq(reader->peer.status, STATUS_SLOW_PENDING);
