@@ -119,6 +119,8 @@ void pace_note_backlog(const struct source *from, const struct pace_backlog *bac
     receiver->excused_bytes =
         min_of(max_of(receiver->excused_bytes, pace->held_bytes + backlog->bytes), excess);
 
+    if (receiver->shard->memory.is_under_pressure && notes->memory_bytes == 0)
+        notes->memory_bytes = shard_message_bytes(receiver->shard);
     notes->copied_bytes += backlog->bytes;
     notes->is_late |= is_late && !is_allowed;
     if (receiver->type == PEER_CLIENT && excess > notes->client_excess) {
@@ -219,6 +221,11 @@ void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes
     }
     bytes = count_new_bytes(hold, from, bytes);
     hold->until_ns = max_of(hold->until_ns, shard->now_ns) + bytes * hold->ns_per_byte;
+    /* Under memory pressure, the rate also covers the further copies for receivers that cannot share a message. They
+     * could otherwise fill the node hundreds of times faster than the source sends. */
+    if (notes.memory_bytes != 0)
+        hold->until_ns +=
+            subtract_or_zero(shard_message_bytes(shard), notes.memory_bytes) * hold->ns_per_byte;
     hold->bytes += bytes;
     pace->held_bytes += bytes;
     hold->source = *source;

@@ -52,6 +52,7 @@ struct pace_notes {
     uint64_t copied_bytes; /* their messages; 0: nobody is behind */
     size_t client_excess;  /* how far the client of receivers.flow is behind */
     size_t slowest_excess; /* the same for receivers.slowest_cid */
+    uint64_t memory_bytes; /* shard_message_bytes() at the first note under memory pressure; or 0 */
     bool is_late;
 };
 

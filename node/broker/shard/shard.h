@@ -226,6 +226,13 @@ static inline void step_end(struct shard *shard)
     step->is_over = step->is_timed = step->is_renewed = false;
 }
 
+/* Returns the memory for the messages that wait at this shard: their blocks, slices and copies. */
+static inline uint64_t shard_message_bytes(const struct shard *shard)
+{
+    return shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes +
+           (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES;
+}
+
 /* Discards what waits in <outbox>. It can consist of a million small pieces, so they are freed some at a time:
  * shard_free_discarded() is called in each turn. True if nothing is left. */
 void shard_discard(struct shard *shard, struct outbox *outbox);

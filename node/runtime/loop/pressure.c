@@ -155,13 +155,6 @@ uint64_t pressure_used_bytes(struct pressure *pressure)
            sum_block_bytes(pressure);
 }
 
-/* Returns the memory for the messages that wait at this shard: their blocks, slices and copies. */
-static uint64_t shard_message_bytes(const struct shard *shard)
-{
-    return shard->blocks.bytes_in_use - shard->blocks.bytes_unfilled + shard->waiting_bytes +
-           (shard->slices.count - shard->slices.spare_count) * SLICE_BYTES;
-}
-
 /* Returns the memory of waiting messages in the whole node, including the kernel's socket buffers. */
 static uint64_t sum_message_bytes(struct pressure *pressure)
 {

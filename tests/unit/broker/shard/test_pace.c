@@ -215,6 +215,34 @@ Test(pace, source_waits_only_for_the_messages_of_the_slow_member_of_a_queue_grou
     cr_expect(ms > 10 && ms < 32, "%u ms; all messages would take 52", ms);
 }
 
+/* Returns the wait for one write of 50 short messages to 200 slow members, under memory pressure. */
+static unsigned wait_for_short_messages_ms(const char *subject, unsigned members_per_group)
+{
+    struct client *members[200];
+    struct client *from = join(1);
+    const char *burst = "";
+
+    set_memory((struct shard_memory){});
+    for (unsigned i = 0; i < 200; i++) {
+        members[i] = consumer(1, "backlog");
+        sayf(members[i], "SUB %s g%u 2\r\n", subject, i / members_per_group);
+    }
+    say_large(from, "backlog", 'x', 70000);
+    for (unsigned i = 0; i < 200; i++)
+        take(members[i], 1);
+    set_memory((struct shard_memory){.limit_bytes = 64 * MB, .is_under_pressure = true});
+    for (unsigned i = 0; i < 50; i++)
+        burst = text_of("%sPUB %s 200\r\n%s\r\n", burst, subject, large('x', 200));
+    say(from, burst);
+    return held_ms(&from->peer);
+}
+
+Test(pace, under_memory_pressure_a_source_waits_for_the_copies_that_are_not_shared)
+{
+    cr_expect_leq(wait_for_short_messages_ms("shared", 1), 5);
+    cr_expect_geq(wait_for_short_messages_ms("copied", 2), 50, "they take 1 MB");
+}
+
 Test(pace, large_message_takes_as_long_as_its_bytes)
 {
     struct client *from = join(0);
