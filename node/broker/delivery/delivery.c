@@ -68,6 +68,7 @@ void delivery_fini(struct shard *shard)
     free(d->scratch.names);
     for (unsigned to = 0; to < SHARDS_MAX; to++)
         buffer_fini(&d->scratch.gathered_queues[to]);
+    buffer_fini(&d->scratch.refused_queues);
     if (d->scratch.cleaned != NULL)
         block_unref(d->scratch.cleaned);
     free(d);

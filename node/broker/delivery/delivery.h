@@ -111,6 +111,7 @@ struct delivery_scratch {
     uint64_t serial;    /* of the last batch that named its groups: see struct plan_queue */
     /* by shard: the names of the groups that get the whole batch there; empty between deliveries */
     struct buffer gathered_queues[SHARDS_MAX];
+    struct buffer refused_queues; /* the same for those that the home shard must reroute */
 
     struct link_assignment *assignments; /* messages for members on other servers */
     uint32_t assignment_count;

@@ -12,6 +12,7 @@
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_key.h"
+#include "node/broker/delivery/receivers.h"
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -302,13 +303,17 @@ struct bytes queue_reroute_write_mark(struct delivery *d, size_t len, struct pee
     return bytes_of(d->scratch.names, count * len);
 }
 
-/* Sends the chain of messages to the home shard. */
-static uint32_t send_to_home(struct shard *shard, struct bytes names, uint16_t first)
+/* Sends the chain of messages to the home shard. The named groups share a record, which queue_reroute_absent() sends,
+ * since a client that leaves may have been the last member of thousands. */
+static uint32_t send_to_home(struct shard *shard, struct bytes queue, uint16_t first)
 {
+    struct delivery *d = shard->delivery;
     struct shard_batch batch =
-        delivery_chain_for_shard(shard->delivery, SHARD_HOME, SOURCE_REFUSED, names, first);
+        delivery_chain_for_shard(d, SHARD_HOME, SOURCE_REFUSED, queue, first);
 
-    shard_messages_send(shard, &batch);
+    if (d->source.queues.len == 0 ||
+        !deliver_gather_queue(shard, &d->scratch.refused_queues, &batch))
+        shard_messages_send(shard, &batch);
     return batch.count;
 }
 
@@ -381,10 +386,10 @@ uint32_t queue_reroute(struct shard *shard, struct bytes queue, uint16_t first)
         lose_chain(shard, obstacle, first);
         return 0;
     }
+    if (shard->index != SHARD_HOME)
+        return send_to_home(shard, queue, first);
     memcpy(d->scratch.names, queue.data, queue.len);
     d->scratch.names[queue.len] = ' ';
-    if (shard->index != SHARD_HOME)
-        return send_to_home(shard, bytes_of(d->scratch.names, queue.len + 1), first);
     from = sender_of(shard);
     if (from != NULL && from->type == PEER_LEAF)
         was_rerouted = false; /* no node of this cluster has seen it */
@@ -409,7 +414,10 @@ static uint16_t chain_all_messages(struct delivery *d)
 uint32_t queue_reroute_absent(struct shard *shard)
 {
     struct delivery *d = shard->delivery;
-    uint64_t visits_max = step_visits(&shard->step) + VISITS_FOR_ABSENT_MAX;
+    /* The shard that has called send_to_home() has applied the limit. */
+    bool is_limited = d->source.kind != SOURCE_REFUSED || d->source.peer != nullptr;
+    uint64_t visits_max =
+        is_limited ? step_visits(&shard->step) + VISITS_FOR_ABSENT_MAX : UINT64_MAX;
     struct bytes rest = d->source.queues;
     struct bytes name;
     uint32_t reached = 0;
@@ -423,6 +431,7 @@ uint32_t queue_reroute_absent(struct shard *shard)
     }
     if (bytes_take_word(&rest, &name))
         delivery_lose(shard, LOSS_TOO_MANY_QUEUE_GROUPS, d->batch.count, NULL);
+    deliver_to_gathered_queues(shard, &d->scratch.refused_queues, SHARD_HOME, SOURCE_REFUSED);
     return reached;
 }
 

@@ -23,15 +23,19 @@
 #ifndef NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
 #define NATTER_NODE_BROKER_DELIVERY_RECEIVERS_H
 
+#include "node/broker/shard/source.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
 struct block;
+struct buffer;
 struct delivery;
 struct event;
 struct plan;
 struct plan_group;
 struct shard;
+struct shard_batch;
 
 /* Delivers the shard's batch as far as its source allows (source.h). Returns the number of receivers, where another
  * shard, another server and the store each count as one. */
@@ -68,5 +72,12 @@ uint32_t deliver_special_group(struct shard *shard, const struct plan_group *g,
 
 /* Delivers to the queue groups that the source allows, and adds those that have taken a message to <tally>. */
 void deliver_queues(struct shard *shard, struct tally *tally);
+
+/* Adds the group of <batch> to <names>, whose groups share one record to another shard. Returns false if it needs its
+ * own record, because it gets only some of the messages or memory runs out. The second function sends the rest. */
+bool deliver_gather_queue(struct shard *shard, struct buffer *names,
+                          const struct shard_batch *batch);
+void deliver_to_gathered_queues(struct shard *shard, struct buffer *names, unsigned to,
+                                enum source_kind kind);
 
 #endif

@@ -76,46 +76,53 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
  * request, so the request times out if all members have just left. */
 #define SEPARATE_QUEUES_MAX 16
 
-static void send_to_gathered_queues(struct shard *shard, unsigned to)
+void deliver_to_gathered_queues(struct shard *shard, struct buffer *names, unsigned to,
+                                enum source_kind kind)
 {
-    struct buffer *names = &shard->delivery->scratch.gathered_queues[to];
-    struct shard_batch batch = delivery_for_shard(shard->delivery, to, SOURCE_SHARD_QUEUE);
+    struct shard_batch batch;
 
+    if (names->len == 0)
+        return;
+    batch = delivery_for_shard(shard->delivery, to, kind);
     batch.source.queues = bytes_trim(buffer_bytes(names));
-    if (names->len > 0)
-        shard_messages_send(shard, &batch);
+    shard_messages_send(shard, &batch);
     names->len = 0;
 }
 
-/* Adds the group of <batch> to those that share a record. False when out of memory. */
-static bool gather_queue(struct shard *shard, const struct shard_batch *batch)
+bool deliver_gather_queue(struct shard *shard, struct buffer *names,
+                          const struct shard_batch *batch)
 {
-    struct buffer *names = &shard->delivery->scratch.gathered_queues[batch->to];
     size_t len = batch->source.queues.len + 1;
 
+    if (batch->count < shard->delivery->batch.count)
+        return false;
     names->max = DELIVERY_QUEUES_MAX;
     names->has_failed = false;
     if (names->len + len > names->max)
-        send_to_gathered_queues(shard, batch->to);
+        deliver_to_gathered_queues(shard, names, batch->to, batch->source.kind);
     if (buffer_reserve(names, len) == NULL)
         return false;
     BUFFER_FORMAT(names, "% ", batch->source.queues);
     return true;
 }
 
+/* Returns the source that the current batch has for the queue groups of another shard. */
+static enum source_kind kind_for_queue_shard(const struct delivery *d)
+{
+    return (d->current.rule.members & TO_SHARDS) != 0 ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED;
+}
+
 static void send_to_queue_shard(struct shard *shard, const struct plan_queue *q, uint32_t remote,
                                 uint16_t first)
 {
     struct delivery *d = shard->delivery;
-    bool is_first = (d->current.rule.members & TO_SHARDS) != 0;
-    struct shard_batch batch =
-        delivery_chain_for_shard(d, d->current.plan->remotes[q->remote_at + remote].at,
-                                 is_first ? SOURCE_SHARD_QUEUE : SOURCE_SHARD_REROUTED,
-                                 plan_text(d->current.plan, q->name_at, q->name_len), first);
+    struct shard_batch batch = delivery_chain_for_shard(
+        d, d->current.plan->remotes[q->remote_at + remote].at, kind_for_queue_shard(d),
+        plan_text(d->current.plan, q->name_at, q->name_len), first);
 
     d->receiver_shards |= UINT64_C(1) << batch.to;
-    if (d->current.plan->queue_count > SEPARATE_QUEUES_MAX && is_first &&
-        batch.count >= d->batch.count && gather_queue(shard, &batch))
+    if (d->current.plan->queue_count > SEPARATE_QUEUES_MAX &&
+        deliver_gather_queue(shard, &d->scratch.gathered_queues[batch.to], &batch))
         return;
     shard_messages_send(shard, &batch);
 }
@@ -332,6 +339,7 @@ void deliver_queues(struct shard *shard, struct tally *tally)
     }
     if (p->queue_count > SEPARATE_QUEUES_MAX) {
         for (unsigned to = 0; to < shard->shard_messages.count; to++)
-            send_to_gathered_queues(shard, to);
+            deliver_to_gathered_queues(shard, &d->scratch.gathered_queues[to], to,
+                                       kind_for_queue_shard(d));
     }
 }

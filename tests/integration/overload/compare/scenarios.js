@@ -131,7 +131,8 @@ const NAMED = {
         maxMemoryMib: 96,
         messageBytes: 4 * KB,
         publishers: [burst(0, 240 * KB)],
-        subscribers: [fast(0), { ...queued(stalled(0, 8)), groups: 3000 }],
+        subscribers: [{ ...queued(stalled(0, 8)), groups: 3000 }],
+        services: [bystander(0, 0)],
     },
 
     // Three nodes

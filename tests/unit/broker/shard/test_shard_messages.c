@@ -333,6 +333,48 @@ Test(shard_messages_of_three, each_group_and_subscription_receives_a_copy)
     cr_expect(one > 50 && one < 150 && two > 50 && two < 150, "%u, %u", one, two);
 }
 
+static struct client *join_many_groups(unsigned shard)
+{
+    struct client *c = join(shard);
+
+    for (int i = 0; i < 300; i++)
+        sayf(c, "SUB foo group%d %d\r\n", i, i);
+    return c;
+}
+
+Test(shard_messages_of_three, groups_of_a_closing_member_share_a_record_to_the_next_shard)
+{
+    struct client *closing = join_many_groups(1);
+    struct client *staying = join_many_groups(2);
+    struct client *from = join(0);
+    uint32_t before = fixture.records;
+
+    peer_close(&closing->peer, STATUS_SLOW_PENDING);
+    say(from, "PUB foo 2\r\nhi\r\n");
+    cr_expect_lt(fixture.records - before, 10);
+    cr_expect_eq(count_of(heard(staying), "MSG foo"), 300);
+}
+
+Test(shard_messages_in_a_cluster,
+     groups_of_a_closing_member_share_a_record_on_their_way_to_another_node, .fini = fixture_close)
+{
+    struct fake_route *b;
+    struct client *closing;
+    uint32_t before;
+
+    cluster_open(2);
+    b = natter_dials_in("b");
+    closing = join_many_groups(1);
+    for (int i = 0; i < 300; i++)
+        fake_route_sayf(b, "RS+ $G foo group%d 1\r\n", i);
+    peer_close(&closing->peer, STATUS_SLOW_PENDING);
+    before = fixture.records;
+    say(join(0), "PUB foo 2\r\nhi\r\n");
+    cr_expect_lt(fixture.records - before, 10);
+    cr_expect_eq(usage_lost_total(&fixture.broker.losses), 0);
+    cr_expect_gt(count_of(fake_route_heard(b), "RMSG $G foo"), 100);
+}
+
 Test(shard_messages_of_three, member_without_echo_leaves_messages_to_other_shards)
 {
     struct client *a = join_saying(0, "{\"verbose\":false,\"echo\":false}");
