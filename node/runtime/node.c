@@ -282,6 +282,7 @@ bool node_start(struct node *node)
     if (!start_workers(node) || !client_ports_open(node) || !cluster_io_start(&node->cluster_io) ||
         !leaf_io_start(&node->leaf_io))
         return false;
+    client_moves_limit_age(node);
     log_event(LOG_INFO, "node.ready", "id=%s name=%s shards=%u", node->broker.server_id,
               node->broker.server_name, node->worker_count);
     return true;

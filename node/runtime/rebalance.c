@@ -21,12 +21,11 @@ static const char *const state_names[] = {[REBALANCE_IDLE] = "idle",
 /* --- on the workers' threads ----------------------------------------------------------------- */
 
 /* False for a client that is leaving anyway, and for an HTTP publish, which would fail if it were closed. */
-static bool is_staying_client(struct peer *p)
+static bool is_staying(const struct client *c)
 {
-    const struct client *c = client_of(p);
+    const struct peer *p = &c->peer;
 
-    return c != nullptr && c->is_logged_in && !c->must_move && !c->is_finishing &&
-           !peer_is_ending(p) &&
+    return c->is_logged_in && !c->must_move && !c->is_finishing && !peer_is_ending(p) &&
            (!client_protocols[c->port_kind].is_http || p->kind->has_interest(p) ||
             client_resumes(c));
 }
@@ -36,32 +35,23 @@ static void count_on_shard(void *context, struct shard *shard)
     uint64_t *count = context;
 
     for (struct peer *p = shard->peers; p != nullptr; p = p->next)
-        *count += is_staying_client(p);
+        *count += client_of(p) != nullptr && is_staying(client_of(p));
 }
 
-struct move {
-    uint64_t left;
-    uint64_t began_ns;
-    bool wants_resuming; /* which kind of client this pass moves */
-};
-
-static void move_on_shard(void *context, struct shard *shard)
+static enum move_rank rank_client(const struct client *c, const struct node *node)
 {
-    struct move *move = context;
+    if (!is_staying(c) || c->peer.started_ns > node->rebalance.began_ns)
+        return MOVE_NEVER;
+    return client_resumes(c) ? MOVE_FIRST : MOVE_LATER;
+}
 
-    for (struct peer *p = shard->peers; p != nullptr && move->left > 0; p = p->next) {
-        struct client *c = client_of(p);
-
-        if (!is_staying_client(p) || p->started_ns > move->began_ns ||
-            client_resumes(c) != move->wants_resuming)
-            continue;
-        c->must_move = true;
-        if (move->wants_resuming)
-            client_ask_to_move(c);
-        else
-            client_move_away(c);
-        move->left--;
-    }
+static void move_client(struct client *c)
+{
+    c->must_move = true;
+    if (client_resumes(c))
+        client_ask_to_move(c);
+    else
+        client_move_away(c);
 }
 
 /* --- on worker 0's thread -------------------------------------------------------------------- */
@@ -72,19 +62,6 @@ static uint64_t count_clients(struct node *node)
 
     worker_call_all(&node->workers[SHARD_HOME].shard, count_on_shard, &count);
     return count;
-}
-
-/* Moves up to <count> clients, first those that resume. Returns how many it has found. */
-static uint64_t move_clients(struct node *node, uint64_t count)
-{
-    struct shard *home = &node->workers[SHARD_HOME].shard;
-    struct move move = {
-        .left = count, .began_ns = node->rebalance.began_ns, .wants_resuming = true};
-
-    worker_call_all(home, move_on_shard, &move);
-    move.wants_resuming = false;
-    worker_call_all(home, move_on_shard, &move);
-    return count - move.left;
 }
 
 static void announce(struct node *node)
@@ -127,7 +104,8 @@ static void on_step(struct ev_loop *, ev_timer *timer, int)
         return;
     }
     if (count < run->count_before)
-        moved = move_clients(node, min_of(min_of(excess, pace), allowed));
+        moved = client_moves_step(node, &(struct move_rule){rank_client, move_client},
+                                  min_of(min_of(excess, pace), allowed));
     run->moved += moved;
     run->count_before = moved == pace ? count : UINT64_MAX;
     run->quiet_steps = 0;

@@ -9,7 +9,7 @@
  * times its excess.
  *
  * Threads   worker 0's thread
- * Cost      Each step visits all connections up to three times. */
+ * Cost      Each step visits all connections three times. */
 #ifndef NATTER_NODE_RUNTIME_REBALANCE_H
 #define NATTER_NODE_RUNTIME_REBALANCE_H
 

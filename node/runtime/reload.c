@@ -162,6 +162,7 @@ static bool apply_settings(void *arg, struct settings *fresh, bool has_changed)
         options->auth->authority->reloaded(&node->workers[SHARD_HOME].shard);
     node->cluster_io.cluster.is_reloading = false;
     leaf_io_reload(&node->leaf_io);
+    client_moves_limit_age(node);
     if (has_changed)
         password_thread_forget(&node->password_verifier.thread);
     if (options_have_cluster(options) != cluster_io_is_on(&node->cluster_io))

@@ -226,22 +226,6 @@ bool client_resumes(const struct client *c)
            c->peer.has_ponged;
 }
 
-/* The cid chooses 90% to 110% of the age, so that clients that have connected together do not reconnect together. */
-uint64_t client_move_due_ns(const struct peer *p)
-{
-    const struct client *c = (const struct client *)p;
-    uint64_t per_mille = 900 + peer_cid_hash(p->cid) % 201;
-
-    if (c->must_move || !client_resumes(c))
-        return UINT64_MAX;
-    return p->started_ns + (uint64_t)p->shard->options->websocket_max_age_ns / 1000 * per_mille;
-}
-
-void client_move_due(struct peer *p)
-{
-    client_ask_to_move(client_of(p));
-}
-
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
 static bool client_finish_work(struct client *c, bool (*close)(struct client *c))
 {

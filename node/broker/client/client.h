@@ -194,10 +194,6 @@ bool client_ask_to_move(struct client *c);
  * and EventSource do. A worker of a work queue does not count, since it would lose its jobs. */
 bool client_resumes(const struct client *c);
 
-/* See move_due_ns() in struct peer_kind. */
-uint64_t client_move_due_ns(const struct peer *p);
-void client_move_due(struct peer *p);
-
 /* Call it before a planned close. Returns true if the client waits for a work queue to confirm its messages. The client
  * is then asked to move, and closes by itself after the confirmation, so the caller must not close it. A NATS
  * client gets no such delay, because nothing would force it to close. */

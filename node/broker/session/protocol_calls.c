@@ -288,7 +288,6 @@ struct subscription *client_next_subscription(const struct client *c, uint32_t *
 void client_catch_up(struct client *c)
 {
     delayed_pongs_answer(c);
-    keepalive_set_timer(&c->peer); /* resumes() may be true now */
     protocol_info_changed(&c->peer);
 }
 

@@ -54,16 +54,9 @@ static uint64_t wait_end_ns(const struct peer *p)
     return peer_is_held(p) && (p->waits & WAIT_TURN) != 0 ? 0 : p->resume_due_ns;
 }
 
-static uint64_t move_due_ns(const struct peer *p)
-{
-    if (p->shard->options->websocket_max_age_ns == 0 || p->kind->move_due_ns == nullptr)
-        return UINT64_MAX;
-    return p->kind->move_due_ns(p);
-}
-
 void keepalive_set_timer(struct peer *p)
 {
-    uint64_t due = min_of(p->ping_due_ns, move_due_ns(p));
+    uint64_t due = p->ping_due_ns;
 
     if (p->blocked_ns != 0 && next_socket_check_ns(p) < due)
         due = next_socket_check_ns(p);
@@ -347,11 +340,6 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
         else if (!p->is_closing)
             keepalive_set_timer(p);
         return;
-    }
-    if (now_ns >= move_due_ns(p)) {
-        p->kind->move_due(p);
-        if (p->is_closing)
-            return;
     }
     if (wait_end_ns(p) != 0 && now_ns >= wait_end_ns(p)) {
         end_wait(p, now_ns);

@@ -160,10 +160,6 @@ struct peer_kind {
     void (*set_silent)(struct peer *p, bool is_silent);
     /* Its token has expired. Returns how many nanoseconds it may stay, to finish its work. NULL: none. */
     uint64_t (*expired)(struct peer *p);
-    /* Returns when websocket.max_connection_age ends for it, or UINT64_MAX; the second function then asks it to
-     * reconnect. NULL: it is no client. */
-    uint64_t (*move_due_ns)(const struct peer *p);
-    void (*move_due)(struct peer *p);
     /* Called when it begins to close. May be NULL. */
     void (*closed)(struct peer *p);
     /* For peer_shed(). NULL: free() removes them all. */

@@ -5,7 +5,7 @@ const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
 const { EventSource } = require("eventsource");
 const ws = require("ws");
-const { dial, joinRaw, listen, until, withCluster } = require("../../support/harness");
+const { dial, joinRaw, listen, startServer, until, withCluster } = require("../../support/harness");
 
 const MOVES = 3;
 const CONFIG = `last_value: [ { subject: "chat", history: 100000 }, { subject: "online.*", presence: true } ]`;
@@ -74,6 +74,20 @@ describe("max_connection_age", { concurrency: 2 }, () => {
             assert.equal((await watcher.ask("")).match(/MSG online\./g).length, 2);
         }),
     );
+
+    it("moves the older streams gradually after a reload has set it", async (t) => {
+        const config = ({ websocketPort }, age = "0s") =>
+            `websocket { listen: "127.0.0.1:${websocketPort}", no_tls: true, http: true
+                max_connection_age: "${age}" }`;
+        const node = await startServer({ config, killAfter: t });
+        const streams = Array.from({ length: 100 }, () => openStream(node, "subject=chat", "text/event-stream"));
+        await Promise.all(streams.map((stream) => stream.hears(/event: live/)));
+        await node.reloadAndWait("1ms");
+        const ended = () => streams.filter(({ text }) => text.includes("event: closed")).length;
+        await until(() => ended() >= 10, "two steps have run");
+        await joinRaw(node.port);
+        assert.ok(ended() < 60, `${ended()} streams have ended`);
+    });
 
     it(
         "ends an SSE stream with a short retry, but keeps clients that do not resume",

@@ -3,6 +3,8 @@
 
 const { describe, it } = require("node:test");
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const ws = require("ws");
 const { joinRaw, programs, startProcess, until, withCluster } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
 const { connectClients, rebalance, rebalanceArguments } = require("../../support/js/spread_clients.js");
@@ -19,6 +21,12 @@ async function startPair(cluster, t, count, config = "", args = []) {
     await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
     pair.clients = await connectClients(t, count, () => pair.target.port);
     return pair;
+}
+
+async function openWebSocket(node) {
+    const socket = new ws.WebSocket(`ws://127.0.0.1:${node.websocketPort}`);
+    await once(socket, "open");
+    return socket;
 }
 
 const rowOf = async (daemon, name) => (await daemon.json("/rebalance")).nodes.find((row) => row.name === name);
@@ -45,19 +53,38 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     );
 
     it(
-        "moves clients that resume before the others",
+        "moves clients that resume before the others at their port",
         withCluster(async (cluster, t) => {
             const { daemon, old } = await startPair(cluster, t, 0);
             const stream = await fetch(`http://127.0.0.1:${old.websocketPort}/subscribe?subject=news`, {
                 headers: { accept: "text/event-stream" },
             });
-            const newer = [await joinRaw(old.port), await joinRaw(old.port)];
+            const newer = [await joinRaw(await openWebSocket(old)), await joinRaw(await openWebSocket(old))];
             assert.equal((await rebalance(daemon)).status, 0);
             assert.match(await stream.text(), /event: closed/);
             assert.deepEqual(
                 newer.map(({ isClosed }) => isClosed),
                 [false, false],
             );
+        }),
+    );
+
+    it(
+        "takes the same share from each port, because a proxy balances them separately",
+        withCluster(async (cluster, t) => {
+            const pair = await startPair(cluster, t, 90);
+            const { daemon, old, added, clients } = pair;
+            const browsers = [];
+            while (browsers.length < 90)
+                browsers.push(await joinRaw(await openWebSocket(old), { protocol: 1, heartbeats: true }));
+            pair.target = added;
+            await daemon.post("/rebalance/start");
+            await until(async () => (await rowOf(daemon, "old")).moved >= 40, "several steps have run");
+            await daemon.post("/rebalance/stop");
+            const { moved } = await rowOf(daemon, "old");
+            const asked = () => browsers.filter(({ text }) => text.includes('"ldm":true')).length;
+            await until(() => asked() + clients.disconnects() === moved, "the clients have noticed");
+            assert.ok(Math.abs(asked() - moved / 2) <= 5, `${asked()} of ${moved} are browsers`);
         }),
     );
 
@@ -100,7 +127,11 @@ describe("natter rebalance", { concurrency: 6 }, () => {
             const added = await cluster.node({ config });
             await until(async () => (await daemon.json("/rebalance")).nodes.length === 2, "both nodes are ready");
             await cluster.isMeshed();
-            const watcher = await joinRaw(old.port, {}, "SUB status 1\r\n");
+            const watcher = await joinRaw(added.port, {}, "SUB status 1\r\n");
+            for (const id of ["fan", "door"]) {
+                const staying = await mqtt.connect(old.mqttPort, { id });
+                t.after(() => staying.close());
+            }
             const login = { id: "lamp", will: { topic: "status", payload: "offline", retain: true } };
             const device = await mqtt.connect(old.mqttPort, login);
             await daemon.post("/rebalance/start");
