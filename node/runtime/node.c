@@ -373,7 +373,7 @@ static bool is_all_written(struct node *node)
 static bool has_leaf_backlog(const struct node *node)
 {
     for (const struct leaf *l = node->leaf_io.leafnodes.first; l != NULL; l = l->next) {
-        if (l->peer.blocked_ns != 0 && !peer_has_stopped(&l->peer))
+        if (l->peer.output != OUTPUT_FLOWING && !peer_has_stopped(&l->peer))
             return true;
     }
     return false;

@@ -180,7 +180,7 @@ static bool begin_interval(struct client *c, const struct waiting_messages *what
 
 static bool socket_keeps_up(const struct client *c, size_t bytes)
 {
-    return c->peer.blocked_ns == 0 &&
+    return c->peer.output == OUTPUT_FLOWING &&
            c->peer.outbox.pending + bytes <= within_max_pending(c, WAITING_PASS_BYTES);
 }
 

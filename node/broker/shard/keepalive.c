@@ -58,7 +58,7 @@ void keepalive_set_timer(struct peer *p)
 {
     uint64_t due = p->ping_due_ns;
 
-    if (p->blocked_ns != 0 && next_socket_check_ns(p) < due)
+    if (p->output != OUTPUT_FLOWING && next_socket_check_ns(p) < due)
         due = next_socket_check_ns(p);
     if (p->admit_due_ns != 0 && p->admit_due_ns < due)
         due = p->admit_due_ns;
@@ -77,7 +77,7 @@ static void check_socket_progress(struct peer *p)
 {
     p->write_checked_ns = p->shard->now_ns;
     if ((p->shard->has_write_progress != NULL && p->shard->has_write_progress(p)) ||
-        p->has_room_again)
+        p->output == OUTPUT_AWAITS_TURN)
         p->write_progress_ns = p->shard->now_ns;
 }
 
@@ -85,7 +85,7 @@ static void check_socket_progress(struct peer *p)
 static bool is_alive(struct peer *p, uint64_t since_ns)
 {
     check_socket_progress(p);
-    return p->heard_ns >= since_ns || p->has_room_again ||
+    return p->heard_ns >= since_ns || p->output == OUTPUT_AWAITS_TURN ||
            (p->write_progress_ns > since_ns && !p->kind->ping_rules(p).needs_answer);
 }
 
@@ -125,7 +125,7 @@ void keepalive_ping(struct peer *p)
 /* Sends a PING whose answer has a deadline. */
 static void demand_pong(struct peer *p)
 {
-    if (p->deadlines == DEADLINES_RUN && p->blocked_ns == 0)
+    if (p->deadlines == DEADLINES_RUN && p->output == OUTPUT_FLOWING)
         p->deadlines = DEADLINES_AWAIT_WRITE;
     keepalive_ping(p);
 }
@@ -228,7 +228,7 @@ static bool is_busy_server(const struct peer *p)
 /* Returns why the connection must close now, or STATUS_OK. */
 static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
-    if (p->blocked_ns != 0 && now_ns >= next_socket_check_ns(p)) {
+    if (p->output != OUTPUT_FLOWING && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
         if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p))
             p->blocked_ns = now_ns;
@@ -273,7 +273,7 @@ static void restart_deadlines(struct peer *p, uint64_t now_ns)
     if (keepalive_is_overdue(p))
         p->deadlines = DEADLINES_RUN;
     p->ping_due_ns = now_ns + ping_interval_ns(p);
-    if (p->blocked_ns != 0)
+    if (p->output != OUTPUT_FLOWING)
         p->blocked_ns = now_ns;
     if (p->admit_due_ns != 0 && p->admit_due_ns != KEEPALIVE_LATER)
         p->admit_due_ns = now_ns + AUTH_TIMEOUT_AFTER_STOP_NS;
@@ -464,9 +464,10 @@ void keepalive_pong(struct peer *p, uint64_t now_ns)
 
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)
 {
-    bool was_blocked = p->blocked_ns != 0;
+    bool was_blocked = p->output != OUTPUT_FLOWING;
 
-    p->has_room_again = false;
+    if (was_blocked) /* it has had its turn, and peer_refill() asks how long it has stalled */
+        peer_set_output(p, OUTPUT_BLOCKED);
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_output_paused && p->kind->writable != NULL)
         p->kind->writable(p, n);
@@ -482,6 +483,7 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
         p->pings_out = 0;
         p->write_progress_ns = now_ns;
     }
+    peer_set_output(p, is_blocked ? OUTPUT_BLOCKED : OUTPUT_FLOWING);
     if (!is_blocked) {
         p->blocked_ns = 0;
         return;

@@ -59,8 +59,7 @@ bool pace_is_behind(const struct peer *receiver, const struct account *account)
 static bool is_writable_client(const struct peer *p)
 {
     return p->type == PEER_CLIENT && p->flow->key >= FLOW_ACCOUNTS &&
-           (p->blocked_ns == 0 || p->has_room_again) && p->awaited_shards == 0 &&
-           !p->is_output_paused;
+           (peer_output(p) == OUTPUT_FLOWING || peer_output(p) == OUTPUT_AWAITS_TURN);
 }
 
 static bool has_late_client(const struct peer_queue *queue)

@@ -52,7 +52,7 @@ static void join_flow(struct peer *p, bool has_bulk_output)
 
 void peer_mark_ready(struct peer *p)
 {
-    join_flow(p, p->blocked_ns != 0);
+    join_flow(p, p->output != OUTPUT_FLOWING);
 }
 
 void peer_mark_dirty(struct peer *p)
@@ -63,7 +63,7 @@ void peer_mark_dirty(struct peer *p)
 
 void peer_mark_polled(struct peer *p)
 {
-    if (find_queue(p, p->blocked_ns != 0) == NULL)
+    if (find_queue(p, p->output != OUTPUT_FLOWING) == NULL)
         return;
     p->is_dirty |= p->queue != NULL;
     join_queue(p, &p->shard->polled);
@@ -132,9 +132,7 @@ size_t peer_max_pending(const struct peer *p)
 
 uint64_t peer_stalled_ns(const struct peer *p)
 {
-    bool is_blocked = p->blocked_ns != 0 && !p->has_room_again;
-
-    return is_blocked ? subtract_or_zero(p->shard->now_ns, p->blocked_ns) : 0;
+    return p->output == OUTPUT_BLOCKED ? subtract_or_zero(p->shard->now_ns, p->blocked_ns) : 0;
 }
 
 bool peer_has_stopped(const struct peer *p)

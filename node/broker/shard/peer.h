@@ -35,6 +35,7 @@
 #include "node/broker/shard/flows.h"
 #include "node/config/options.h"
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -83,6 +84,15 @@ enum wait_reason {
 /* The stages of keepalive_watch(). A member of a queue group is WAITING after it was sent a message, ASKED after it was
  * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
+
+/* Who delays the output of a peer. peer_set_output() changes it. */
+enum output : uint8_t {
+    OUTPUT_FLOWING,     /* nobody: its socket took the last write */
+    OUTPUT_BLOCKED,     /* the peer: its socket is full */
+    OUTPUT_AWAITS_TURN, /* the node: that socket has room again */
+    /* Other shards or servers: see peer_writable(). A pause can overlap the others, so only peer_output() has it. */
+    OUTPUT_PAUSED
+};
 
 /* Whether the deadlines of keepalive.h count. They do not while it is the node that has to act. */
 enum deadlines : uint8_t {
@@ -194,6 +204,7 @@ struct peer {
     bool sends_history : 1;    /* its latest message went to a subject with history */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
+    enum output output;
     enum deadlines deadlines;
     uint16_t refused_subscriptions; /* of a client; it stops at its maximum */
     uint32_t last_plan_serial;      /* of the last plan that includes it */
@@ -225,7 +236,6 @@ struct peer {
     bool owes_watch_pong : 1;  /* its next PONG answers the PING of keepalive_watch() */
     bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_end_user : 1;      /* a copy of user->is_end_user */
-    bool has_room_again : 1;   /* its full socket has become writable, and awaits its turn */
     bool is_stopping : 1;      /* a route to a node that has said so: see peer_set_held() */
     uint8_t watch : 3;         /* enum watch */
     uint64_t in_msgs;
@@ -263,7 +273,7 @@ struct peer {
     uint64_t resume_due_ns; /* when the wait of peer_wait_until() ends; 0: there is none */
 
     /* A full socket */
-    uint64_t blocked_ns;        /* since when its socket accepts nothing; 0: it does */
+    uint64_t blocked_ns;        /* since when its socket has taken nothing; 0: OUTPUT_FLOWING */
     uint64_t write_checked_ns;  /* when it was last checked whether its socket accepts data */
     uint64_t write_progress_ns; /* when that was last the case */
     size_t excused_bytes;       /* of held sources, which do not count towards max_pending */
@@ -354,6 +364,21 @@ static inline size_t peer_writable(struct peer *p)
     if (!p->is_output_paused)
         return p->outbox.pending;
     return p->kind->writable == NULL ? 0 : p->kind->writable(p, 0);
+}
+
+static inline enum output peer_output(const struct peer *p)
+{
+    bool is_paused = p->awaited_shards > 0 || p->is_output_paused;
+
+    return is_paused && p->output != OUTPUT_BLOCKED ? OUTPUT_PAUSED : p->output;
+}
+
+static inline void peer_set_output(struct peer *p, enum output to)
+{
+    /* A write can find the socket full or not at any time, but only a full one reports that it has room. */
+    assert(to == OUTPUT_FLOWING || to == OUTPUT_BLOCKED ||
+           (to == OUTPUT_AWAITS_TURN && p->output != OUTPUT_FLOWING));
+    p->output = to;
 }
 
 static inline size_t peer_need(const struct peer *p, struct bytes rest)

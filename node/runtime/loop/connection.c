@@ -85,12 +85,12 @@ static bool accepts_input(const struct connection *conn)
  * still needs it once, or it would count as stalled. */
 static int wanted_events(const struct connection *conn)
 {
-    int room = conn->peer->blocked_ns != 0 && !conn->is_reset ? EV_WRITE : 0;
+    int room = conn->peer->output != OUTPUT_FLOWING && !conn->is_reset ? EV_WRITE : 0;
 
     if (conn->handshake != NULL)
         return handshake_wanted_events(conn);
     if (conn->peer->awaited_shards > 0)
-        return conn->peer->has_room_again ? 0 : room;
+        return conn->peer->output == OUTPUT_BLOCKED ? room : 0;
     return (accepts_input(conn) ? EV_READ : 0) | room;
 }
 
@@ -475,7 +475,7 @@ bool connection_flush(struct connection *conn)
     conn->was_output_held = p->awaited_shards > 0;
     if (conn->handshake != NULL)
         handshake_flush(conn);
-    else if (p->blocked_ns == 0 || peer_is_closing(p) || conn->is_reset)
+    else if (p->output == OUTPUT_FLOWING || peer_is_closing(p) || conn->is_reset)
         write_outbox(conn);
     else
         keepalive_written(p, 0, true, conn->worker->shard.now_ns);
@@ -523,7 +523,8 @@ static void on_socket_event(struct ev_loop *loop, ev_io *watcher, int events)
         ending_event(conn, events);
     } else if ((events & ~conn->events) != 0) {
         conn->events |= events & (EV_READ | EV_WRITE);
-        conn->peer->has_room_again |= (events & EV_WRITE) != 0;
+        if ((events & EV_WRITE) != 0 && conn->peer->output == OUTPUT_BLOCKED)
+            peer_set_output(conn->peer, OUTPUT_AWAITS_TURN);
         peer_mark_polled(conn->peer);
     } else {
         connection_watch(conn, watcher->events & (EV_READ | EV_WRITE) & ~conn->events);

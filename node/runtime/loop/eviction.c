@@ -87,7 +87,7 @@ static bool awaits_write(const struct connection *conn)
     struct peer *p = conn->peer;
 
     return p != nullptr && conn->handshake == nullptr && !peer_is_closing(p) &&
-           (p->blocked_ns == 0 || (conn->events & EV_WRITE) != 0) && peer_writable(p) > 0;
+           p->output != OUTPUT_BLOCKED && peer_writable(p) > 0;
 }
 
 /* Returns the memory that evicting the connection releases, or 0 if it is spared. Output that several connections share

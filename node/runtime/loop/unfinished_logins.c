@@ -38,8 +38,8 @@ static size_t input_bytes(struct connection *conn)
 
 static size_t output_bytes(const struct peer *p)
 {
-    return p->blocked_ns == 0 ? p->outbox.pending
-                              : outbox_memory_bytes(&p->outbox, &p->shard->slices);
+    return p->output == OUTPUT_FLOWING ? p->outbox.pending
+                                       : outbox_memory_bytes(&p->outbox, &p->shard->slices);
 }
 
 static size_t credential_bytes(struct peer *p)

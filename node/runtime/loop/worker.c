@@ -583,7 +583,7 @@ static void write_rest(struct peer *p)
 {
     bool exists = true;
 
-    while (exists && !peer_is_closing(p) && p->outbox.pending > 0 && p->blocked_ns == 0) {
+    while (exists && !peer_is_closing(p) && p->outbox.pending > 0 && p->output == OUTPUT_FLOWING) {
         p->shard->now_ns = clock_now_ns();
         p->is_output_paused = false; /* the loop has ended, so no timer will resume the output */
         p->awaited_shards = 0;       /* nor will the answers of other shards arrive */

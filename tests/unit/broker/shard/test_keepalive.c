@@ -503,7 +503,7 @@ Test(keepalive, client_whose_socket_has_room_meets_every_deadline)
 {
     struct client *c = join_and_block();
 
-    c->peer.has_room_again = true;
+    peer_set_output(&c->peer, OUTPUT_AWAITS_TURN);
     pass(10 * SHORT);
     cr_assert_not(peer_is_closing(&c->peer));
     take(c, 1);

@@ -456,7 +456,7 @@ Test(pace, full_socket_that_has_room_again_makes_the_node_late)
     struct client *c = slow_consumer(1, "foo");
     struct client *from = join(0);
 
-    c->peer.has_room_again = true;
+    peer_set_output(&c->peer, OUTPUT_AWAITS_TURN);
     say_large(from, "foo", 'x', SIZE);
     pass_late(1);
     cr_expect(peer_is_held(&from->peer));
@@ -590,7 +590,7 @@ Test(pace, subscriber_whose_socket_has_room_again_has_not_stopped)
 {
     struct client *c = slow_consumer(1, "foo");
 
-    c->peer.has_room_again = true;
+    peer_set_output(&c->peer, OUTPUT_AWAITS_TURN);
     route_streams("foo", 20); /* over three seconds */
     cr_expect_not(c->peer.is_closing);
 }
