@@ -55,8 +55,8 @@ static bool is_busy_client(struct peer *p)
 {
     struct client *c = client_of(p);
 
-    return c != NULL &&
-           (c->is_finishing || c->open_receipts > 0 || copied_bytes_of(p) > MOVE_PENDING_MAX);
+    return c != NULL && (client_is_finishing(c) || c->open_receipts > 0 ||
+                         copied_bytes_of(p) > MOVE_PENDING_MAX);
 }
 
 /* The work that a client has caused so far. One message costs about as much as 256 bytes. */

@@ -92,8 +92,9 @@ static enum move_rank rank_by_age(const struct client *c, const struct node *nod
     uint64_t due_ns =
         c->peer.started_ns + (uint64_t)node->options->websocket_max_age_ns / 100 * percent;
 
-    return c->peer.shard->now_ns >= due_ns && !c->must_move && client_resumes(c) ? MOVE_FIRST
-                                                                                 : MOVE_NEVER;
+    return c->peer.shard->now_ns >= due_ns && !client_must_move(c) && client_resumes(c)
+               ? MOVE_FIRST
+               : MOVE_NEVER;
 }
 
 static void ask_to_move(struct client *c)
@@ -132,7 +133,7 @@ void client_moves_limit_age(struct node *node)
 /* Members of a work queue that finish their jobs are skipped, so that the other clients need not wait for them. */
 static enum move_rank rank_for_drain(const struct client *c, const struct node *)
 {
-    return c->is_finishing ? MOVE_NEVER : MOVE_FIRST;
+    return client_is_finishing(c) ? MOVE_NEVER : MOVE_FIRST;
 }
 
 static void on_refusal_end(struct ev_loop *loop, ev_timer *timer, int events)

@@ -43,7 +43,7 @@ static void close_users_without_key(void *, struct shard *shard)
     for (struct peer *p = shard->peers; p != nullptr; p = p->next) {
         const struct login *login = login_of(p);
 
-        if (login == nullptr || p->is_closing || !tokens_has_lost_key(login->user))
+        if (login == nullptr || peer_is_closing(p) || !tokens_has_lost_key(login->user))
             continue;
         log_ratelimited(LOG_INFO, "client.key_removed", "cid=%llu ip=%s account=\"%s\" user=\"%s\"",
                         (unsigned long long)p->cid, p->ip, login->user->account, login->user->name);

@@ -25,7 +25,8 @@ static bool is_staying(const struct client *c)
 {
     const struct peer *p = &c->peer;
 
-    return c->is_logged_in && !c->must_move && !c->is_finishing && !peer_is_ending(p) &&
+    return c->is_logged_in && !client_must_move(c) && !client_is_finishing(c) &&
+           !peer_is_ending(p) &&
            (!client_protocols[c->port_kind].is_http || p->kind->has_interest(p) ||
             client_resumes(c));
 }
@@ -47,7 +48,7 @@ static enum move_rank rank_client(const struct client *c, const struct node *nod
 
 static void move_client(struct client *c)
 {
-    c->must_move = true;
+    client_choose_to_move(c);
     if (client_resumes(c))
         client_ask_to_move(c);
     else

@@ -127,7 +127,7 @@ static void run_lane_step(char what, struct bytes rest)
         lanes_tick(&test_cluster);
         fixture.rings[0][1].is_full = fixture.rings[1][0].is_full = false;
         fixture_carry();
-        if (rest.len > 0 && fixture.shard_count == 2 && !peer_is_waiting(p) && !p->is_closing)
+        if (rest.len > 0 && fixture.shard_count == 2 && !peer_is_waiting(p) && !peer_is_closing(p))
             peer_move(p, fixture.shards[1 - p->shard->index]);
         cluster_stop_shards(true);
     } else if (what == 'I' || what == 'J' || rest.len == 0) {

@@ -121,7 +121,7 @@ struct client_view client_view(struct client *c)
                                 .cid = c->peer.cid,
                                 .ip = c->peer.ip,
                                 .port = c->peer.port,
-                                .is_closing = c->peer.is_closing,
+                                .is_closing = peer_is_closing(&c->peer),
                                 .has_expired = c->has_expired};
 }
 
@@ -165,7 +165,7 @@ bool link_send_line(struct link *link, unsigned slot, const char *words, struct 
         return false;
     PEER_SEND(p, bytes_of_str("MOD "), bytes_of_str(modules[slot].name), bytes_of_str(" "),
               bytes_of_str(words), rest, bytes_of_str("\r\n"));
-    return !p->is_closing;
+    return !peer_is_closing(p);
 }
 
 /* With more bytes queued for the link, link_send_message() asks the module to keep its message and try again later. */
@@ -188,7 +188,7 @@ enum status link_send_message(struct link *link, unsigned slot, struct account *
 
     /* Send pending interest first, since the response may come back at once. */
     interest_sync_changes(route->cluster);
-    outbox = p->is_closing ? NULL : route_queue_outbox(&route->queue, p, account);
+    outbox = peer_is_closing(p) ? NULL : route_queue_outbox(&route->queue, p, account);
     if (outbox == NULL || outbox->pending > LINK_BUSY_BYTES ||
         outbox->pending > peer_max_pending(&link->peer) / 2)
         return STATUS_MORE;

@@ -79,12 +79,12 @@ static void check_peer(const struct account_load *load, struct peer *p)
         /* With 0 as the old limit, no INFO announces the new one. nats-server sends none either. */
         p->limits.payload_max = 0;
     p->kind->options_changed(p);
-    if (load->has_fewer_subscriptions && !p->is_closing && login_of(p)->is_admitted &&
+    if (load->has_fewer_subscriptions && !peer_is_closing(p) && login_of(p)->is_admitted &&
         login_is_at_subscription_limit(p, c != NULL ? client_subscription_count(c)
                                                     : (uint32_t)link_of(p)->interest_count))
         peer_close(p, STATUS_NO_SUBSCRIPTIONS_LEFT);
     /* Free a closing peer now, because it may still point to the old imports. */
-    if (p->is_closing && p->shard->free_peer != NULL)
+    if (peer_is_closing(p) && p->shard->free_peer != NULL)
         p->shard->free_peer(p);
 }
 

@@ -167,7 +167,7 @@ void client_send_info(struct client *client, bool names_account)
         .nonce = client->login.nonce,
         .publish_acks = client->connect.publish_acks,
         .safe_retries = client->connect.publish_acks,
-        .ldm = client->must_move || broker_asks_to_move(broker, client->peer.cid),
+        .ldm = client_must_move(client) || broker_asks_to_move(broker, client->peer.cid),
     };
     char line[SERVER_INFO_LINE_MAX];
     size_t len;
@@ -204,12 +204,27 @@ void client_send_due_info(struct client *c)
     c->info_is_due = false;
 }
 
+void client_set_leaving(struct client *c, enum leaving to)
+{
+    if (c->leaving == LEAVING_RECORDED)
+        return;
+    /* Only a drain can be taken back. A client that finishes its jobs goes on with that when it is chosen. */
+    assert(to >= c->leaving || (c->leaving == LEAVING_DRAINED && to == LEAVING_NO));
+    assert(to != LEAVING_CHOSEN || c->leaving != LEAVING_DRAINED);
+    c->leaving = to;
+}
+
+void client_choose_to_move(struct client *c)
+{
+    client_set_leaving(c, client_is_finishing(c) ? LEAVING_FINISHING : LEAVING_CHOSEN);
+}
+
 bool client_ask_to_move(struct client *c)
 {
     if (client_protocols[c->port_kind].notify == NULL &&
         (!c->peer.has_ponged || c->connect.protocol < 1))
         return false;
-    c->must_move = true;
+    client_choose_to_move(c);
     c->peer.kind->info_changed(&c->peer);
     return true;
 }
@@ -229,7 +244,7 @@ bool client_resumes(const struct client *c)
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
 static bool client_finish_work(struct client *c, bool (*close)(struct client *c))
 {
-    c->is_finishing = true;
+    client_set_leaving(c, client_must_move(c) ? LEAVING_FINISHING : LEAVING_DRAINED);
     MODULES_WITH (entry, finish_client) {
         if (c->states[entry - modules] != NULL) {
             entry->module->finish_client(c, close);
@@ -243,10 +258,12 @@ static bool client_finish_work(struct client *c, bool (*close)(struct client *c)
  * it must move anyway. */
 static bool close_if_drained(struct client *c)
 {
-    c->is_finishing = c->peer.shard->broker->is_drained || c->must_move;
-    if (c->is_finishing && !peer_is_ending(&c->peer))
-        peer_close_in_order(&c->peer, STATUS_MOVED);
-    return c->is_finishing;
+    if (!c->peer.shard->broker->is_drained && !client_must_move(c)) {
+        client_set_leaving(c, LEAVING_NO);
+        return false;
+    }
+    peer_close_in_order(&c->peer, STATUS_MOVED);
+    return true;
 }
 
 bool client_closes_later(struct client *c)
@@ -331,8 +348,8 @@ size_t client_memory_bytes(const struct client *c)
 void client_set_checks(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    if (c->pedantic || c->peer.is_worker || c->has_ended || c->login.has_dropping_limit ||
-        atomic_load(&c->account->mappings) != NULL ||
+    if (c->pedantic || c->peer.is_worker || c->peer.life >= LIFE_ENDED ||
+        c->login.has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
         (c->permission_cache != NULL &&
          (!permission_cache_is_steady(c->permission_cache) || c->login.permissions->is_strict)))
         c->checks = CHECKS_NEEDED;
@@ -499,10 +516,10 @@ static void record_closed(struct client *c)
 {
     struct shard *shard = c->peer.shard;
 
-    if (!c->is_recorded)
+    if (c->leaving != LEAVING_RECORDED)
         closed_clients_add(shard->closed_clients, c, shard->now_ns,
                            (uint32_t)shard->options->max_closed_clients);
-    c->is_recorded = true;
+    client_set_leaving(c, LEAVING_RECORDED);
 }
 
 bool client_shed(struct peer *p)
@@ -596,7 +613,7 @@ void client_free(struct peer *p)
     login_leave_node(p);
     login_rate_limit_end(p);
     peer_fini(p);
-    if (!c->is_lingering)
+    if (p->life != LIFE_LINGERING)
         client_free_rest(c);
 }
 

@@ -35,6 +35,15 @@ enum __attribute__((packed)) publish_checks {
     CHECKS_AUDITED /* like CHECKS_SKIPPED, but the checks run, and the node aborts if one has an effect */
 };
 
+/* Whether the node wants a client to go elsewhere. client_set_leaving() changes it. */
+enum leaving : uint8_t {
+    LEAVING_NO,
+    LEAVING_DRAINED, /* it finishes its jobs and is then closed, unless the node is undrained first */
+    LEAVING_CHOSEN,    /* it must move in any case, and each INFO asks it to */
+    LEAVING_FINISHING, /* the same, and it is closed when it has finished its jobs */
+    LEAVING_RECORDED   /* it has closed, and monitoring has recorded that */
+};
+
 struct client {
     struct peer peer; /* first, so that client_of() is a cast */
 
@@ -48,14 +57,14 @@ struct client {
      * account is locked. Keep it apart from other bit-fields: writing a neighbour in the same byte would be a data
      * race. */
     bool is_silent : 1;
-    bool may_wait;          /* it has rules of slow_subscribers, or <waiting> */
+    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
+    enum leaving leaving;
     bool no_responders : 1; /* it gets status 503 for a request that nobody receives */
     bool pedantic : 1;      /* it gets an error if it publishes to an invalid subject */
 
     /* INFO */
     bool info_is_due : 1; /* it gets another INFO after the next PONG */
     bool has_urls : 1;    /* has received connect_urls in INFO */
-    bool must_move : 1;   /* INFO asks it to use another server */
 
     /* Authentication */
     bool is_logged_in : 1;  /* its CONNECT was accepted */
@@ -72,12 +81,7 @@ struct client {
     bool has_refusal : 1;    /* since its last PING: see client_tell_verdict() */
 
     /* Closing */
-    bool is_finishing : 1;      /* it is about to be closed, and only finishes its jobs */
     bool watches_for_close : 1; /* notice a closed socket even while it waits */
-    bool hands_over : 1;   /* its unprocessed input is kept for the next session on its socket */
-    bool has_ended : 1;    /* its connection is gone, so any message that it publishes is a will */
-    bool is_lingering : 1; /* the struct outlives the connection, to publish a delayed will */
-    bool is_recorded : 1;  /* among the closed clients, for monitoring */
 
     /* Subscriptions */
     bool has_subscribed : 1;  /* since its last PING: see session/delayed_pongs.h */
@@ -121,6 +125,16 @@ struct denial {
 static inline struct client *client_of(struct peer *p)
 {
     return p->type == PEER_CLIENT ? (struct client *)p : NULL;
+}
+
+static inline bool client_must_move(const struct client *c)
+{
+    return c->leaving == LEAVING_CHOSEN || c->leaving == LEAVING_FINISHING;
+}
+
+static inline bool client_is_finishing(const struct client *c)
+{
+    return c->leaving == LEAVING_DRAINED || c->leaving == LEAVING_FINISHING;
 }
 
 /* Returns what all connections of its end user have used, or NULL if the client is not an end user. */
@@ -186,6 +200,12 @@ void client_send_info(struct client *c, bool names_account);
  * Clients with protocol 0 do not get it. */
 void client_send_due_info(struct client *c);
 
+/* Does nothing once the client is LEAVING_RECORDED. */
+void client_set_leaving(struct client *c, enum leaving to);
+
+/* Decides that the client must move, without telling it. */
+void client_choose_to_move(struct client *c);
+
 /* From now on, INFO asks the client to use another server. Sends it. False if the client does not understand that, or
  * has not received its first PONG. */
 bool client_ask_to_move(struct client *c);
@@ -199,7 +219,7 @@ bool client_resumes(const struct client *c);
  * client gets no such delay, because nothing would force it to close. */
 bool client_closes_later(struct client *c);
 
-/* Closes a client of a drained node, or one that has <must_move>. A worker of a work queue first finishes its jobs. A
+/* Closes a client of a drained node, or one that must move. A worker of a work queue first finishes its jobs. A
  * subscriber whose protocol has notify() is closed by that protocol, which may let it connect elsewhere first. */
 void client_move_away(struct client *c);
 

@@ -319,7 +319,7 @@ void client_auth_options_changed(struct client *c)
     /* Such a client is above a limit of connections, and has only stayed to get the refusal in its own protocol. */
     if (c->login.is_turned_away)
         peer_close(p, login_turned_away_status(&c->login));
-    if (p->is_closing || (!c->login.is_admitted && login_is_required(p)))
+    if (peer_is_closing(p) || (!c->login.is_admitted && login_is_required(p)))
         return;
     st = login_find_again(p, &user);
     if (st == STATUS_OK)

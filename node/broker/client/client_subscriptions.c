@@ -168,7 +168,7 @@ void client_drop_subscription(struct client *c, struct subscription *sub)
     table_remove(&c->subs, bytes_hash(subscription_sid(sub)), sub);
     tokens_count_subscriptions(c->login.user, table_count(&c->subs));
     /* At least one subscription is left if any counts as a duplicate. */
-    if (tokens_duplicates(c->login.user) > 0 && !c->peer.is_closing)
+    if (tokens_duplicates(c->login.user) > 0 && !peer_is_closing(&c->peer))
         tokens_reduce_duplicates(c->login.user, count_duplicates(c, bytes_of_str(">")) - 1);
     account_write(c->account);
     remove_from_account(c, sub);

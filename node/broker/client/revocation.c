@@ -47,7 +47,7 @@ static void close_revoked(struct client *first)
     for (struct client *c = first; c != NULL; c = c->next) {
         struct peer *p = &c->peer;
 
-        if (p->is_closing || !login_is_revoked(p->shard, c->login.user))
+        if (peer_is_closing(p) || !login_is_revoked(p->shard, c->login.user))
             continue;
         log_ratelimited(LOG_INFO, "client.revoked", "cid=%llu ip=%s account=\"%s\" user=\"%s\"",
                         (unsigned long long)p->cid, p->ip, c->account->name, c->login.user->name);

@@ -283,7 +283,7 @@ bool client_has_room(const struct client *c)
     const struct stored_chunk *chunk = &c->waiting->chunk;
 
     return c->peer.outbox.pending < chunk->pending_max && chunk->ending_sub == NULL &&
-           !chunk->has_failed && !c->peer.is_closing;
+           !chunk->has_failed && !peer_is_closing(&c->peer);
 }
 
 void subscription_send_stored(struct subscription *sub, struct outgoing message,
@@ -294,7 +294,7 @@ void subscription_send_stored(struct subscription *sub, struct outgoing message,
     bool ended_soon = subscription_ends_soon(sub);
 
     /* A closing client may have lost the notice that must precede this message. */
-    if (subscription_is_exhausted(sub) || chunk->has_failed || c->peer.is_closing)
+    if (subscription_is_exhausted(sub) || chunk->has_failed || peer_is_closing(&c->peer))
         return;
     message.is_stored = true;
     chunk->has_failed = !subscriber_send(
@@ -368,13 +368,13 @@ bool stored_refill(struct client *c, bool is_urgent)
     }
 
     /* The client has to queue while the allowance is used up. A slow reader also yields to those that queue already. */
-    uses_reserve = stored_knows(c) && !c->peer.is_closing && enter_reserve(c);
+    uses_reserve = stored_knows(c) && !peer_is_closing(&c->peer) && enter_reserve(c);
     must_queue = !is_urgent && !uses_reserve &&
                  (shard->now_ns < stored_queue_due_ns(shard) ||
                   (reads_slowly(c) && first_queued != NULL && first_queued->client != c));
     if (!must_queue)
         leave_refill_queue(c->waiting);
-    if (!stored_knows(c) || c->peer.is_closing)
+    if (!stored_knows(c) || peer_is_closing(&c->peer))
         return false;
 
     /* A client that has to queue, or is over its limits as an end user, gets no room. The store is called anyway,
@@ -407,7 +407,7 @@ bool stored_refill(struct client *c, bool is_urgent)
             else
                 QUEUE_ADD_FRONT(&c->peer.shard->refills, chunk);
         }
-    } else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !c->peer.is_closing) {
+    } else if (wait_ns != UINT64_MAX && c->peer.outbox.pending == 0 && !peer_is_closing(&c->peer)) {
         refill_in(c, wait_ns + throttled_ns);
     }
     return wait_ns != UINT64_MAX;

@@ -353,7 +353,7 @@ void waiting_refill(struct client *c, enum refill how)
     }
     if (w->oldest == NULL || !waiting_chunk_is_due(c, w->refilled_bytes))
         return;
-    while (w->oldest != NULL && !c->peer.is_closing &&
+    while (w->oldest != NULL && !peer_is_closing(&c->peer) &&
            c->peer.outbox.pending - before < within_max_pending(c, WAITING_READY_BYTES) / 2) {
         if (!send_next(c, w->oldest))
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
@@ -367,7 +367,7 @@ void waiting_on_due(struct deadline *deadline, uint64_t now_ns)
     struct client *c = client_of_queue(q);
     struct waiting_entry *e;
 
-    if (c->peer.is_closing)
+    if (peer_is_closing(&c->peer))
         return;
     /* An entry that is still empty at the end of its interval is freed, so the next message passes at once. */
     while ((e = q->delayed.oldest) != NULL && e->due_ns <= now_ns) {

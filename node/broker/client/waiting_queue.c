@@ -366,7 +366,7 @@ static size_t check_queue(const struct client *c, const struct waiting_queue *q)
     assert(bytes == q->bytes && q->message_count == count - without_message);
     assert(table_count(&q->by_subject) == (q->keeps_latest ? count : 0));
     assert(q->has_turn == (q->ready.oldest != NULL && q->state->pauses == 0));
-    assert(c->peer.is_closing ||
+    assert(peer_is_closing(&c->peer) ||
            (count > 0 && (q->delayed.oldest == NULL || timer_is_set(&q->deadline.timer))));
     return sizeof *q + bytes;
 }
@@ -388,5 +388,6 @@ void waiting_check(const struct client *c)
     }
     assert(bytes == w->bytes);
     assert(w->shard == c->peer.shard && w->own_bytes <= w->shard->waiting_bytes);
-    assert(w->oldest == NULL || c->peer.outbox.pending > 0 || has_timer || c->peer.is_closing);
+    assert(w->oldest == NULL || c->peer.outbox.pending > 0 || has_timer ||
+           peer_is_closing(&c->peer));
 }

@@ -158,7 +158,7 @@ void cluster_check(const struct cluster *cluster)
 
     for (const struct route *r = cluster->routes; r != NULL; r = r->next) {
         assert(*r->back == r && r->cluster == cluster);
-        assert(!r->link.is_registered || (r->info.server_id != NULL && !r->peer.is_closing));
+        assert(!r->link.is_registered || (r->info.server_id != NULL && !peer_is_closing(&r->peer)));
         assert(!r->link.is_registered || r->dial_target == NULL);
         assert(!r->link.is_registered || cluster_find(cluster, r->info.server_id) != NULL);
         count++;

@@ -232,7 +232,7 @@ static bool choose_forms(struct cluster *cluster, const struct account *account)
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
         if (r->interest_form == INTEREST_LOST)
             continue;
-        if (!r->link.is_registered || r->peer.is_closing) {
+        if (!r->link.is_registered || peer_is_closing(&r->peer)) {
             r->interest_form = INTEREST_NOT_SENT;
         } else if (r->synced_account != NULL ||
                    route_queue_takes_lines(&r->queue, &r->peer, account,
@@ -306,7 +306,7 @@ void interest_sync_changes(struct cluster *cluster)
 static void begin_with_lines(struct cluster *cluster, struct route *only)
 {
     for (struct route *r = first_route(cluster, only); r != NULL; r = next_route(r, only)) {
-        if (!r->link.is_registered || r->peer.is_closing)
+        if (!r->link.is_registered || peer_is_closing(&r->peer))
             r->interest_form = INTEREST_NOT_SENT;
         else if (route_queue_write_interest(&r->queue, &r->peer))
             r->interest_form = INTEREST_AS_LINES;

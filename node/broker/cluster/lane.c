@@ -179,7 +179,7 @@ void lane_publish(struct route *link)
         [LANE_OUT_MSGS] = p->out_msgs,
         [LANE_OUT_BYTES] = p->out_bytes,
         [LANE_DROPPED] = link->link.dropped,
-        [LANE_PENDING] = p->is_closing ? 0 : p->outbox.pending + link->queue.pending};
+        [LANE_PENDING] = peer_is_closing(p) ? 0 : p->outbox.pending + link->queue.pending};
 
     if (shared == NULL)
         return;

@@ -192,7 +192,7 @@ struct route *lanes_end_dial(struct cluster *cluster, const struct lane_request 
 {
     struct peer *p = shard_find(cluster->home, request->route_cid);
 
-    if (p == NULL || p->is_closing)
+    if (p == NULL || peer_is_closing(p))
         return NULL;
     route_of(p)->lanes->dialling[way_of(request)] &= ~bit_of(request->sender);
     return route_of(p);

@@ -36,8 +36,8 @@ static uint64_t now_of(const struct cluster *cluster)
 /* Returns when to check whether this route is a duplicate; UINT64_MAX: never. */
 static uint64_t route_due(const struct route *r)
 {
-    return r->is_duplicate && !r->peer.is_closing ? r->registered_ns + CLUSTER_DUPLICATE_NS
-                                                  : UINT64_MAX;
+    return r->is_duplicate && !peer_is_closing(&r->peer) ? r->registered_ns + CLUSTER_DUPLICATE_NS
+                                                         : UINT64_MAX;
 }
 
 /* Returns the time between two ticks. */
@@ -197,7 +197,7 @@ static void close_removed_seeds(struct cluster *cluster)
 static void request_refused_interest(struct cluster *cluster)
 {
     for (struct route *r = cluster->routes; r != NULL; r = r->next) {
-        if (!r->has_refused_accounts || r->peer.is_closing)
+        if (!r->has_refused_accounts || peer_is_closing(&r->peer))
             continue;
         r->has_refused_accounts = false;
         gossip_request_interest(cluster, r);
@@ -674,7 +674,7 @@ enum status membership_register(struct cluster *cluster, struct route *route)
         return st;
     }
     interest_sync_changes(cluster); /* for the other routes; this one gets all interest below */
-    if (route->peer.is_closing)
+    if (peer_is_closing(&route->peer))
         return STATUS_OUT_OF_MEMORY;
     register_route(cluster, route);
     gossip_send_changed_info(cluster);

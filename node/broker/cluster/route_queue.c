@@ -270,7 +270,7 @@ void route_queue_answer_pings(struct route_queue *queue, struct peer *peer)
         queue->pongs_behind = 0;
         if (queue->pongs > 0)
             mark_messages(queue);
-        for (; count > 0 && !peer->is_closing; count--)
+        for (; count > 0 && !peer_is_closing(peer); count--)
             peer_send(peer, bytes_of_str("PONG\r\n"));
     }
 }

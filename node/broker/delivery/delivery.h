@@ -184,7 +184,7 @@ static inline bool delivery_may_reach(const struct delivery *d, const struct sub
 {
     const struct peer *to = sub->peer;
 
-    return !to->is_closing && (to != d->source.peer || client_echoes(to, sub)) &&
+    return !peer_is_closing(to) && (to != d->source.peer || client_echoes(to, sub)) &&
            (d->source.stored_subject.len == 0 || client_may_receive(sub, d->source.stored_subject));
 }
 

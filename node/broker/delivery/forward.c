@@ -222,7 +222,8 @@ static bool receives(const struct delivery *d, struct peer *to, const struct for
 {
     bool is_for_leafs = form->server_letter == 'L' && !form->has_origin;
 
-    if (to->is_closing || to->headers != form->headers || (to->type == PEER_LEAF) != is_for_leafs)
+    if (peer_is_closing(to) || to->headers != form->headers ||
+        (to->type == PEER_LEAF) != is_for_leafs)
         return false;
     if (is_for_leafs) /* nats-server takes each name from a leaf connection for a queue group */
         return (form->marks.len > 0) ==
@@ -783,7 +784,7 @@ uint32_t forward_to_named(struct shard *shard)
             d->scratch.targets[i] = 0;
             to = NULL;
         }
-        if (to == NULL || to->is_closing) { /* since the other shard chose it */
+        if (to == NULL || peer_is_closing(to)) { /* since the other shard chose it */
             enum loss reason =
                 lost_reason_of_closed_link(shard, d->scratch.targets[i], targets.subject);
 

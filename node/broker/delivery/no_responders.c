@@ -44,7 +44,7 @@ struct subscription *no_responders_find_inbox(struct client *c, struct bytes rep
     uint32_t visited = INTEREST_VISITS_MAX;
     struct subscription *sub;
 
-    if (reply.len == 0 || c->peer.is_closing)
+    if (reply.len == 0 || peer_is_closing(&c->peer))
         return NULL;
     account_read(c->account);
     interest_match(&c->account->interest, reply, find_own_plain, &search, &visited);

@@ -80,7 +80,7 @@ static bool find_member_here(struct interest_entry *entry, void *arg)
 
     search->looked_at++;
     search->has_member_here = route_of(sub->peer) == NULL && !link_is_gone(sub->peer) &&
-                              (p->shard != search->shard || !p->is_closing) &&
+                              (p->shard != search->shard || !peer_is_closing(p)) &&
                               bytes_equal(subscription_queue(sub), search->queue);
     return !search->has_member_here;
 }
@@ -205,7 +205,7 @@ static int rank_of(const struct leaf_search *search, const struct subscription *
     bool returns =
         delivery_would_return(d, leaf_place(leaf), leaf->peer.cid, leaf->origin, imported != NULL);
 
-    if (leaf->peer.is_closing || leaf->link.is_gone || subject.len == 0 ||
+    if (peer_is_closing(&leaf->peer) || leaf->link.is_gone || subject.len == 0 ||
         !leaf_rules_reach(sub, subject, leaf_rules_check_out(leaf, subject, search->queue)) ||
         (imported != NULL && service_import_has_left(d->source.left_accounts, leaf->link.account)))
         return 0;

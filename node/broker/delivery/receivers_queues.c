@@ -159,7 +159,7 @@ static void offer_to_intake(struct shard *shard, const struct plan_queue *q,
         d->decision->verdict = (struct verdict){};
     if (answer.slows_publisher && !is_retry)
         pace_note_full_intake(&shard->pace, delivery_source_bytes(d, 1, message->tail.len));
-    if (answer.receipt == RECEIPT_NONE || c->peer.is_closing || c->has_ended)
+    if (answer.receipt == RECEIPT_NONE || peer_is_closing(&c->peer))
         return;
     /* On the home shard, the receipt may have come already. */
     if (++c->open_receipts != 0 && answer.receipt == RECEIPT_AWAITED)

@@ -103,7 +103,7 @@ static void deliver_to_readers(struct shard *shard, const struct plan_group *g)
         struct subscription *sub = d->current.plan->members[g->member_at + i];
         struct client *c = client_of(sub->peer);
 
-        if (c->peer.is_closing || subscription_is_exhausted(sub) || !stored_knows(c) ||
+        if (peer_is_closing(&c->peer) || subscription_is_exhausted(sub) || !stored_knows(c) ||
             c->account != d->source.account)
             continue;
         offer.is_slow = g->rule != NULL && c->peer.outbox.pending > WAITING_PASS_BYTES;

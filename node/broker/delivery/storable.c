@@ -190,7 +190,7 @@ static void remove_ignored_messages(struct delivery *d)
 static bool is_awaited(const struct client *c, const struct source *from)
 {
     return client_protocols[c->port_kind].on_verdict != nullptr || c->connect.publish_acks ||
-           ((from->flags & MESSAGE_RETAINED) != 0 && !c->has_ended);
+           ((from->flags & MESSAGE_RETAINED) != 0 && c->peer.life < LIFE_ENDED);
 }
 
 /* Whether the publisher learns of a refusal. In a batch, only client_tell_verdict() can tell it. */

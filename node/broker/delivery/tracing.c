@@ -331,7 +331,7 @@ void tracing_note_subscriber(struct shard *shard, const struct subscription *sub
     const struct account *account = client_of(sub->peer)->account;
     struct trace_entry entry = entry_for_subscriber(shard, TRACE_EGRESS, sub);
 
-    if (!take_loss(shard, &entry) && sub->peer->is_closing)
+    if (!take_loss(shard, &entry) && peer_is_closing(sub->peer))
         set_error(&entry, ERROR_CLOSED, TRACE_CLOSED);
     entry.pending = sub->peer->outbox.pending;
     if (!delivery_is_pending(shard->delivery) || account == shard->delivery->source.account ||

@@ -216,7 +216,7 @@ static void send_text(struct leaf *leaf, struct buffer *text)
 
     if (text->has_failed || leaf->view.has_failed)
         peer_close(&leaf->peer, STATUS_OUT_OF_MEMORY);
-    while (rest.len > 0 && !leaf->peer.is_closing) {
+    while (rest.len > 0 && !peer_is_closing(&leaf->peer)) {
         size_t len = rest.len < SENT_TOGETHER_BYTES ? rest.len : SENT_TOGETHER_BYTES;
 
         peer_send(&leaf->peer, bytes_of(rest.data, len));
@@ -252,7 +252,7 @@ static void send_taken(struct leaf *leaf, struct leaf_change *changes, uint32_t 
             what->weight = 0;
         if (!leaf_interest_note_told(&leaf->view, &changes[i]))
             leaf->view.has_failed = true;
-        else if (what->weight != what->told && !leaf->peer.is_closing)
+        else if (what->weight != what->told && !peer_is_closing(&leaf->peer))
             write_change(leaf, &text, what);
     }
     account_write(account);
@@ -331,7 +331,7 @@ void leafnodes_sync(struct leafnodes *leafnodes)
 
 bool leaf_send_changes(struct leaf *leaf)
 {
-    while (has_changes(leaf) && !leaf->peer.is_closing) {
+    while (has_changes(leaf) && !peer_is_closing(&leaf->peer)) {
         if (leaf->backlog_count >= entries_per_turn(leaf))
             return false;
         send_next_changes(leaf);

@@ -249,7 +249,7 @@ struct server_urls leafnodes_list_urls(const struct leafnodes *leafnodes, const 
 /* Whether it has interest to send or to remove. */
 static inline bool leaf_is_behind(const struct leaf *leaf)
 {
-    return !leaf->peer.is_closing &&
+    return !peer_is_closing(&leaf->peer) &&
            (atomic_load_explicit(&leaf->view.is_behind, memory_order_relaxed) ||
             leaf->link.shed_account != NULL);
 }

@@ -28,7 +28,7 @@ static struct leaf *find_in_stage(const struct leafnodes *leafnodes, enum handov
 {
     struct leaf *leaf = leafnodes->first;
 
-    while (leaf != NULL && (leaf->handover != stage || leaf->peer.is_closing))
+    while (leaf != NULL && (leaf->handover != stage || peer_is_closing(&leaf->peer)))
         leaf = leaf->next;
     return leaf;
 }
@@ -106,7 +106,7 @@ bool leaf_handover_is_done(const struct leafnodes *leafnodes)
 {
     const struct leaf *l = leafnodes->first;
 
-    while (l != NULL && (l->handover == HANDOVER_NONE || l->peer.is_closing))
+    while (l != NULL && (l->handover == HANDOVER_NONE || peer_is_closing(&l->peer)))
         l = l->next;
     return l == NULL;
 }

@@ -48,7 +48,7 @@ void link_limit_unauthenticated(struct link *link, struct link **others)
     for (struct link *l = *others; l != NULL && count < LINK_UNAUTHENTICATED_MAX; l = l->next) {
         bool awaits_check = (l->peer.waits & WAIT_LOGIN) != 0;
 
-        if (!l->peer.is_closing && !awaits_check)
+        if (!peer_is_closing(&l->peer) && !awaits_check)
             peers[count++] = &l->peer;
     }
     if (count == LINK_UNAUTHENTICATED_MAX)
@@ -177,7 +177,7 @@ bool link_has_room(struct link *link, size_t bytes)
 void link_tell_store(struct link *link, enum link_event event)
 {
     if (!link->store.is_known ||
-        (event == LINK_OPENED ? link->store.is_open || link->peer.is_closing
+        (event == LINK_OPENED ? link->store.is_open || peer_is_closing(&link->peer)
                               : !link->store.is_open))
         return;
     link->store.is_open = event != LINK_CLOSED;

@@ -148,7 +148,7 @@ uint64_t link_ping(struct link *link);
 /* Whether that PING was answered, or never will be because the link closes. True for 0. */
 static inline bool link_has_answered(const struct link *link, uint64_t ping)
 {
-    return link->pongs >= ping || link->peer.is_closing;
+    return link->pongs >= ping || peer_is_closing(&link->peer);
 }
 
 /* For struct peer_kind. */

@@ -359,5 +359,6 @@ void link_interest_check(const struct peer *p)
     }
     stream_import_check(&link->stream_imports, p);
     assert(count == link->interest_count);
-    assert(link->interest_cap == 0 || link->is_gone || (link->is_registered && !p->is_closing));
+    assert(link->interest_cap == 0 || link->is_gone ||
+           (link->is_registered && !peer_is_closing(p)));
 }

@@ -208,7 +208,7 @@ void login_keep_reason(struct peer *p, const char *reason)
 {
     struct buffer text = {.max = SIZE_MAX};
 
-    if (!p->is_closing)
+    if (!peer_is_closing(p))
         return;
     buffer_printf(&text, "%s: %s", status_reason(p->status), reason);
     login_free_certificate(login_of(p));
@@ -514,12 +514,13 @@ void login_answer(struct shard *shard, uint64_t cid, enum status result, const s
     login->has_task = false;
     peer_continue(p, WAIT_LOGIN);
     /* Put off our first PING. The client's own PING is still unread, and the client expects its PONG first. */
-    if (!p->is_closing)
+    if (!peer_is_closing(p))
         keepalive_begin_pings(p, shard->now_ns);
     is_measured = end_user_begin_work(p);
-    st = p->is_closing ? STATUS_OK
-                       : apply_answer(p, result, user,
-                                      refusal != nullptr ? *refusal : (struct login_refusal){});
+    st = peer_is_closing(p)
+             ? STATUS_OK
+             : apply_answer(p, result, user,
+                            refusal != nullptr ? *refusal : (struct login_refusal){});
     if (is_measured)
         end_user_end_work(p);
     if (st != STATUS_OK && !(st == STATUS_NOT_AUTHORIZED && login->may_retry))

@@ -168,7 +168,7 @@ struct published client_session_publish(struct client *c, struct event *e,
     bool is_new_subject;
 
     /* The caller passes a delayed message again, so nothing may be counted or logged before this point. */
-    if (p->has_delaying_limit && !p->is_closing && !login_rate_limit_allows(p, size))
+    if (p->has_delaying_limit && !peer_is_closing(p) && !login_rate_limit_allows(p, size))
         return (struct published){.status = STATUS_MORE};
     if ((flags & PUBLISH_LATER) != 0)
         return result;
@@ -280,7 +280,7 @@ static void process_before_login(struct client *c, struct bytes *in)
     struct peer *p = &c->peer;
     struct event event = {.kind = EVENT_IGNORED};
 
-    while (!p->is_closing && !peer_is_waiting(p) && !c->login.is_admitted && in->len > 0) {
+    while (!peer_is_closing(p) && !peer_is_waiting(p) && !c->login.is_admitted && in->len > 0) {
         bool is_connect = in->data[0] == 'C' || in->data[0] == 'c';
         enum status st = is_connect ? parser_next(&p->limits, in, &event) : login_refuse(p);
 
@@ -323,7 +323,7 @@ static void wait_for_turn(struct client *c)
 void client_session_yield(struct client *c)
 {
     delivery_flush(c->peer.shard);
-    if (!c->peer.is_closing && !peer_is_waiting(&c->peer))
+    if (!peer_is_closing(&c->peer) && !peer_is_waiting(&c->peer))
         wait_for_turn(c);
 }
 
@@ -338,7 +338,7 @@ bool client_session_begin_input(struct client *c)
 
 void client_session_end_input(struct client *c)
 {
-    if (c->waiting != NULL && !c->peer.is_closing) {
+    if (c->waiting != NULL && !peer_is_closing(&c->peer)) {
         delivery_flush(c->peer.shard);
         client_refill(&c->peer, REFILL_SOME);
     }
@@ -366,7 +366,7 @@ process_operations(struct client *c, struct bytes in, struct block *input_block,
     struct event event;
     enum status st;
 
-    while (!p->is_closing && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
+    while (!peer_is_closing(p) && (st = parser_next(&p->limits, &in, &event)) != STATUS_MORE) {
         bool publishes = st == STATUS_OK && event.kind == EVENT_PUBLISH;
 
         /* The usual case skips the end of the loop, which matters only after a refusal or when the step is over. */

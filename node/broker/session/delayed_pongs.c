@@ -81,7 +81,7 @@ static void release_first(struct shard *shard, struct delayed_pongs *state)
     struct pongs *first = state->first;
     struct client *c = state->client;
 
-    if (!c->peer.is_closing)
+    if (!peer_is_closing(&c->peer))
         send_pongs(c, c->peer.is_output_paused ? 0 : first->count, first->starts_reader);
     first->count = 0;
     first->starts_reader = false;
@@ -153,7 +153,7 @@ static void add_pong(struct delayed_pongs *state, bool needs_fence, bool starts_
 static bool confirms_subscriptions(const struct client *c)
 {
     return (c->login.user == nullptr || c->login.user->confirms != CONFIRMS_OFF) &&
-           atomic_load(&c->peer.shard->broker->has_routes) && !c->peer.is_closing;
+           atomic_load(&c->peer.shard->broker->has_routes) && !peer_is_closing(&c->peer);
 }
 
 /* Lets the client's output from here on wait for a fence. PONGs wait already only if a second CONNECT has just made the
@@ -196,7 +196,7 @@ size_t delayed_pongs_writable(struct peer *p, size_t written)
 {
     struct delayed_pongs *state = find_state(p->shard, client_of(p));
 
-    if (p->is_closing)
+    if (peer_is_closing(p))
         return p->outbox.pending;
     state->first->position -= written;
     state->later->position -= written;

@@ -108,7 +108,7 @@ bool history_order_allows(struct client *c, const struct event *e)
     enum ways last = !p->sends_history ? WAY_DIRECT : c->uses_both_ways ? BOTH_WAYS : WAY_VIA_HOME;
     enum ways ways = find_ways(c, e);
 
-    if ((ways | last) != BOTH_WAYS || p->is_closing) /* a will has waited already */
+    if ((ways | last) != BOTH_WAYS || peer_is_closing(p)) /* a will has waited already */
         return true;
     delivery_flush(p->shard);
     delivery_note_receivers(p->shard, p);

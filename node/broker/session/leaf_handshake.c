@@ -148,7 +148,7 @@ static bool close_duplicates(const struct leaf *leaf)
             (l->view.origin == leaf->view.origin || l->is_hub) && leaf->remote_account[0] != '\0' &&
             strcmp(l->name, leaf->name) == 0 &&
             strcmp(l->remote_account, leaf->remote_account) == 0 && may_replace(leaf, l)) {
-            if (l->handover == HANDOVER_ASKED && !l->peer.is_closing)
+            if (l->handover == HANDOVER_ASKED && !peer_is_closing(&l->peer))
                 return false;
             peer_close(&l->peer, STATUS_DUPLICATE_LEAF);
         }
@@ -442,7 +442,8 @@ static enum status handle_info(struct leaf *leaf, const struct server_info *info
         callbacks->learned(callbacks->arg, leaf->dial, &info->leafnode_urls);
     if (info->connect_info || info->import != NULL || info->export != NULL)
         st = set_permissions(leaf, info);
-    if (st == STATUS_OK && leaf->account == NULL && info->connect_info && !leaf->peer.is_closing)
+    if (st == STATUS_OK && leaf->account == NULL && info->connect_info &&
+        !peer_is_closing(&leaf->peer))
         st = enter_remote_account(leaf, info);
     if (st == STATUS_OK && info->ldm && leaf->account != NULL)
         leaf_move_ask(leaf);

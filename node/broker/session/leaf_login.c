@@ -99,7 +99,7 @@ enum status leaf_login_options_changed(struct leaf *leaf)
     const struct user *user;
     enum status st = STATUS_OK;
 
-    if (leaf->login.is_admitted && !p->is_closing) {
+    if (leaf->login.is_admitted && !peer_is_closing(p)) {
         st = login_find_again(p, &user);
         if (st == STATUS_OK && leaf->account != NULL && !may_stay_as(leaf, user))
             st = STATUS_ACCOUNT_CHANGED;

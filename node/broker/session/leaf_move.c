@@ -329,7 +329,8 @@ void leaf_move_begin(struct leaf *hub)
     struct leaf *from = hub->leafnodes->first;
     struct leaf_move *move;
 
-    while (from != NULL && (from->dial != hub->dial || !from->is_replaced || from->peer.is_closing))
+    while (from != NULL &&
+           (from->dial != hub->dial || !from->is_replaced || peer_is_closing(&from->peer)))
         from = from->next;
     if (from == NULL)
         return;

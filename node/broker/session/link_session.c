@@ -195,7 +195,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
     if (link_is_skipping(link) && !link_skip(link, &in))
         peer_refuse(p, STATUS_BAD_ARGUMENTS);
     waiting_len = in.len;
-    while (!p->is_closing && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
+    while (!peer_is_closing(p) && (st = kind->parse(&p->limits, &in, &event)) != STATUS_MORE) {
         if (needs_checks && st == STATUS_OK && !begin_event(p, &event))
             return given_len - waiting_len;
         st =
@@ -210,7 +210,7 @@ size_t link_session_input(struct peer *p, struct bytes in, struct block *input_b
             delivery_flush(p->shard);
             peer_refuse(p, st);
         }
-        if (!p->is_closing && must_stop(link))
+        if (!peer_is_closing(p) && must_stop(link))
             break;
         waiting_len = in.len;
     }

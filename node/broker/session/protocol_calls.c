@@ -37,7 +37,7 @@ struct session_view session_view(const struct client *c)
                                  .pending_bytes = c->peer.outbox.pending,
                                  .is_admitted = c->login.is_admitted,
                                  .is_logged_in = c->is_logged_in,
-                                 .must_move = c->must_move,
+                                 .must_move = client_must_move(c),
                                  .is_turned_away = c->login.is_turned_away,
                                  .is_encrypted = c->peer.tls_version != NULL,
                                  .is_on_loopback = c->login.is_on_loopback,
@@ -106,8 +106,8 @@ void client_watch_for_close(struct client *c, bool is_on)
 
 void client_hand_over(struct client *c)
 {
-    c->hands_over = true;
     peer_close(&c->peer, STATUS_PEER_CLOSED);
+    peer_set_life(&c->peer, LIFE_HANDS_OVER);
 }
 
 void client_forget_certificate(struct client *c)
@@ -152,7 +152,7 @@ static enum status end_check(struct client *c)
 
     if (login->verification == NULL || !login->has_task) /* a task still needs the secrets */
         connect_forget_secrets(&c->connect);
-    if (c->peer.is_closing)
+    if (peer_is_closing(&c->peer))
         return STATUS_PEER_CLOSED;
     if (login->verification != NULL)
         return STATUS_MORE;
@@ -169,7 +169,7 @@ bool client_may_stay(struct client *c)
 {
     if (!login_has_memory(&c->peer))
         peer_close(&c->peer, STATUS_NODE_FULL);
-    return !c->peer.is_closing;
+    return !peer_is_closing(&c->peer);
 }
 
 enum status client_login(struct client *c, const struct login_request *request)
@@ -307,7 +307,7 @@ void client_confirm_messages(struct client *c)
 bool client_await_intakes(struct client *c, uint64_t due_ns)
 {
     c->awaits_intakes = false;
-    if (c->open_receipts == 0 || c->peer.is_closing)
+    if (c->open_receipts == 0 || peer_is_closing(&c->peer))
         return true;
     if (c->peer.shard->now_ns < due_ns) {
         client_await_receipts(c, due_ns);
@@ -321,7 +321,7 @@ void intake_confirm(struct shard *shard, uint64_t cid, enum loss loss)
 {
     struct client *c = shard_find_client(shard, cid);
 
-    if (c == NULL || c->peer.is_closing)
+    if (c == NULL || peer_is_closing(&c->peer))
         return;
     if (loss != LOSS_NONE && c->connect.publish_acks)
         publish_acks_send_nak(c, verdict_error(verdict_of_loss(loss)));

@@ -15,7 +15,7 @@ void protocol_info_changed(struct peer *p)
     struct client *c = client_of(p);
 
     if (protocol_of(c)->notify != NULL &&
-        (c->must_move || broker_asks_to_move(p->shard->broker, p->cid)))
+        (client_must_move(c) || broker_asks_to_move(p->shard->broker, p->cid)))
         protocol_of(c)->notify(c, NOTICE_MOVE, bytes_of("", 0));
 }
 
@@ -154,7 +154,6 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
     uint64_t msgs_before = p->in_msgs;
     uint64_t bytes_before = p->in_bytes;
 
-    c->has_ended = true;
     c->checks = CHECKS_NEEDED;
     last(c);
     delivery_flush(shard);
@@ -169,11 +168,12 @@ static void run_after_end(struct client *c, void (*last)(struct client *c))
 static void end_protocol(struct client *c)
 {
     if (protocol_of(c)->end != NULL)
-        protocol_of(c)->end(c, c->peer.is_closing ? c->peer.status : STATUS_OK);
+        protocol_of(c)->end(c, c->peer.status);
 }
 
 static void protocol_free(struct peer *p)
 {
+    peer_set_life(p, LIFE_ENDED);
     run_after_end(client_of(p), end_protocol);
     client_kind.free(p);
 }
@@ -190,7 +190,7 @@ size_t client_linger(struct client *c)
     const struct user *user = c->login.user;
     size_t user_bytes = 0;
 
-    c->is_lingering = true;
+    peer_set_life(&c->peer, LIFE_LINGERING);
     tokens_count_subscriptions(user, 0);
     count_lingering(c, 1);
     if (user != NULL && user->is_issued)

@@ -88,7 +88,7 @@ bool publish_acks_publish(struct client *c, struct event *e, struct block *input
     c->awaits_ack = true;
     if (result.verdict.kind == VERDICT_REFUSED)
         publish_acks_send_nak(c, verdict_error(result.verdict));
-    if (c->open_receipts > 0 && !c->peer.is_closing)
+    if (c->open_receipts > 0 && !peer_is_closing(&c->peer))
         client_await_receipts(c, c->peer.shard->now_ns + CLIENT_RECEIPT_NS);
     return true;
 }
@@ -99,7 +99,7 @@ void publish_acks_send(struct client *c)
 
     /* The store could not wake a client that also has another timed wait, so let that one end first. After
      * WAIT_SHARDS, the rest of the input shares this acknowledgement. */
-    if (c->peer.is_closing || (c->peer.waits & (WAIT_TIMED | WAIT_SHARDS)) != 0 ||
+    if (peer_is_closing(&c->peer) || (c->peer.waits & (WAIT_TIMED | WAIT_SHARDS)) != 0 ||
         client_await_stored(c, NULL) == CONFIRMATION_PENDING)
         return;
     c->awaits_ack = false;

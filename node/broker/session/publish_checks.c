@@ -215,7 +215,7 @@ struct checked check_publish(struct client *c, struct event *e)
         return deny_publish(c, "Publish to", e->subject, fault);
     /* A will is published after its connection has ended, so its user may have become invalid meanwhile. */
     if ((may_be_reserved(e->subject) && is_reserved_for(c, e->subject)) ||
-        (c->has_ended && !login_may_still_publish(&c->peer, e->subject)) ||
+        (c->peer.life >= LIFE_ENDED && !login_may_still_publish(&c->peer, e->subject)) ||
         (c->permission_cache != NULL && !is_permitted(c, e->subject))) {
         end_user_report_denied_response(c, e->subject);
         return deny_publish(c, "Publish to", e->subject, NULL);

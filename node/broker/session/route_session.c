@@ -151,7 +151,7 @@ static enum status on_route_interest(struct link *link, const struct route_event
     if (account == NULL && event.kind == ROUTE_INTEREST && !route->is_lookupd &&
         !route_ensure_account(route, event.account, &account))
         return STATUS_OUT_OF_MEMORY;
-    if (account == NULL || link->peer.is_closing) /* accepting it may have failed */
+    if (account == NULL || peer_is_closing(&link->peer)) /* accepting it may have failed */
         return STATUS_OK;
     st = link_set_interest(link, account, &interest_change, false);
     /* An invalid pattern matches no message, so it is ignored. */
@@ -433,7 +433,7 @@ static enum status on_lane_other(struct link *link, const struct route_event *e)
 
     if (e->kind != ROUTE_LANE)
         return e->kind == ROUTE_ERROR ? STATUS_PEER_ERROR : STATUS_OK;
-    if (link->peer.is_closing)
+    if (peer_is_closing(&link->peer))
         return STATUS_OK;
     if (link->is_registered)
         return lane_on_line(route, e->message.args);

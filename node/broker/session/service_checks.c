@@ -242,7 +242,7 @@ void service_checks_closed(struct client *c)
         why == STATUS_MOVED || why == STATUS_AUTH_EXPIRED)
         return;
     c->has_service = false;
-    was_asked = c->must_move || broker_asks_to_move(c->peer.shard->broker, c->peer.cid);
+    was_asked = client_must_move(c) || broker_asks_to_move(c->peer.shard->broker, c->peer.cid);
     for (uint32_t at = 0; (sub = table_next(&c->subs, &at)) != NULL;)
         deregister(c, sub, was_asked ? 1 : 0, " " MICRO_CLOSED);
 }

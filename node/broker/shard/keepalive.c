@@ -331,13 +331,13 @@ static void on_timer(struct deadline *deadline, uint64_t now_ns)
     struct peer *p = (struct peer *)((char *)deadline - offsetof(struct peer, deadline));
     enum status st;
 
-    if (p->is_closing)
+    if (peer_is_closing(p))
         return;
     if (p->expires_ns != 0 && now_ns >= p->expires_ns) {
         p->expires_ns = now_ns + (p->kind->expired == NULL ? 0 : p->kind->expired(p));
         if (p->expires_ns == now_ns)
             peer_close(p, STATUS_AUTH_EXPIRED);
-        else if (!p->is_closing)
+        else if (!peer_is_closing(p))
             keepalive_set_timer(p);
         return;
     }
@@ -444,7 +444,7 @@ void keepalive_flush(struct peer *p)
 
 bool keepalive_is_flushed(const struct peer *p)
 {
-    return p->flushed_in == 0 || p->is_closing;
+    return p->flushed_in == 0 || peer_is_closing(p);
 }
 
 void keepalive_pong(struct peer *p, uint64_t now_ns)
@@ -471,7 +471,7 @@ void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_n
     outbox_consume(&p->outbox, &p->shard->slices, n);
     if (p->is_output_paused && p->kind->writable != NULL)
         p->kind->writable(p, n);
-    if (!p->is_closing)
+    if (!peer_is_closing(p))
         peer_refill(p, REFILL_SOME);
     if (p->deadlines == DEADLINES_AWAIT_WRITE && (is_blocked || p->outbox.pending == 0)) {
         p->deadlines = DEADLINES_RUN;

@@ -116,7 +116,7 @@ enum loss lost_reason_of_closed_link(const struct shard *shard, uint64_t cid, st
 
 enum loss lost_reason_of_closing(const struct peer *p)
 {
-    switch (p->is_closing ? p->status : STATUS_SHUTDOWN) {
+    switch (peer_is_closing(p) && p->status != STATUS_OK ? p->status : STATUS_SHUTDOWN) {
     case STATUS_OUT_OF_MEMORY:
     case STATUS_UNFINISHED_MESSAGE:
     case STATUS_TOO_MANY_SUBSCRIPTIONS: /* closes only under memory pressure */

@@ -48,7 +48,7 @@ static size_t excess_of(const struct peer *receiver, size_t pending)
 
 bool pace_is_behind(const struct peer *receiver, const struct account *account)
 {
-    return !receiver->is_closing &&
+    return !peer_is_closing(receiver) &&
            excess_of(receiver, receiver->kind->backlog == nullptr
                                    ? receiver->outbox.pending
                                    : receiver->kind->backlog(receiver, account)) > 0;

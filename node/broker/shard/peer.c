@@ -199,7 +199,7 @@ void peer_send_parts(struct peer *p, const struct bytes parts[], size_t count)
 {
     bool has_memory = true;
 
-    if (p->is_closing)
+    if (peer_is_closing(p))
         return;
     for (size_t i = 0; i < count && has_memory; i++) {
         if (parts[i].len == 0)
@@ -247,7 +247,7 @@ struct shard_stats peer_traffic(const struct peer *p)
                                   .out_msgs = p->out_msgs,
                                   .out_bytes = p->out_bytes,
                                   .slow_consumers =
-                                      p->is_closing && status_fate(p->status) == CLOSES_SLOW};
+                                      peer_is_closing(p) && status_fate(p->status) == CLOSES_SLOW};
 
     if (p->type == PEER_LEAF) {
         traffic.leaf_in_msgs = p->in_msgs;
@@ -378,6 +378,14 @@ static void log_close(struct peer *p, enum status why)
     }
 }
 
+void peer_set_life(struct peer *p, enum life to)
+{
+    /* send_status_after_front() reopens the outbox for a moment. A client lingers only from its protocol's end(). */
+    assert(to >= p->life || (to == LIFE_ENDING && p->life == LIFE_CLOSING));
+    assert(to != LIFE_LINGERING || p->life == LIFE_ENDED);
+    p->life = to;
+}
+
 bool peer_may_read_on(enum status why)
 {
     return why != STATUS_PEER_CLOSED && why != STATUS_READ_ERROR && why != STATUS_WRITE_ERROR &&
@@ -386,7 +394,7 @@ bool peer_may_read_on(enum status why)
 
 /* Tells a slow consumer why it is closed, for protocols with explain(). The error must not begin in the middle of a
  * message, or of what TLS has already encrypted. So the front of the outbox stays, and only the rest is dropped.
- * <is_closing> is cleared for a moment, because peer_send() ignores a closing peer. */
+ * peer_send() ignores a closing peer, so the peer steps back for a moment. */
 static void send_status_after_front(struct peer *p, enum status why)
 {
     struct outbox front = {0};
@@ -397,11 +405,11 @@ static void send_status_after_front(struct peer *p, enum status why)
         outbox_move(&front, &p->outbox, 1);
     }
     lost_drop_output(p);
-    p->is_closing = false;
+    peer_set_life(p, LIFE_ENDING);
     send_status(p, why);
     outbox_move_all(&front, &p->outbox);
     p->outbox = front;
-    p->is_closing = true;
+    peer_set_life(p, LIFE_CLOSING);
 }
 
 bool peer_discards_output(const struct peer *p)
@@ -416,7 +424,7 @@ void peer_close(struct peer *p, enum status why)
 {
     bool keeps_front = p->kind->explain != NULL && status_fate(why) == CLOSES_SLOW;
 
-    if (p->is_closing)
+    if (peer_is_closing(p))
         return;
     if (!p->kind->is_lane)
         count_close(p, why);
@@ -425,9 +433,9 @@ void peer_close(struct peer *p, enum status why)
     peer_refill(p, REFILL_LAST);
     if (!keeps_front)
         send_status(p, why);
-    if (p->is_closing)
+    if (peer_is_closing(p))
         return; /* the error did not fit into the outbox, so peer_send() has closed the peer */
-    p->is_closing = true;
+    peer_set_life(p, LIFE_CLOSING);
     p->status = why;
     peer_mark_dirty(p);
     if (p->kind->closed != NULL)
@@ -457,6 +465,7 @@ void peer_close_in_order(struct peer *p, enum status why)
 {
     if (peer_is_ending(p))
         return;
+    peer_set_life(p, LIFE_ENDING);
     p->status = why;
     /* Waking a shard is expensive. There is nothing to wait for without interest, or from a shard without peers. */
     if (p->kind->has_interest(p))

@@ -85,6 +85,16 @@ enum wait_reason {
  * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
 enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
 
+/* How far a peer is from its end. It only advances, by peer_set_life(), and may skip stages. */
+enum life : uint8_t {
+    LIFE_OPEN,
+    LIFE_ENDING,     /* it is no longer read, but still gets messages: see peer_close_in_order() */
+    LIFE_CLOSING,    /* it gets no new output: see peer_close() */
+    LIFE_HANDS_OVER, /* the same, and the next client on its socket gets its unprocessed input */
+    LIFE_ENDED, /* a client of another protocol has no connection any more, so it can only publish its will */
+    LIFE_LINGERING /* its struct stays for a delayed will */
+};
+
 /* Who delays the output of a peer. peer_set_output() changes it. */
 enum output : uint8_t {
     OUTPUT_FLOWING,     /* nobody: its socket took the last write */
@@ -196,7 +206,7 @@ struct peer {
     struct shard *shard;
     const struct peer_kind *kind;
     enum peer_type type; /* copy of kind->type, to save a load for each message */
-    bool is_closing;
+    enum life life;
     bool is_dirty;             /* the runtime must write to it, close it, or update what it reads */
     bool is_paused;            /* see peer_pause() */
     bool echo;                 /* its own messages are delivered to its own subscriptions */
@@ -316,6 +326,11 @@ struct peer_setup {
     enum port_kind port_kind; /* clients only */
 };
 
+static inline bool peer_is_closing(const struct peer *p)
+{
+    return p->life >= LIFE_CLOSING;
+}
+
 struct tls_names peer_tls_names(const char *version, const char *suite);
 
 /* Returns the traffic of the peer, and whether it was a slow consumer. */
@@ -359,7 +374,7 @@ static inline void peer_refill(struct peer *p, enum refill how)
  * peer_await_deliveries() hold back the rest. */
 static inline size_t peer_writable(struct peer *p)
 {
-    if (p->awaited_shards > 0 && !p->is_closing)
+    if (p->awaited_shards > 0 && !peer_is_closing(p))
         return 0;
     if (!p->is_output_paused)
         return p->outbox.pending;
@@ -418,15 +433,12 @@ void peer_await_deliveries(struct peer *p);
 /* Call this when a shard has answered one of these two functions. */
 void peer_note_fence_answer(struct peer *p);
 
-static inline bool peer_is_closing(const struct peer *p)
-{
-    return p->is_closing;
-}
+void peer_set_life(struct peer *p, enum life to);
 
 /* Whether to stop reading from it: it is closing, or waits to close in order. */
 static inline bool peer_is_ending(const struct peer *p)
 {
-    return p->is_closing || p->status != STATUS_OK;
+    return p->life != LIFE_OPEN;
 }
 
 /* Queues a copy of protocol text. Does nothing if the peer is closing. */

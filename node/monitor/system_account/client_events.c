@@ -85,7 +85,7 @@ void client_events_begin(struct peer *p)
 {
     struct leaf *leaf = leaf_of(p);
 
-    if (leaf != NULL && p->is_closing)
+    if (leaf != NULL && peer_is_closing(p))
         return;
     publish_event(p, p->kind->account_of(p)->name, ".CONNECT", NULL);
     if (leaf == NULL)

@@ -383,7 +383,7 @@ ssize_t connection_write_front(struct connection *conn, const struct outbox *out
  * node has read to the end. */
 static bool may_have_backlog(const struct peer *p)
 {
-    return p->type != PEER_CLIENT && !p->is_closing && p->in_msgs > 0 &&
+    return p->type != PEER_CLIENT && !peer_is_closing(p) && p->in_msgs > 0 &&
            p->shard->now_ns < p->heard_ns + CLOCK_NS_PER_SEC;
 }
 
@@ -399,7 +399,7 @@ static bool may_have_unread_input(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
 
-    if (c == nullptr || !c->is_logged_in || c->peer.is_closing)
+    if (c == nullptr || !c->is_logged_in || peer_is_closing(&c->peer))
         return false;
     return !c->peer.has_delaying_limit || accepts_input(conn) || peer_is_held(&c->peer) ||
            client_protocols[c->port_kind].has_will;

@@ -174,7 +174,7 @@ static struct peer *make_successor(void *arg, const struct peer_setup *setup)
     c->login.is_from_proxy |= successor->is_from_proxy;
     c->peer.tls_version = successor->tls_version;
     c->peer.tls_suite = successor->tls_suite;
-    if (!c->peer.is_closing) {
+    if (!peer_is_closing(&c->peer)) {
         c->login.certificate = successor->certificate;
         successor->certificate = NULL;
     }
@@ -197,13 +197,12 @@ bool http_port_reopen(struct connection *conn)
         successor.kind = opening->claimed_by;
         /* The successor continues the same connection. So monitoring must not list a closed client, or count a
          * second connection. */
-        client_of(conn->peer)->is_recorded = true;
+        client_set_leaving(client_of(conn->peer), LEAVING_RECORDED);
         received = opening->received;
         opening->received = (struct buffer){0};
         cid = conn->peer->cid;
         atomic_fetch_sub(&worker->shard.broker->total_connections, 1);
-    } else if (client_of(conn->peer) != NULL && client_of(conn->peer)->hands_over &&
-               conn->cut != NULL) {
+    } else if (conn->peer->life == LIFE_HANDS_OVER && conn->cut != NULL) {
         buffer_put(&received, bytes_of(conn->cut->data, conn->cut_len));
     }
     if (received.len == 0) {

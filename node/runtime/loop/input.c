@@ -98,7 +98,7 @@ static void keep_incomplete(struct connection *conn, struct bytes rest, struct b
     struct peer *p = conn->peer;
     size_t need;
 
-    if (rest.len == 0 || (peer_is_ending(p) && (client_of(p) == NULL || !client_of(p)->hands_over)))
+    if (rest.len == 0 || (peer_is_ending(p) && p->life != LIFE_HANDS_OVER))
         return;
     need = gather_size(p, rest);
     if (input_block != conn->worker->input && rest.data == input_block->data &&

@@ -129,7 +129,7 @@ static size_t waiting_bytes(const struct connection *conn, size_t bytes)
 
 static bool is_closing(const struct connection *conn)
 {
-    return conn->peer != NULL && conn->peer->is_closing;
+    return conn->peer != NULL && peer_is_closing(conn->peer);
 }
 
 /* Whether the next connection of the walk, which has <bytes>, fits into both rooms. */

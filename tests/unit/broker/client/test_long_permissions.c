@@ -142,7 +142,7 @@ static void compare_across_reloads(enum user_kind kind)
             c = kind == CONFIGURED ? join_as(1, "ann") : end_user("ann", CLAIMS);
             publisher = join_as(0, "backend");
         }
-        cr_assert_not(c->peer.is_closing);
+        cr_assert_not(peer_is_closing(&c->peer));
         if (round % 5 == 0 || client_subscription_count(c) == 0)
             say(c, text_of("UNSUB 1\r\nSUB b.b.* %s1\r\n", PICK("", "", "q1 ")));
         indexed += c->login.permissions->subscribe_deny.index != nullptr;

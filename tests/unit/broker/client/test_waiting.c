@@ -158,7 +158,7 @@ Test(waiting, subscriber_with_a_rule_is_no_slow_consumer_and_pauses_nobody)
         take(reader, 0);
     }
     pass(60);
-    cr_expect_not(reader->peer.is_closing);
+    cr_expect_not(peer_is_closing(&reader->peer));
     cr_expect_leq(reader->waiting->bytes, 4 << 20);
     cr_expect_leq(reader->peer.outbox.pending, WAITING_PASS_BYTES);
     cr_expect_eq(fixture.shards[1]->stats.slow_consumers, 0);

@@ -514,7 +514,7 @@ Test(service_import, out_of_memory_loses_only_the_request)
         say(eve, "PUB ask.7 in 2\r\nhi\r\n");
         has_failed = out_of_memory_end();
         heard(ali);
-        if (!eve->peer.is_closing) {
+        if (!peer_is_closing(&eve->peer)) {
             heard(eve);
             say(eve, "PUB ask.7 in 2\r\nhi\r\n");
             split_request(ali);

@@ -60,7 +60,7 @@ static enum status status_after(const char *text)
     struct leaf *leaf = fake_leaf_connects();
 
     fake_leaf_say(leaf, text);
-    return leaf->peer.is_closing ? leaf->peer.status : STATUS_OK;
+    return peer_is_closing(&leaf->peer) ? leaf->peer.status : STATUS_OK;
 }
 
 Test(leaf_session, wrong_connections_are_refused)
@@ -94,7 +94,7 @@ Test(leaf_session, each_user_has_an_account)
     fake_leaf_say(site, "LS+ a\r\n");
     cr_expect_str_eq(fake_leaf_heard(shop), "");
     configure("leaf_users: [ " SITE " ]"); /* a reload */
-    cr_expect(!site->peer.is_closing);
+    cr_expect(!peer_is_closing(&site->peer));
     cr_expect_eq(shop->peer.status, STATUS_NOT_AUTHORIZED);
 }
 
@@ -112,7 +112,7 @@ Test(leaf_session, leaf_node_has_the_permissions_of_its_user)
     configure(ALI("publish: \"up.*\", subscribe: { deny: secret }"));
     fake_leaf_heard(leaf);
     fake_leaf_say(leaf, CONNECT_ALI);
-    cr_assert(!leaf->peer.is_closing);
+    cr_assert(!peer_is_closing(&leaf->peer));
     cr_expect_str_eq(leaf->account->name, "SHOP");
     text = fake_leaf_heard(leaf);
     cr_expect(count_of(text, "\"export\":{\"allow\":[\"up.*\"]}") == 1, "%s", text);
@@ -120,7 +120,7 @@ Test(leaf_session, leaf_node_has_the_permissions_of_its_user)
     fake_leaf_say(leaf, "LS+ secret\r\nLS+ open\r\n");
     cr_expect_eq(leaf->link.interest_count, 1);
     configure(ALI("subscribe: { deny: secret }, publish: \"up.*\""));
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     configure(ALI("publish: \"up.*\""));
     cr_expect_eq(leaf->peer.status, STATUS_ACCOUNT_CHANGED);
 }
@@ -138,7 +138,7 @@ Test(leaf_session, default_permissions_apply_without_users)
     text = fake_leaf_heard(leaf);
     cr_expect(count_of(text, "\"export\":{\"allow\":[\"up.*\"]}") == 1, "%s", text);
     configure(WITHOUT_USERS("publish: [\"up.*\"]"));
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     configure(WITHOUT_USERS("publish: \"down.*\""));
     cr_expect_eq(leaf->peer.status, STATUS_ACCOUNT_CHANGED);
 }
@@ -170,9 +170,9 @@ Test(leaf_session, max_payload_of_the_account_applies_to_leaf_nodes)
         "accounts { SHOP { limits: { max_payload: 4 }, users: [ { user: ali, password: x } ] } "
         "}");
     fake_leaf_say(leaf, CONNECT_ALI "LMSG orders 4\r\nfour\r\n");
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     fake_leaf_say(leaf, "LMSG orders 5\r\nfive!\r\n");
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     cr_expect_eq(fixture.broker.losses.by_reason[LOSS_TOO_LARGE], 1);
 }
 
@@ -250,7 +250,7 @@ Test(leaf_session, leaf_node_that_returns_replaces_its_old_connection)
     struct leaf *new = fake_leaf_joins("west");
 
     cr_expect_eq(old->peer.status, STATUS_DUPLICATE_LEAF);
-    cr_expect(!other->peer.is_closing && !new->peer.is_closing);
+    cr_expect(!peer_is_closing(&other->peer) && !peer_is_closing(&new->peer));
 }
 
 /* --- messages --------------------------------------------------------------------------------- */
@@ -602,13 +602,13 @@ Test(leaf_session, hub_that_requires_tls_learns_the_password_only_over_tls)
     const char *info = "INFO {\"client_id\":3,\"leafnode_urls\":[],\"tls_required\":true}\r\n";
 
     fake_leaf_say(hub, info);
-    cr_expect(hub->peer.is_in_handshake && !hub->peer.is_closing);
+    cr_expect(hub->peer.is_in_handshake && !peer_is_closing(&hub->peer));
     hub = fake_hub_is_reached();
     fake_leaf_say(hub, text_of("%sPING\r\n", info));
     cr_expect_eq(hub->peer.status, STATUS_PROTOCOL_ORDER);
     hub = fake_hub_is_reached();
     fake_leaf_say(hub, fake_hub_info); /* from somebody on the way */
-    cr_expect(hub->peer.is_in_handshake && !hub->peer.is_closing);
+    cr_expect(hub->peer.is_in_handshake && !peer_is_closing(&hub->peer));
 }
 
 Test(leaf_session, node_can_require_tls_itself)
@@ -618,7 +618,7 @@ Test(leaf_session, node_can_require_tls_itself)
     fake_hub_remote.needs_tls = true;
     hub = fake_hub_is_reached();
     fake_leaf_say(hub, fake_hub_info);
-    cr_expect(hub->peer.is_in_handshake && !hub->peer.is_closing);
+    cr_expect(hub->peer.is_in_handshake && !peer_is_closing(&hub->peer));
 }
 
 Test(leaf_session, port_of_another_kind_is_recognized)
@@ -643,7 +643,7 @@ Test(leaf_session, each_step_of_a_slow_hub_has_its_own_time_limit)
     pass(4);
     fake_leaf_say(hub, fake_hub_info);
     pass(6);
-    cr_expect(!hub->peer.is_closing);
+    cr_expect(!peer_is_closing(&hub->peer));
     pass(2);
     cr_expect_eq(hub->peer.status, STATUS_AUTH_TIMEOUT);
     hub = fake_hub_is_reached();
@@ -657,7 +657,7 @@ Test(leaf_session, hub_that_advertises_no_address_is_recognized)
 
     fake_leaf_say(hub, "INFO {\"client_id\":3,\"info_on_connect\":true}\r\n");
     cr_expect_not_null(strstr(fake_leaf_heard(hub), "CONNECT {"));
-    cr_expect(!hub->peer.is_closing);
+    cr_expect(!peer_is_closing(&hub->peer));
 }
 
 /* Each node of a cluster is connected to the hub itself. */
@@ -728,7 +728,7 @@ Test(leaf_session, slow_leaf_node_loses_messages_but_stays_connected)
     for (int i = 0; i < 5; i++)
         say_large(a, "big", 'x', 3000);
     cr_expect_eq(leaf->link.dropped, 2);
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG big 3000\r\n"), 3);
     say_large(a, "big", 'x', 3000);
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG big 3000\r\n"), 1);
@@ -861,7 +861,7 @@ Test(leaf_session, permissions_are_checked_once_for_all_interest_of_a_leaf_node)
 /* Says it, if the connection exists and is open. */
 static void try_to_say(struct leaf *leaf, const char *text)
 {
-    if (leaf != NULL && !leaf->peer.is_closing)
+    if (leaf != NULL && !peer_is_closing(&leaf->peer))
         fake_leaf_say(leaf, text);
 }
 
@@ -876,12 +876,12 @@ static void use_both_sides(void)
     try_to_say(hub, "INFO {\"connect_info\":true,\"import\":{\"deny\":[\"y\"]}}\r\n");
     try_to_say(leaf, "LS+ down.*\r\nLS+ work q 3\r\n");
     try_to_say(hub, "LS+ up.*\r\nLS+ work q 3\r\n");
-    if (a != NULL && !a->peer.is_closing)
+    if (a != NULL && !peer_is_closing(&a->peer))
         say(a, "SUB news 1\r\nSUB work q 2\r\nPUB down.1 1\r\nx\r\nPUB up.1 1\r\nx\r\nUNSUB 2\r\n");
     try_to_say(leaf, "LMSG news 1\r\nx\r\nLMSG work | q 1\r\nx\r\nLMSG  up.1 + re q 01\r\nx\r\n");
     try_to_say(hub, "LMSG down.1 1\r\nx\r\nLS+ work q 2\r\nLS- up.*\r\n");
     try_to_say(leaf, "LS- down.*\r\n");
-    if (a != NULL && !a->peer.is_closing)
+    if (a != NULL && !peer_is_closing(&a->peer))
         say(a, "SUB last 3\r\n");
 }
 
@@ -911,5 +911,5 @@ Test(leaf_alone, loop_subjects_do_not_follow_from_the_id)
     cr_assert_not_null(guess);
     fixture.broker.loop_secret++;
     fake_leaf_say(hub, guess);
-    cr_expect(!hub->peer.is_closing);
+    cr_expect(!peer_is_closing(&hub->peer));
 }

@@ -386,7 +386,7 @@ Test(leaf_handover, connections_do_not_overlap_if_only_one_carries_headers)
     fake_leaf_say(new_hub,
                   "INFO {\"server_id\":\"N\",\"client_id\":3,\"info_on_connect\":true}\r\n");
     cr_expect_eq(old_hub->peer.status, STATUS_SHUTDOWN);
-    cr_expect_not(new_hub->peer.is_closing);
+    cr_expect_not(peer_is_closing(&new_hub->peer));
 }
 
 Test(leaf_handover, hub_that_never_closes_the_old_connection_does_not_hold_up_the_new_one)
@@ -408,7 +408,7 @@ Test(leaf_handover, too_many_messages_on_one_connection_end_the_move)
         fake_leaf_say(old_hub, text);
     }
     cr_expect_eq(lost_hubs.count, 2);
-    cr_expect_not(old_hub->peer.is_closing);
+    cr_expect_not(peer_is_closing(&old_hub->peer));
 }
 
 /* --- equal messages --------------------------------------------------------------------------- */

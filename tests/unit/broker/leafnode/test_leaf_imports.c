@@ -251,7 +251,7 @@ Test(leaf_imports, a_pattern_that_an_import_makes_too_long_does_not_end_the_conn
         memcpy(tokens + 2 * i, ".*", 2);
     configure(ACCOUNTS("{stream: {account: SHOP, subject: \"ev.a.>\"}, to: \"shop.>\"}"));
     leaf = leaf_with("west", "bob", text_of("LS+ shop%s\r\n", tokens));
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
 }
 
 Test(leaf_imports, a_reload_changes_them)

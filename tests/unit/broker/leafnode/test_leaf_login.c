@@ -106,7 +106,7 @@ Test(leaf_login, leaf_node_below_min_version_is_refused)
 
         fake_leaf_say(leaf,
                       text_of("CONNECT {\"name\":\"w\",\"version\":\"%s\"}\r\n", cases[i].version));
-        cr_expect_eq(leaf->peer.is_closing, cases[i].is_refused, "%s", cases[i].version);
+        cr_expect_eq(peer_is_closing(&leaf->peer), cases[i].is_refused, "%s", cases[i].version);
         heard = fake_leaf_heard(leaf);
         cr_expect_eq(strstr(heard, "minimum version required is \"2.10.3\"") != NULL,
                      cases[i].is_refused, "%s", heard);
@@ -119,7 +119,7 @@ Test(leaf_login, permission_for_one_queue_group_does_not_allow_everything)
 
     fake_leaf_say(leaf, "LS+ >\r\nLS+ jobs\r\nLS+ * other 1\r\n");
     say(join_as(0, "bob"), "PUB jobs 1\r\n1\r\nPUB secret 1\r\n1\r\n");
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
     cr_expect_eq(count_of(fake_leaf_heard(leaf), "LMSG"), 0);
 }
 
@@ -165,11 +165,11 @@ Test(leaf_login, leaf_nodes_cannot_grow_a_node_far_beyond_its_memory)
     fake_leaf_say(idle, "LS+ a\r\nLS+ jobs q 2\r\n");
     fake_leaf_say(greedy, "CONNECT {}\r\nLS+ a\r\n");
     fake_leaf_say(false_hub, "CONNECT {\"is_hub\":true}\r\nLS+ a\r\n");
-    cr_assert(!greedy->peer.is_closing && !false_hub->peer.is_closing);
+    cr_assert(!peer_is_closing(&greedy->peer) && !peer_is_closing(&false_hub->peer));
 
     fixture.broker.base_memory_percent = 110;
     fake_leaf_say(idle, "LS- a\r\nLS+ jobs q 1\r\n");
-    cr_expect(!idle->peer.is_closing);
+    cr_expect(!peer_is_closing(&idle->peer));
     fake_leaf_say(greedy, "LS+ b\r\n");
     cr_expect_eq(greedy->peer.status, STATUS_NODE_FULL);
     fake_leaf_say(false_hub, "LS+ b\r\n");
@@ -189,7 +189,7 @@ Test(leaf_login, only_a_leaf_node_that_answers_ping_stays)
             fake_leaf_say(leaf, "PONG\r\n");
     }
     cr_expect_eq(silent->peer.status, STATUS_STALE);
-    cr_expect(!leaf->peer.is_closing);
+    cr_expect(!peer_is_closing(&leaf->peer));
 }
 
 Test(leaf_login, ok_is_ignored_only_after_the_login)
@@ -220,7 +220,7 @@ Test(leaf_login, dead_connection_does_not_keep_out_its_leaf_node)
     fixture.options.max_connections = 1;
     fixture.options.max_connections_per_ip = 1;
     fake_leaf_joins("west");
-    cr_expect(!fake_leaf_joins("west")->peer.is_closing);
+    cr_expect(!peer_is_closing(&fake_leaf_joins("west")->peer));
     cr_expect_eq(fake_leaf_joins("north")->peer.status, STATUS_TOO_MANY_CONNECTIONS);
 }
 
@@ -290,7 +290,7 @@ Test(leaf_login, hub_with_too_many_permissions_is_refused)
 
     fake_leaf_say(hub, text_of("INFO {\"connect_info\":true,\"export\":{\"deny\":[%s]}}\r\n",
                                subjects(LEAF_PERMISSIONS_MAX + 1, "s")));
-    cr_expect(hub->peer.is_closing);
+    cr_expect(peer_is_closing(&hub->peer));
     cr_expect_str_eq(lost_hubs.reason, "its permissions have more than 2000 subjects");
 }
 

@@ -323,7 +323,7 @@ Test(leaf_routing, hub_that_finds_a_ring_is_left_alone_for_a_while)
     struct leaf *hub = fake_hub_accepts("");
 
     fake_leaf_say(hub, "-ERR 'Loop detected for leafnode account=\"$G\".'\r\n");
-    cr_expect(!hub->peer.is_closing);
+    cr_expect(!peer_is_closing(&hub->peer));
     peer_close(&hub->peer, STATUS_PEER_CLOSED);
     cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_PER_SEC);
 }
@@ -348,7 +348,7 @@ Test(leaf_routing, nats_servers_do_not_learn_ring_subjects)
 Test(leaf_routing, hub_whose_cluster_is_also_a_leaf_node_is_a_ring)
 {
     fake_leaf_joins("west");
-    cr_expect(!fake_hub_accepts(",\"cluster\":\"north\"")->peer.is_closing);
+    cr_expect(!peer_is_closing(&fake_hub_accepts(",\"cluster\":\"north\"")->peer));
     fake_hub_accepts(",\"cluster\":\"west\"");
     cr_expect_eq(lost_hubs.pause_ns, 30 * CLOCK_NS_PER_SEC);
 }

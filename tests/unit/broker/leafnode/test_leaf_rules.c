@@ -30,7 +30,7 @@ static struct leaf *leaf_joins_as(const char *user, const char *cluster, const c
     fake_leaf_say(leaf, text_of("CONNECT {\"name\":\"%s\",\"user\":\"%s\",\"pass\":\"x\"%s}\r\n",
                                 cluster, user, more));
     greeting = fake_leaf_heard(leaf);
-    cr_assert(!leaf->peer.is_closing, "%s", greeting);
+    cr_assert(!peer_is_closing(&leaf->peer), "%s", greeting);
     return leaf;
 }
 
@@ -187,7 +187,7 @@ Test(leaf_rules, empty_default_domain_lets_jetstream_cross)
     cr_expect_str_eq(learned(join(0), hub, JETSTREAM " $KV.>"), "$KV.>", "it may still close");
     cr_expect_str_eq(accepted(hub, join(0), "$KV.b.key"), "$KV.b.key");
     configure(SHARED);
-    cr_expect(!hub->peer.is_closing);
+    cr_expect(!peer_is_closing(&hub->peer));
     configure("");
     cr_expect_eq(hub->peer.status, STATUS_ACCOUNT_CHANGED);
 }
@@ -232,7 +232,7 @@ Test(leaf_rules, hub_may_name_permissions_with_queue_groups)
     struct leaf *hub =
         fake_hub_accepts(",\"import\":{\"allow\":[\"a q\",\"b\"],\"deny\":[\"b q\"]}");
 
-    cr_assert(!hub->peer.is_closing);
+    cr_assert(!peer_is_closing(&hub->peer));
     cr_expect_str_eq(learned(join(0), hub, "a b"), "b");
     hub = fake_hub_accepts(",\"import\":{\"allow\":[\"c q\"]}");
     cr_expect_str_eq(learned(join(0), hub, "c d"), "");
@@ -617,7 +617,7 @@ Test(leaf_rules, user_with_permissions_replaces_only_its_own_connections)
     other = leaf_joins_as("ali", "north", same);
     own = leaf_joins_as("site", "north", same);
     leaf_joins_as("site", "north", same);
-    cr_expect(!other->peer.is_closing);
+    cr_expect(!peer_is_closing(&other->peer));
     cr_expect_eq(own->peer.status, STATUS_DUPLICATE_LEAF);
 }
 
@@ -628,7 +628,7 @@ Test(leaf_rules, leaf_node_with_permissions_cannot_keep_out_a_hub_by_using_its_n
     configure(SHOP("subscribe: \"pub.>\"", "") "}");
     fake_hub_remote.account = (char *)(uintptr_t)"SHOP";
     forger = leaf_joins_as("site", "main", "");
-    cr_expect(!fake_hub_accepts(",\"cluster\":\"main\"")->peer.is_closing);
+    cr_expect(!peer_is_closing(&fake_hub_accepts(",\"cluster\":\"main\"")->peer));
     cr_expect_eq(forger->peer.status, STATUS_LEAF_LOOP);
 }
 
@@ -651,7 +651,7 @@ Test(leaf_rules, hub_subjects_show_a_ring_of_leaf_nodes_with_permissions)
     west = leaf_joins_as("site", "west", "");
     fake_leaf_say(north, text_of("LS+ $LDS.hub.%s\r\n", rest_of_line(greeting, "LS+ $LDS.hub.")));
     cr_expect_eq(north->peer.status, STATUS_LEAF_LOOP);
-    cr_expect(!west->peer.is_closing);
+    cr_expect(!peer_is_closing(&west->peer));
 }
 
 Test(leaf_rules, hub_subject_in_a_cluster_depends_on_a_secret)
@@ -705,7 +705,7 @@ Test(leaf_rules, nodes_of_one_cluster_may_send_the_same_loop_subject)
 
     fake_leaf_say(one, "LS+ $LDS.below\r\n");
     fake_leaf_say(two, "LS+ $LDS.below\r\n");
-    cr_expect(!one->peer.is_closing && !two->peer.is_closing);
+    cr_expect(!peer_is_closing(&one->peer) && !peer_is_closing(&two->peer));
 }
 
 /* Two leaf nodes with the same two hubs form a ring. */
@@ -820,7 +820,7 @@ Test(leaf_rules, failover_from_a_hung_hub_is_no_ring)
     peer_close(&hub->peer, STATUS_PEER_CLOSED);
     hub = hub_accepts("", "");
     fake_leaf_say(hub, stale);
-    cr_assert_not(hub->peer.is_closing);
+    cr_assert_not(peer_is_closing(&hub->peer));
     fake_leaf_say(hub, own_loop_line());
-    cr_expect(hub->peer.is_closing);
+    cr_expect(peer_is_closing(&hub->peer));
 }

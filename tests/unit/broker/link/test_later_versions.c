@@ -58,11 +58,11 @@ static void expect_leaf_connection_works(struct leaf *leaf)
     struct client *c = subscriber(0, "SUB news 1\r\n");
 
     fake_leaf_say(leaf, NEW_VERBS);
-    cr_assert(leaf->is_natter && !leaf->peer.is_closing);
+    cr_assert(leaf->is_natter && !peer_is_closing(&leaf->peer));
     fake_leaf_say(leaf, "LMSG news 2\r\nhi\r\n");
     cr_expect_str_eq(bodies(c), "hi ");
     fake_leaf_say(leaf, "NEW words\r\n");
-    cr_expect(leaf->peer.is_closing);
+    cr_expect(peer_is_closing(&leaf->peer));
 }
 
 Test(later_versions, leaf_node_with_new_fields_and_verbs_stays_connected)

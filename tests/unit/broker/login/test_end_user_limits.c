@@ -452,7 +452,7 @@ Test(end_user_limits, user_publishes_twice_its_max_payload_per_second_by_default
     expect_reported(END_USER_BYTES, "max_bytes_per_second");
     cr_expect_eq(count_large_messages(end_user("ann", ""), 65536), 0);
     pass(0.51);
-    cr_expect_not(peer_is_waiting(&ann->peer) || ann->peer.is_closing);
+    cr_expect_not(peer_is_waiting(&ann->peer) || peer_is_closing(&ann->peer));
     trust(OWN ", limits { max_payload: 512kb }");
     cr_expect_eq(count_large_messages(end_user("bob", ""), 65536), 16);
 }

@@ -170,7 +170,7 @@ Test(end_users, connection_cannot_change_to_another_user)
     trust(OWN);
     say(c = end_user("ann", ""), connect_with(token_of("bob", "")));
     cr_expect_str_eq(heard(c), USER_CHANGED);
-    cr_expect(c->peer.is_closing);
+    cr_expect(peer_is_closing(&c->peer));
     heard(c = join_saying(0, NULL));
     say(c, text_of("%s%s", connect_with(token_of("ann", "")), connect_with(token_of("bob", ""))));
     cr_expect_str_eq(heard(c), USER_CHANGED, "both in one input");

@@ -73,7 +73,7 @@ static void use_issued_user(struct peer *p, const char *message)
     cr_expect_str_eq(heard(eve), "MSG news 1 1\r\n1\r\n");
     cr_expect_not(is_freed);
     configure(USERS); /* it has no authority */
-    cr_expect(p->is_closing);
+    cr_expect(peer_is_closing(p));
     fixture_part(p);
     cr_expect(is_freed);
 }

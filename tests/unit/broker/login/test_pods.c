@@ -154,7 +154,7 @@ static struct client *expired_worker(struct client **requester)
     say(*requester, "SUB _REPLY.bob.1 1\r\nPUB jobs _REPLY.bob.1 0\r\n\r\nPUB jobs 0\r\n\r\n");
     pass(15);
     fixture_carry();
-    cr_assert_not(worker->peer.is_closing);
+    cr_assert_not(peer_is_closing(&worker->peer));
     return worker;
 }
 
@@ -179,7 +179,7 @@ Test(pods, job_keeps_an_expired_backend_for_ten_minutes_at_most)
     struct client *worker = expired_worker(&bob);
 
     for (int i = 0; i < 10; i++) {
-        cr_assert_not(worker->peer.is_closing);
+        cr_assert_not(peer_is_closing(&worker->peer));
         say(worker, "PONG\r\n");
         pass(60);
     }
@@ -199,7 +199,7 @@ Test(pods, backend_outlasts_its_token_until_a_reload_forbids_that)
     trust(LASTING "permissions { publish: more }");
     pass(1);
     cr_expect(may_publish(pod, "more") && !may_publish(pod, "chat"));
-    cr_expect(show(token)->peer.is_closing);
+    cr_expect(peer_is_closing(&show(token)->peer));
     trust("backends: true, " OWN);
     pass(1);
     cr_expect_eq(pod->peer.status, STATUS_AUTH_EXPIRED);
@@ -221,7 +221,7 @@ Test(pods, pod_gets_and_loses_a_grant_without_a_reconnect)
     cr_expect_not(may_publish(ann, "more"));
     configure(text_of("authorization { tokens: [ %s, %s ] }",
                       issuer_with(text_of("%s { role: admin }", form)), all));
-    cr_expect(ann->peer.is_closing);
+    cr_expect(peer_is_closing(&ann->peer));
 }
 
 Test(pods, replicas_of_a_backend_share_their_limit_of_subscriptions)
@@ -258,5 +258,5 @@ Test(pods, new_entry_for_one_name_disconnects_nobody_else)
     bob = end_user("bob", "");
     configure(text_of("authorization { tokens: [ %s, %s ] }",
                       issuer_with(OWN ", require { sub: ann }"), issuer_with(OWN)));
-    cr_expect(ann->peer.is_closing && !bob->peer.is_closing);
+    cr_expect(peer_is_closing(&ann->peer) && !peer_is_closing(&bob->peer));
 }

@@ -92,11 +92,11 @@ Test(tokens, issuer_closes_the_node_to_clients_without_credentials)
     configure(text_of("accounts { $SYS { users: [ {user: admin, password: x} ] } }\n"
                       "authorization { tokens: [ %s ] }",
                       issuer_with(OWN)));
-    cr_expect(join_saying(0, "{}")->peer.is_closing);
-    cr_expect_not(join_as(0, "admin")->peer.is_closing);
+    cr_expect(peer_is_closing(&join_saying(0, "{}")->peer));
+    cr_expect_not(peer_is_closing(&join_as(0, "admin")->peer));
     configure(text_of("authorization { tokens: [ %s ] }", issuer_with(OWN)));
-    cr_expect(join_saying(0, "{}")->peer.is_closing);
-    cr_expect(join_saying(0, "{\"user\":\"ann\"}")->peer.is_closing);
+    cr_expect(peer_is_closing(&join_saying(0, "{}")->peer));
+    cr_expect(peer_is_closing(&join_saying(0, "{\"user\":\"ann\"}")->peer));
 }
 
 Test(tokens, static_token_works_beside_them)
@@ -113,10 +113,10 @@ Test(tokens, leaf_node_needs_its_connection_type_and_gets_no_inboxes)
 
     trust(OWN);
     fake_leaf_say(leaf = fake_leaf_connects(), connect);
-    cr_expect(leaf->peer.is_closing);
+    cr_expect(peer_is_closing(&leaf->peer));
     trust("permissions { subscribe: \"{{none}}\" }, allowed_connection_types: [LEAFNODE]");
     fake_leaf_say(leaf = fake_leaf_connects(), connect);
-    cr_assert_not(leaf->peer.is_closing);
+    cr_assert_not(peer_is_closing(&leaf->peer));
     fake_leaf_say(leaf, "LS+ _INBOX.a\r\nLS+ news\r\n");
     fake_leaf_heard(leaf);
     say(join_as(0, "backend"), "PUB _INBOX.a 0\r\n\r\nPUB news 0\r\n\r\n");
@@ -135,11 +135,11 @@ Test(tokens, connection_ends_when_its_latest_token_expires)
     say(ann, connect_with(token_until(now_s + 20)));
     trust(OWN);
     pass(10);
-    cr_expect_not(ann->peer.is_closing);
+    cr_expect_not(peer_is_closing(&ann->peer));
     heard(ann);
     pass(2.5);
     cr_expect_str_eq(heard(ann), "-ERR 'User Authentication Expired'\r\n");
-    cr_expect(ann->peer.is_closing);
+    cr_expect(peer_is_closing(&ann->peer));
 }
 
 /* --- templates ------------------------------------------------------------------------------- */
@@ -372,7 +372,7 @@ Test(tokens, connections_are_limited_for_each_end_user_also_after_a_reload)
                      "authorization.tokens'\r\n");
     end_user("bob", "");
     say(first, connect_with(token_of("ann", "")));
-    cr_expect_not(first->peer.is_closing);
+    cr_expect_not(peer_is_closing(&first->peer));
     leave(first);
     end_user("ann", "");
 }
@@ -493,7 +493,7 @@ Test(tokens, neighbour_of_a_blocked_address_renews_its_token)
     cr_expect_eq(show(token_of("bob", ""))->peer.status, STATUS_ADDRESS_BLOCKED);
     say(ann, text_of("CONNECT {\"verbose\":true,\"auth_token\":\"%s\"}\r\n", token_of("ann", "")));
     cr_expect_str_eq(heard(ann), "+OK\r\n");
-    cr_expect_not(ann->peer.is_closing);
+    cr_expect_not(peer_is_closing(&ann->peer));
 }
 
 Test(tokens, logged_in_client_of_a_blocked_address_cannot_guess_other_secrets)
@@ -525,7 +525,7 @@ Test(tokens, reload_keeps_a_client_that_is_renewing_its_token)
     peer_wait(&ann->peer, WAIT_LOGIN);
     trust(OWN);
     login_answer(ann->peer.shard, ann->peer.cid, STATUS_OK, ann->login.user, NULL);
-    cr_expect_not(ann->peer.is_closing);
+    cr_expect_not(peer_is_closing(&ann->peer));
 }
 
 Test(tokens, reload_closes_those_who_must_show_their_token_again)
@@ -535,11 +535,11 @@ Test(tokens, reload_closes_those_who_must_show_their_token_again)
     trust(OWN);
     ann = end_user("ann", ",\"banned\":\"chat\"");
     trust("permissions { subscribe { allow: chat, deny: \"{{banned}}\" } }");
-    cr_expect(ann->peer.is_closing);
+    cr_expect(peer_is_closing(&ann->peer));
     cr_expect_str_eq(heard(ann), "");
     ann = end_user("ann", ",\"banned\":[]");
     configure("accounts { WEB { users: [ {user: backend, password: x} ] } }");
-    cr_expect(ann->peer.is_closing);
+    cr_expect(peer_is_closing(&ann->peer));
 }
 
 /* --- names and required claims ---------------------------------------------------------------- */
@@ -556,7 +556,7 @@ Test(tokens, name_can_be_a_number_or_another_claim_also_after_a_reload)
     cr_expect(may_subscribe(c, "user.9007199254740993.a"));
     expect_refusal(sign(HS256, VALID ",\"sub\":true", SECRET), "claim sub");
     trust(OWN ", name_claim: mail");
-    cr_expect(c->peer.is_closing);
+    cr_expect(peer_is_closing(&c->peer));
     expect_refusal(token_of("ann", ""), "name_claim");
     trust(by_mail);
     c = end_user("u7", ",\"user\":{\"mail\":\"ann@a\"}");
@@ -610,11 +610,11 @@ Test(tokens, first_entry_that_fits_applies_also_after_a_reload)
     cr_expect(may_subscribe(both, "a") && !may_subscribe(both, "b"));
     cr_expect(may_subscribe(second, "b") && !may_subscribe(second, "a"));
     trust_in_order(ROLE("b"), ROLE("a"));
-    cr_expect(both->peer.is_closing);
+    cr_expect(peer_is_closing(&both->peer));
     cr_expect(may_subscribe(end_user("ann", roles), "b") && may_subscribe(second, "b"));
     cr_expect(may_subscribe(neither, "chat") && !may_subscribe(neither, "b"));
     trust_in_order(ROLE("c"), ROLE("a"));
-    cr_expect(second->peer.is_closing && neither->peer.is_closing);
+    cr_expect(peer_is_closing(&second->peer) && peer_is_closing(&neither->peer));
 }
 
 Test(tokens, only_connect_may_exceed_max_control_line)

@@ -95,7 +95,7 @@ static inline bool is_accepted(struct client *c, const char *line)
 {
     heard(c);
     say(c, line);
-    cr_assert_not(c->peer.is_closing);
+    cr_assert_not(peer_is_closing(&c->peer));
     return strstr(heard(c), "Permissions Violation") == NULL;
 }
 

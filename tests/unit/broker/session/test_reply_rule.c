@@ -32,7 +32,7 @@ static struct leaf *leaf_of_user(const char *user, const char *interest)
                                 "\"user\":\"%s\",\"pass\":\"x\"}\r\n%s",
                                 count, count, user, interest));
     fake_leaf_heard(leaf);
-    cr_assert_not(leaf->peer.is_closing);
+    cr_assert_not(peer_is_closing(&leaf->peer));
     return leaf;
 }
 
@@ -62,7 +62,7 @@ static bool client_may_name(const char *reply)
 static bool leaf_may_name(const char *reply)
 {
     fake_leaf_say(eves_leaf, text_of("LMSG ask %s 0\r\n\r\n", reply));
-    cr_assert_not(eves_leaf->peer.is_closing);
+    cr_assert_not(peer_is_closing(&eves_leaf->peer));
     return count_of(heard(ann), "MSG ask ") == 1;
 }
 

@@ -370,7 +370,7 @@ Test(pace, node_that_is_stopping_is_not_held)
         route_sends("foo", 900000);
         cr_assert_not(peer_is_held(&b->route->peer));
     }
-    cr_expect_not(slow->peer.is_closing);
+    cr_expect_not(peer_is_closing(&slow->peer));
 }
 
 Test(pace, link_does_not_wait_for_another_link)
@@ -558,7 +558,7 @@ Test(pace, bytes_of_held_sources_do_not_count_towards_max_pending)
         for (unsigned i = 0; i < 12; i++)
             say_large(from[i], "foo", 'x', MB);
         say(slow, "PING\r\n");
-        cr_assert_not(slow->peer.is_closing);
+        cr_assert_not(peer_is_closing(&slow->peer));
         take(slow, 12 * MB);
         held_ms(&from[11]->peer);
     }
@@ -578,7 +578,7 @@ Test(pace, messages_that_arrive_while_the_node_is_late_do_not_count_towards_max_
     struct client *c = consumer(1, "foo");
 
     route_streams("foo", 20);
-    cr_assert_not(c->peer.is_closing);
+    cr_assert_not(peer_is_closing(&c->peer));
     cr_expect_geq(c->peer.outbox.pending, 20 * MB);
 
     take(c, 1); /* from now on, the subscriber is at fault */
@@ -592,7 +592,7 @@ Test(pace, subscriber_whose_socket_has_room_again_has_not_stopped)
 
     peer_set_output(&c->peer, OUTPUT_AWAITS_TURN);
     route_streams("foo", 20); /* over three seconds */
-    cr_expect_not(c->peer.is_closing);
+    cr_expect_not(peer_is_closing(&c->peer));
 }
 
 Test(pace, subscriber_below_the_guaranteed_rate_is_closed)
@@ -601,7 +601,7 @@ Test(pace, subscriber_below_the_guaranteed_rate_is_closed)
     struct client *from = join(0);
     int sent = 0;
 
-    for (; sent < 20 && !slow->peer.is_closing; sent++) {
+    for (; sent < 20 && !peer_is_closing(&slow->peer); sent++) {
         say_large(from, "foo", 'x', MB);
         take(slow, MB / 2);
         held_ms(&from->peer);
@@ -616,7 +616,7 @@ static void expect_drops(const struct leaf *leaf, uint64_t count)
 {
     cr_expect_eq(b->route->link.dropped, count);
     cr_expect_eq(leaf->link.dropped, count);
-    cr_expect_not(b->route->peer.is_closing || leaf->peer.is_closing);
+    cr_expect_not(peer_is_closing(&b->route->peer) || peer_is_closing(&leaf->peer));
 }
 
 Test(pace, link_drops_messages_from_half_of_the_memory)

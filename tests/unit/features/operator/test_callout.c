@@ -185,7 +185,7 @@ static void answer(const struct request *r, const char *payload)
 static bool is_in(struct client *c)
 {
     say(c, "");
-    return strstr(heard(c), "PONG\r\n") != NULL && !c->peer.is_closing;
+    return strstr(heard(c), "PONG\r\n") != NULL && !peer_is_closing(&c->peer);
 }
 
 static struct client *admitted(const char *outer, const char *inner)
@@ -463,7 +463,7 @@ Test(callout, time_that_requests_wait_for_the_thread_does_not_count)
     pass(5);
     run_tasks();
     pass(1.5);
-    cr_expect_not(last->peer.is_closing);
+    cr_expect_not(peer_is_closing(&last->peer));
 }
 
 Test(callout, logins_wait_while_a_slow_service_answers_earlier_ones)
@@ -631,12 +631,12 @@ Test(callout, users_stay_after_a_reload_unless_their_account_is_gone_or_gets_the
 
     answer(&r, admission(&r, "'aud':'APP'", ""));
     configure_callout("", "");
-    cr_expect_not(global->peer.is_closing || spy->peer.is_closing);
+    cr_expect_not(peer_is_closing(&global->peer) || peer_is_closing(&spy->peer));
     configure(text_of("accounts { APP {} }, authorization { auth_callout { issuer: %s, "
                       "auth_users: [auth] } }",
                       test_key("A")));
-    cr_expect_not(app->peer.is_closing || stranger->peer.is_closing);
-    cr_expect(global->peer.is_closing && spy->peer.is_closing);
+    cr_expect_not(peer_is_closing(&app->peer) || peer_is_closing(&stranger->peer));
+    cr_expect(peer_is_closing(&global->peer) && peer_is_closing(&spy->peer));
 }
 
 Test(callout, new_issuer_and_removal_of_the_service_close_its_users_without_an_error)
@@ -646,12 +646,12 @@ Test(callout, new_issuer_and_removal_of_the_service_close_its_users_without_an_e
     configure(text_of(ACCOUNTS "\nauthorization { auth_callout { issuer: %s, account: AUTH, "
                                "auth_users: [auth] } }",
                       test_key("A2")));
-    cr_expect(c->peer.is_closing);
+    cr_expect(peer_is_closing(&c->peer));
     cr_expect_null(strstr(heard(c), "-ERR"));
     configure_callout("", "");
     c = admitted("'aud':'APP'", "");
     configure(ACCOUNTS);
-    cr_expect(c->peer.is_closing);
+    cr_expect(peer_is_closing(&c->peer));
     cr_expect_null(strstr(heard(c), "-ERR"));
 }
 
@@ -669,7 +669,7 @@ Test(callout, answer_is_judged_by_the_settings_after_a_reload)
     r = next_request();
     configure(ACCOUNTS);
     answer(&r, admission(&r, "'aud':'APP'", ""));
-    cr_expect(c->peer.is_closing && !c->login.is_admitted);
+    cr_expect(peer_is_closing(&c->peer) && !c->login.is_admitted);
 }
 
 /* --- the claim of an account; tests/integration/auth/callout.test.js has the logins with an operator --- */

@@ -56,7 +56,7 @@ Test(entering_messages, line_of_the_store_closes_a_leaf_connection)
         struct leaf *leaf = natter_leaf();
 
         fake_leaf_say(leaf, lines[i]);
-        cr_expect(leaf->peer.is_closing, "%s", lines[i]);
+        cr_expect(peer_is_closing(&leaf->peer), "%s", lines[i]);
     }
     cr_expect_str_eq(value_of("p.a"), "");
 }

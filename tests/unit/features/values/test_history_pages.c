@@ -250,7 +250,7 @@ Test(history_pages, old_page_does_not_visit_later_messages)
                bytes_of_str(text_of(
                    "GET /subscribe?subject=long.a&before=%s HTTP/1.1\r\nHost: a\r\n\r\n", before)),
                nullptr, fixture.now_ns);
-    cr_expect(c->peer.is_closing);
+    cr_expect(peer_is_closing(&c->peer));
     cr_expect_eq(count_of(heard(c), "\"beginning\""), 1);
 }
 

@@ -196,7 +196,7 @@ Test(markers, invalid_line_closes_the_route)
         struct fake_route *n = met_node(text_of("%c", (int)('a' + i)));
 
         fake_route_sayf(n, "LVSYNC $G GAP %s\r\n", lines[i]);
-        cr_expect(n->route->peer.is_closing, "%s", lines[i]);
+        cr_expect(peer_is_closing(&n->route->peer), "%s", lines[i]);
     }
 }
 

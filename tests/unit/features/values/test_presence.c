@@ -65,7 +65,7 @@ static const char *heard_within(double seconds)
         pass(seconds / 20);
         fixture_carry();
         for (struct route *r = test_cluster.routes; r != NULL; r = r->next) {
-            while (r->peer.pongs_due > 0 && !r->peer.is_closing)
+            while (r->peer.pongs_due > 0 && !peer_is_closing(&r->peer))
                 turn_input(&r->peer, bytes_of_str("PONG\r\n"), NULL, fixture.now_ns);
         }
     }

@@ -160,7 +160,7 @@ Test(store_memory, live_reader_that_misses_a_message_is_closed_and_resumes_befor
             pass(1.1);
             settle();
             received = bodies(c);
-            if (c->peer.is_closing) {
+            if (peer_is_closing(&c->peer)) {
                 c = join(0);
                 sayf(c, "SUB %s 0\r\nSUB c.a 1\r\nPING\r\n", last_reply);
                 settle();

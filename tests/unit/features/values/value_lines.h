@@ -54,7 +54,7 @@ static inline void settle(void)
         pass(0.001);
         fixture_carry();
         for (struct route *r = test_cluster.routes; r != NULL; r = r->next) {
-            while (r->peer.pongs_due > 0 && !r->peer.is_closing)
+            while (r->peer.pongs_due > 0 && !peer_is_closing(&r->peer))
                 turn_input(&r->peer, bytes_of_str("PONG\r\n"), NULL, fixture.now_ns);
         }
     }

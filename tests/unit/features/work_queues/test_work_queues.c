@@ -643,7 +643,7 @@ Test(work_queue, undrain_cancels_the_move_of_a_worker)
         cr_assert_str_eq(jobs_of(c), "1");
         respond(c, 0);
         wait_for(0.3);
-        cr_assert_not(peer_is_ending(&c->peer) || c->is_finishing);
+        cr_assert_not(peer_is_ending(&c->peer) || client_is_finishing(c));
         cr_assert_str_eq(jobs_of(c), "2");
 
         fixture.broker.is_drained = true;

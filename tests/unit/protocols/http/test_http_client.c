@@ -212,7 +212,8 @@ Test(http, slow_body_and_idle_connection_end)
 
     heard(idle);
     for (int i = 0; i < 4; i++) {
-        cr_assert(!silent->peer.is_closing && !slow->peer.is_closing && !idle->peer.is_closing);
+        cr_assert(!peer_is_closing(&silent->peer) && !peer_is_closing(&slow->peer) &&
+                  !peer_is_closing(&idle->peer));
         pass(24);
         say(slow, "1\r\nx\r\n");
     }
@@ -232,10 +233,10 @@ Test(http, request_of_another_end_user_is_handed_over_after_the_last_response)
     for (size_t i = 0; i < sizeof first / sizeof first[0]; i++) {
         struct client *c = page(text_of("%s" POST("/publish/b", ""), first[i]));
 
-        cr_expect_not(c->hands_over);
+        cr_expect_not(c->peer.life == LIFE_HANDS_OVER);
         cr_expect_str_eq(statuses(c), "204 ");
         pass(0.1);
-        cr_expect(c->hands_over);
+        cr_expect(c->peer.life == LIFE_HANDS_OVER);
         cr_expect_str_empty(last_words(c));
         cr_expect_str_eq(heard(watcher), "MSG a 1 2\r\nhi\r\n");
     }
@@ -455,7 +456,7 @@ Test(http, published_request_outlives_its_token_but_nothing_else_does)
     pass(2);
     cr_expect_not(peer_is_closing(&c->peer), "a proxy may reuse the connection");
     say(c, HEAD("POST /publish/a", "Content-Length: 0\r\n"));
-    cr_expect(c->hands_over);
+    cr_expect(c->peer.life == LIFE_HANDS_OVER);
     cr_expect_str_eq(heard(watcher), "");
 
     c = page(HEAD("POST /publish/a", "Content-Length: 1\r\n"));
