@@ -31,7 +31,7 @@ static void visit_shard(void *context, struct shard *shard)
         enum move_rank rank;
         uint64_t *count;
 
-        if (c == nullptr || !c->is_logged_in || peer_is_ending(p) ||
+        if (c == nullptr || !client_is_logged_in(c) || peer_is_ending(p) ||
             (rank = step->rule->rank(c, step->node)) == MOVE_NEVER)
             continue;
         /* Protocols such as HTTP share the WebSocket port. */

@@ -42,7 +42,7 @@ static void close_unauthenticated(void *context, struct shard *shard)
 {
     (void)context;
     for (struct peer *p = shard->peers; p != NULL; p = p->next) {
-        if (client_of(p) != NULL && !client_of(p)->is_logged_in)
+        if (client_of(p) != NULL && !client_is_logged_in(client_of(p)))
             peer_close(p, STATUS_SHUTDOWN);
     }
 }

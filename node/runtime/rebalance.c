@@ -25,7 +25,7 @@ static bool is_staying(const struct client *c)
 {
     const struct peer *p = &c->peer;
 
-    return c->is_logged_in && !client_must_move(c) && !client_is_finishing(c) &&
+    return client_is_logged_in(c) && !client_must_move(c) && !client_is_finishing(c) &&
            !peer_is_ending(p) &&
            (!client_protocols[c->port_kind].is_http || p->kind->has_interest(p) ||
             client_resumes(c));

@@ -88,7 +88,7 @@ static void close_untrusted_peers(struct worker *worker, const struct options *b
 static uint32_t close_excess(struct worker *worker, bool is_logged_in, uint32_t excess)
 {
     for (struct peer *p = worker->shard.peers; p != NULL && excess > 0; p = p->next) {
-        if (client_of(p) == NULL || client_of(p)->is_logged_in != is_logged_in ||
+        if (client_of(p) == NULL || client_is_logged_in(client_of(p)) != is_logged_in ||
             client_of(p)->login.is_turned_away)
             continue;
         peer_close(p, STATUS_TOO_MANY_CONNECTIONS);

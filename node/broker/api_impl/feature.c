@@ -122,7 +122,7 @@ struct client_view client_view(struct client *c)
                                 .ip = c->peer.ip,
                                 .port = c->peer.port,
                                 .is_closing = peer_is_closing(&c->peer),
-                                .has_expired = c->has_expired};
+                                .has_expired = c->login_stage == LOGIN_EXPIRED};
 }
 
 void **client_states(const struct client *c)

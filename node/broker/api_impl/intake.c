@@ -221,7 +221,7 @@ enum status note_deliver(struct shard *shard, const struct note *note)
     if (peer_is_ending(&c->peer))
         return STATUS_PEER_CLOSED;
     /* From now on the feature sees each message of this client, and so notices its responses. */
-    c->peer.is_worker = true;
+    c->peer.role = ROLE_WORKER;
     c->checks = CHECKS_NEEDED;
     if (c->peer.allows_responses)
         permission_cache_allow_response(c->permission_cache, e->reply, shard->now_ns);

@@ -30,7 +30,7 @@ static_assert(sizeof(struct client) <= 776, "keep idle connections small");
 
 void client_send_ok(struct client *c)
 {
-    if (c->verbose)
+    if (c->connect.verbose)
         peer_send(&c->peer, bytes_of_str("+OK\r\n"));
 }
 
@@ -95,7 +95,7 @@ void client_tell_verdict(struct client *c, struct bytes subject, struct verdict 
         return;
     if (verdict.kind != VERDICT_REFUSED) {
         client_send_ok(c);
-    } else if (c->verbose) {
+    } else if (c->connect.verbose) {
         client_send_refusal(c, "Publish to", subject, verdict);
     } else if (!c->connect.publish_acks && !c->has_refusal && survives_errors(c)) {
         /* After the usual words, nats.js would fail the oldest of its open requests to this subject. */
@@ -222,7 +222,7 @@ void client_choose_to_move(struct client *c)
 bool client_ask_to_move(struct client *c)
 {
     if (client_protocols[c->port_kind].notify == NULL &&
-        (!c->peer.has_ponged || c->connect.protocol < 1))
+        (!peer_has_ponged(&c->peer) || c->connect.protocol < 1))
         return false;
     client_choose_to_move(c);
     c->peer.kind->info_changed(&c->peer);
@@ -233,12 +233,12 @@ bool client_resumes(const struct client *c)
 {
     const struct protocol *protocol = &client_protocols[c->port_kind];
 
-    if (c->peer.is_worker)
+    if (c->peer.role == ROLE_WORKER)
         return false;
     if (protocol->resumes != nullptr)
         return protocol->resumes(c);
     return c->port_kind == PORT_WEBSOCKET && c->connect.heartbeats && c->connect.protocol >= 1 &&
-           c->peer.has_ponged;
+           peer_has_ponged(&c->peer);
 }
 
 /* Calls finish_client() of the feature that has given the client work (api/module.h). False if there is none. */
@@ -288,7 +288,9 @@ uint64_t client_expired(struct peer *p)
     const struct user *user = c->login.user;
     uint64_t wall_ns = broker_wall_ns(p->shard);
 
-    c->has_expired = true;
+    if (!client_is_logged_in(c))
+        return 0;
+    client_set_login_stage(c, LOGIN_EXPIRED);
     if (user == NULL || user->kind != AUTH_JWT || user->is_end_user ||
         wall_ns >= user->expires_wall_ns + CLIENT_EXPIRED_NS)
         return 0;
@@ -299,7 +301,7 @@ void client_update_info(struct peer *p)
 {
     struct client *c = client_of(p);
 
-    if (!c->peer.has_ponged)
+    if (!peer_has_ponged(&c->peer))
         c->info_is_due = true; /* it may not have sent its protocol version yet */
     else if (c->connect.protocol >= 1)
         client_send_info(c, false);
@@ -348,7 +350,7 @@ size_t client_memory_bytes(const struct client *c)
 void client_set_checks(struct client *c)
 {
     login_rate_limit_reset(&c->peer);
-    if (c->pedantic || c->peer.is_worker || c->peer.life >= LIFE_ENDED ||
+    if (c->connect.pedantic || c->peer.role == ROLE_WORKER || c->peer.life >= LIFE_ENDED ||
         c->login.has_dropping_limit || atomic_load(&c->account->mappings) != NULL ||
         (c->permission_cache != NULL &&
          (!permission_cache_is_steady(c->permission_cache) || c->login.permissions->is_strict)))
@@ -454,9 +456,6 @@ struct client *client_new(const struct peer_setup *setup)
     c->account = &setup->shard->broker->global;
     c->tls = setup->tls;
     c->port_kind = (uint8_t)setup->port_kind;
-    c->peer.echo = c->connect.echo;
-    c->verbose = c->connect.verbose;
-    c->pedantic = c->connect.pedantic;
     client_set_checks(c);
     client_options_changed(&c->peer);
     atomic_fetch_add(&setup->shard->broker->connections, 1);
@@ -464,20 +463,33 @@ struct client *client_new(const struct peer_setup *setup)
     return c;
 }
 
+void client_set_login_stage(struct client *c, enum login_stage to)
+{
+    /* Other protocols skip LOGIN_SENT. A client whose token expires before its login is done has no jobs to finish. */
+    assert(to >= c->login_stage && (to != LOGIN_EXPIRED || client_is_logged_in(c)));
+    c->login_stage = to;
+}
+
+void client_set_login_attempt(struct client *c, enum login_attempt to, bool has_failed)
+{
+    /* One attempt runs at a time, and ends when the module has got its result. */
+    assert((c->login_attempt == ATTEMPT_NONE) == (to == ATTEMPT_FIRST || to == ATTEMPT_FURTHER));
+    if (has_failed && c->login_attempt == ATTEMPT_FIRST)
+        c->login.has_credentials = false;
+    c->login_attempt = to;
+}
+
 void client_note_login(struct client *c)
 {
     _Atomic uint64_t *counts = c->peer.shard->broker->port_counts[c->port_kind];
 
     /* no_auth_user admits a client before its CONNECT, which may then be refused. */
-    if (!c->login.is_admitted || c->login.verification != NULL || c->login.has_failed ||
-        c->peer.status == STATUS_NODE_FULL)
-        return;
-    c->has_new_login = false;
-    if (c->is_logged_in)
+    if (client_is_logged_in(c) || !c->login.is_admitted || c->login.verification != NULL ||
+        c->login.has_failed || c->peer.status == STATUS_NODE_FULL)
         return;
     counts[PORT_CLIENTS]++;
     counts[PORT_LOGINS]++;
-    c->is_logged_in = true;
+    client_set_login_stage(c, LOGIN_DONE);
     atomic_fetch_add(&c->account->logged_in, 1);
     note_account_change(c);
     MODULES_CALL_IN(events, peer_joined, &c->peer);
@@ -497,7 +509,7 @@ enum status client_join(struct client *c, struct account *account)
         login_leave_account(&c->peer, c->account);
         account_leave(c->account);
     }
-    if (c->is_logged_in) {
+    if (client_is_logged_in(c)) {
         atomic_fetch_sub(&c->account->logged_in, 1);
         atomic_fetch_add(&account->logged_in, 1);
     }
@@ -590,7 +602,7 @@ void client_free(struct peer *p)
     p->shard->has_new_interest = true;
     note_account_change(c);
     /* Leave each count and limit that the client has entered, depending on how far its login got. */
-    if (c->is_logged_in) {
+    if (client_is_logged_in(c)) {
         _Atomic uint64_t *counts = p->shard->broker->port_counts[c->port_kind];
 
         counts[PORT_CLIENTS]--;
@@ -632,7 +644,7 @@ void client_check(const struct peer *p)
     if (c->waiting != NULL)
         waiting_check(c);
     stream_import_check(&c->stream_imports, p);
-    assert(c->checks == CHECKS_NEEDED || !c->pedantic);
+    assert(c->checks == CHECKS_NEEDED || !c->connect.pedantic);
     assert((c->permission_cache != NULL) == (c->login.permissions != NULL));
     assert(((p->waits & WAIT_LOGIN) != 0) == (c->login.verification != NULL));
     assert(((p->waits & WAIT_TIMED) != 0) == (p->resume_due_ns != 0));

@@ -35,6 +35,22 @@ enum __attribute__((packed)) publish_checks {
     CHECKS_AUDITED /* like CHECKS_SKIPPED, but the checks run, and the node aborts if one has an effect */
 };
 
+/* How far a client has come with its first login. It only advances, by client_set_login_stage(). */
+enum login_stage : uint8_t {
+    LOGIN_AWAITED,
+    LOGIN_SENT,   /* it has sent CONNECT, and client_note_login() has yet to count that */
+    LOGIN_DONE,   /* it counts as a client of its account */
+    LOGIN_EXPIRED /* so has its token, but it may finish its jobs */
+};
+
+/* The attempt that client_login() has begun for another protocol. A client may try again at any stage. */
+enum login_attempt : uint8_t {
+    ATTEMPT_NONE,
+    ATTEMPT_FIRST,     /* the client has had no credentials before */
+    ATTEMPT_FURTHER,   /* it has, and keeps them if this attempt fails */
+    ATTEMPT_OTHER_USER /* the credentials are valid, but it may not become that user */
+};
+
 /* Whether the node wants a client to go elsewhere. client_set_leaving() changes it. */
 enum leaving : uint8_t {
     LEAVING_NO,
@@ -51,29 +67,17 @@ struct client {
     struct account *account;    /* the global account until client_join() */
     uint8_t port_kind;          /* enum port_kind: the port it connected to */
     struct tls_offer tls;       /* what its INFO says about TLS */
-    bool verbose;               /* it gets +OK for each operation */
     enum publish_checks checks; /* whether its messages may take the fast path */
     /* It is a member of a queue group that does not answer PINGs (silent_member.h). Other shards read this while the
-     * account is locked. Keep it apart from other bit-fields: writing a neighbour in the same byte would be a data
-     * race. */
-    bool is_silent : 1;
-    bool may_wait; /* it has rules of slow_subscribers, or <waiting> */
+     * account is locked, so it must not be a bit-field. */
+    bool is_silent;
+    enum login_stage login_stage;
+    enum login_attempt login_attempt;
     enum leaving leaving;
-    bool no_responders : 1; /* it gets status 503 for a request that nobody receives */
-    bool pedantic : 1;      /* it gets an error if it publishes to an invalid subject */
 
     /* INFO */
     bool info_is_due : 1; /* it gets another INFO after the next PONG */
     bool has_urls : 1;    /* has received connect_urls in INFO */
-
-    /* Authentication */
-    bool is_logged_in : 1;  /* its CONNECT was accepted */
-    bool has_new_login : 1; /* it has sent CONNECT, and client_note_login() has yet to count that */
-    bool is_logging_in : 1; /* client_login() has begun a check */
-    /* Login.has_credentials before that check, to restore it after a failure. */
-    bool had_credentials : 1;
-    bool is_other_user : 1; /* that check has found valid credentials of another user */
-    bool has_expired : 1;   /* its token has expired, but it may finish its jobs */
 
     /* Confirmations of its messages: see session/publish_acks.h and api/intake.h */
     bool awaits_intakes : 1; /* it sleeps until it has no <open_receipts> */
@@ -86,9 +90,7 @@ struct client {
     /* Subscriptions */
     bool has_subscribed : 1;  /* since its last PING: see session/delayed_pongs.h */
     bool has_service : 1;     /* it may run a microservice: see session/service_checks.h */
-    bool is_new_reader : 1;   /* it has asked to catch up on history, which has not started yet */
     bool belongs_on_home : 1; /* the runtime must move it to the home shard, and leave it there */
-    bool uses_both_ways : 1;  /* its latest message: see session/history_order.c */
     union {
         uint32_t open_receipts; /* that work queues owe it, until it closes */
         uint32_t shed_at; /* then: where client_shed() continues in <subs>; any start will do */
@@ -127,6 +129,18 @@ static inline struct client *client_of(struct peer *p)
     return p->type == PEER_CLIENT ? (struct client *)p : NULL;
 }
 
+/* Whether its messages may have to wait outside its outbox: see waiting.h. */
+static inline bool client_may_wait(const struct client *c)
+{
+    return c->waiting != nullptr ||
+           (c->login.user != nullptr && slow_rules_exist(&c->login.user->slow_rules));
+}
+
+static inline bool client_is_logged_in(const struct client *c)
+{
+    return c->login_stage >= LOGIN_DONE;
+}
+
 static inline bool client_must_move(const struct client *c)
 {
     return c->leaving == LEAVING_CHOSEN || c->leaving == LEAVING_FINISHING;
@@ -151,6 +165,11 @@ struct client *client_new(const struct peer_setup *setup);
  * messages gathered for delivery. Only admitted clients count towards an account's connections.
  *   STATUS_ACCOUNT_FULL, STATUS_OUT_OF_MEMORY  it stays in its account */
 enum status client_join(struct client *c, struct account *account);
+
+void client_set_login_stage(struct client *c, enum login_stage to);
+
+/* Ending an attempt that has failed restores <has_credentials> of the login. */
+void client_set_login_attempt(struct client *c, enum login_attempt to, bool has_failed);
 
 /* Call it at the end of an input in which the client has sent CONNECT. Once its credentials have been checked, counts
  * it among the logins of its account, and tells the modules. */
@@ -294,8 +313,9 @@ void client_resumed(struct peer *p);
 /* Whether the subscription gets the messages of its own client. */
 static inline bool client_echoes(const struct peer *p, const struct subscription *sub)
 {
-    return p->echo || (p->kind->format != NULL && p->kind->format->echoes != NULL &&
-                       p->kind->format->echoes(sub));
+    return ((const struct client *)p)->connect.echo ||
+           (p->kind->format != NULL && p->kind->format->echoes != NULL &&
+            p->kind->format->echoes(sub));
 }
 
 /* Sets <is_unfiltered> of its subscriptions. Other shards build plans meanwhile, so call it without <is_known> before
@@ -308,7 +328,8 @@ void client_touch_subscription(struct client *c, const struct subscription *sub)
 /* Removes and frees a subscription. */
 void client_drop_subscription(struct client *c, struct subscription *sub);
 
-/* Removes its subscriptions in queue groups, because it can receive nothing any more. */
+/* Removes its subscriptions in queue groups, because it can receive nothing any more. It must be
+ * LIVENESS_UNWATCHABLE. */
 void client_leave_queue_groups(struct client *c);
 
 /* Frees all its subscriptions and their mirrors. Only for client_free(), since it skips what waits for them. */

@@ -71,7 +71,7 @@ static enum status drop_denied_subscriptions(struct client *c)
  * this shard's plans contain them, and a reload clears those anyway. */
 static void set_user(struct client *c, const struct user *user, bool is_unchanged)
 {
-    bool was_in_plans = c->login.permissions != NULL || c->may_wait;
+    bool was_in_plans = c->login.permissions != NULL || client_may_wait(c);
     bool changes_filters = !is_unchanged && (c->login.permissions != NULL ||
                                              (user != NULL && user->permissions != NULL));
 
@@ -86,10 +86,9 @@ static void set_user(struct client *c, const struct user *user, bool is_unchange
     /* Messages arrive without their reply subjects if the protocol or the permissions demand that. */
     c->peer.hides_replies = !format_gets_all_parts(c->peer.kind->format) ||
                             permissions_hide_replies(c->login.permissions);
-    c->may_wait = c->waiting != NULL || slow_rules_exist(client_slow_rules(c));
     if (c->waiting != NULL)
         waiting_rules_changed(c);
-    if (!is_unchanged && (was_in_plans || c->login.permissions != NULL || c->may_wait) &&
+    if (!is_unchanged && (was_in_plans || c->login.permissions != NULL || client_may_wait(c)) &&
         client_subscription_count(c) > 0)
         client_regroup(&c->peer); /* touches all its subscriptions */
     /* Decide again whether each message of the client needs a check, or may take the fast path. */
@@ -169,8 +168,8 @@ static enum status log_in_as(struct client *c, const struct user *user)
     bool is_other = is_other_user(c, user);
     enum status st;
 
-    if (is_other && client_protocol_is_module(c->port_kind) && c->is_logged_in &&
-        (c->had_credentials || client_subscription_count(c) > 0))
+    if (is_other && client_protocol_is_module(c->port_kind) && client_is_logged_in(c) &&
+        (c->login_attempt == ATTEMPT_FURTHER || client_subscription_count(c) > 0))
         return STATUS_DENIED;
     if (is_other && now->is_end_user)
         return STATUS_USER_CHANGED;
@@ -197,7 +196,7 @@ static enum status accept_client(struct peer *p, const struct user *user)
     if (st == STATUS_OK)
         st = login_check_subscription_limit(p);
     /* For other protocols client_login() checks the memory, since their clients may never send credentials. */
-    if (st == STATUS_OK && !client_of(p)->is_logged_in &&
+    if (st == STATUS_OK && !client_is_logged_in(client_of(p)) &&
         !client_protocol_is_module(client_of(p)->port_kind) && !login_has_memory(p))
         st = STATUS_NODE_FULL;
     if (st == STATUS_OK)

@@ -11,6 +11,7 @@
 #include "node/broker/client/stored.h"
 #include "node/broker/client/waiting.h"
 #include "node/broker/shard/broker.h"
+#include "node/broker/shard/keepalive.h"
 #include "node/broker/shard/shard.h"
 #include "node/config/permissions.h"
 
@@ -192,7 +193,7 @@ void client_leave_queue_groups(struct client *c)
             client_drop_subscription(c, sub);
         }
     }
-    c->peer.watch = WATCH_IDLE;
+    keepalive_set_liveness(&c->peer, LIVENESS_UNCHECKED);
 }
 
 void client_drop_all_subscriptions(struct client *c)

@@ -12,8 +12,8 @@
 void silent_member_watch(struct peer *p)
 {
     if (client_of(p)->port_kind > PORT_WEBSOCKET)
-        p->watch = WATCH_NEVER;
-    else if (p->has_ponged && p->shard->options->queue_member_timeout_ns > 0)
+        keepalive_set_liveness(p, LIVENESS_UNWATCHABLE);
+    else if (peer_has_ponged(p) && p->shard->options->queue_member_timeout_ns > 0)
         keepalive_watch(p);
 }
 
@@ -38,8 +38,7 @@ void silent_member_end(struct client *c)
     if (!c->is_silent)
         return;
     count_in_groups(c, false);
-    c->peer.watch = WATCH_IDLE;
-    c->peer.probed_ns = 0;
+    keepalive_set_liveness(&c->peer, LIVENESS_IDLE);
 }
 
 void silent_member_recount(struct client *c)

@@ -22,8 +22,8 @@
 struct client;
 struct peer;
 
-/* Call this when the client <p>, in WATCH_IDLE, was sent a message for a queue group. Does nothing before its first
- * PONG, since clients expect no PING until then. */
+/* Call this when the client <p>, which is not being watched, was sent a message for a queue group. Does nothing
+ * before its first PONG, since clients expect no PING until then. */
 void silent_member_watch(struct peer *p);
 
 /* For peer_kind.set_silent. */

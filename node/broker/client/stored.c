@@ -417,16 +417,17 @@ bool stored_refill(struct client *c, bool is_urgent)
 
 bool stored_begin_reader(struct client *c, const struct bytes *last_id, struct bytes sid)
 {
-    c->is_new_reader = true;
-    return store_callbacks == NULL ||
-           (waiting_begin(c) && store_callbacks->begin_reader(c, last_id, sid));
+    if (!waiting_begin(c))
+        return false;
+    c->waiting->is_new_reader = true;
+    return store_callbacks == NULL || store_callbacks->begin_reader(c, last_id, sid);
 }
 
 void stored_start_reader(struct client *c)
 {
-    if (!c->is_new_reader)
+    if (!waiting_is_new_reader(c))
         return;
-    c->is_new_reader = false;
+    c->waiting->is_new_reader = false;
     if (store_callbacks == NULL)
         client_notify(c, bytes_of("", 0), NOTICE_LIVE, bytes_of("", 0));
     else if (stored_knows(c))

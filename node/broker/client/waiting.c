@@ -198,7 +198,6 @@ bool waiting_may_pass(struct client *c, const struct waiting_messages *what)
     if (!waiting_begin(c))
         return false;
     c->waiting->rule_id = rule->id;
-    c->peer.has_slow_rule = true;
     /* Under a rule, messages pass only while the client keeps up, since the outbox cannot drop them later. */
     if (is_behind || !socket_keeps_up(c, what->bytes))
         return false;

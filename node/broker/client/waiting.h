@@ -82,12 +82,28 @@ struct waiting {
     size_t shared_bytes;               /* the part of <bytes> that is in blocks */
     size_t own_bytes;                  /* allocated for the rest, including unused room */
     bool has_new_user;                 /* its permissions may deny messages that already wait */
-    bool is_broken;                    /* the outbox ends with an incomplete message */
-    uint64_t dropped;                  /* messages so far */
-    uint64_t refilled_bytes;           /* where the last chunk ends: see waiting_mark_outbox() */
+    bool is_new_reader;
+    bool is_broken;          /* the outbox ends with an incomplete message */
+    uint64_t dropped;        /* messages so far */
+    uint64_t refilled_bytes; /* where the last chunk ends: see waiting_mark_outbox() */
     uint64_t rules_digest;
     uint64_t rule_id; /* the rule of its last message that had one; 0: none */
 };
+
+/* Whether a rule has applied to a message of this peer, which may therefore be slow. */
+static inline bool waiting_has_rule(const struct peer *p)
+{
+    const struct waiting *w =
+        p->type == PEER_CLIENT ? ((const struct client *)p)->waiting : nullptr;
+
+    return w != nullptr && w->rule_id != 0;
+}
+
+/* Whether the client has asked to catch up on history, and that has not started yet: see stored.h. */
+static inline bool waiting_is_new_reader(const struct client *c)
+{
+    return c->waiting != nullptr && c->waiting->is_new_reader;
+}
 
 /* Gives the client a struct waiting, unless it has one. False when out of memory. */
 bool waiting_begin(struct client *c);

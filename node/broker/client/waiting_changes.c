@@ -100,7 +100,6 @@ void waiting_rules_changed(struct client *c)
         return;
     w->rules_digest = digest;
     w->rule_id = 0;
-    c->peer.has_slow_rule = false;
     waiting_flush_all(c);
 }
 

@@ -35,7 +35,6 @@ bool waiting_begin(struct client *c)
     c->waiting = calloc(1, sizeof *c->waiting);
     if (c->waiting == NULL)
         return false;
-    c->may_wait = true;
     c->waiting->shard = c->peer.shard;
     c->waiting->rules_digest = slow_rules_digest(client_slow_rules(c));
     return true;

@@ -380,7 +380,8 @@ void gossip_receive(struct cluster *cluster, struct route *route, struct server_
     if (info->ldm != route->info.ldm)
         log_event(LOG_INFO, info->ldm ? "cluster.lame_duck" : "cluster.lame_duck_over",
                   "peer=\"%s\" id=%s", route_name(route), info->server_id);
-    route->peer.is_stopping = info->stopping;
+    if (route->peer.role != ROLE_LOOKUPD)
+        route->peer.role = info->stopping ? ROLE_STOPPING_NODE : ROLE_ORDINARY;
     link_lock(&route->link); /* plans depend on what the other node imports */
     before = route->info;
     route->info = *info;

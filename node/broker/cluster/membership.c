@@ -635,7 +635,9 @@ static void register_route(struct cluster *cluster, struct route *route)
     route->registered_ns = now_of(cluster);
     atomic_store(&route->peer.shard->broker->lacks_jetstream,
                  false); /* the new server may have it */
-    route->is_lookupd = route->peer.is_lookupd = info->lookupd;
+    route->is_lookupd = info->lookupd;
+    if (info->lookupd)
+        route->peer.role = ROLE_LOOKUPD;
     route->is_near = text_is_set(zone) && info->zone != NULL && strcmp(zone, info->zone) == 0;
     route->peer.headers = info->headers && !options_of(cluster)->no_header_support;
     (*registered_count(cluster, route))++;

@@ -98,7 +98,8 @@ static void answer_no_responders(struct shard *shard)
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
     uint64_t visits_max = step_visits(&shard->step) + NO_RESPONDERS_VISITS_MAX;
 
-    if (d->source.peer != NULL ? c == NULL || !c->no_responders : d->source.client_ref.cid == 0)
+    if (d->source.peer != NULL ? c == NULL || !c->connect.no_responders
+                               : d->source.client_ref.cid == 0)
         return;
     for (uint32_t i = 0; i < d->batch.count && step_visits(&shard->step) < visits_max; i++) {
         struct bytes reply = bytes_of(d->batch.messages[i].tail, d->batch.messages[i].reply_len);
@@ -382,7 +383,8 @@ bool delivery_begin(struct client *c, const struct event *event, struct block *i
     d->source.account = c->account;
     has_plan = open_batch(shard, copy, event->subject, input_block, false);
 
-    if (c->verbose) /* its own subscriptions receive a message before the +OK of the next one */
+    /* Its own subscriptions receive a message before the +OK of the next one. */
+    if (c->connect.verbose)
         d->current.limit = 1;
     return has_plan;
 }
@@ -541,7 +543,7 @@ struct verdict delivery_publish_singly(struct client *c, const struct event *eve
     }
     client_tell_verdict(c, event->subject, decision.verdict);
     d->results.had_no_subscribers = reached == 0;
-    if (c->no_responders && event->reply.len > 0) {
+    if (c->connect.no_responders && event->reply.len > 0) {
         if (reached == 0)
             no_responders_send(c, event->reply);
         else if (d->results.reached == 0 && d->results.asked_shards > 0)
@@ -574,7 +576,7 @@ publish_without_batch(struct client *c, const struct event *event, struct block 
         return !d->shard->step.is_over && !peer_is_waiting(&c->peer);
     }
     d->results.had_no_subscribers = true;
-    if (c->no_responders && event->reply.len > 0) {
+    if (c->connect.no_responders && event->reply.len > 0) {
         d->current.plan = NULL;
         no_responders_send(c, event->reply);
     }

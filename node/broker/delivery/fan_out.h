@@ -145,7 +145,7 @@ static inline bool render_for_group(struct shard *shard, const struct plan_group
                              .is_one_of_many = p->has_many_texts};
 
     /* A publisher without echo may be a member. It must not keep a block with its own messages in memory. */
-    if (from != NULL && !from->echo && from->type == PEER_CLIENT)
+    if (from != NULL && from->type == PEER_CLIENT && !((const struct client *)from)->connect.echo)
         to.audience += 2 * from->cid;
     if (saves_memory || (g->shares_template && suits_template(d, what)))
         return batch_render_template(&d->batch, form, shard->renderer.message.subject, &to);

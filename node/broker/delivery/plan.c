@@ -174,7 +174,7 @@ static inline void note_waiting(struct builder *builder, struct plan_match *matc
 {
     const struct client *c = (const struct client *)match->sub->peer;
 
-    if (match->shard == builder->cache->own_shard && c->may_wait &&
+    if (match->shard == builder->cache->own_shard && client_may_wait(c) &&
         subscription_is_plain(match->sub))
         find_rule(builder, match);
 }

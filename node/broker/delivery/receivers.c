@@ -60,8 +60,8 @@ static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t c
     struct delivery *d = shard->delivery;
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
 
-    if (c == NULL || !c->no_responders || d->current.plan->crosses_accounts || d->source.hops > 0 ||
-        shard->trace != NULL)
+    if (c == NULL || !c->connect.no_responders || d->current.plan->crosses_accounts ||
+        d->source.hops > 0 || shard->trace != NULL)
         return;
     for (uint32_t i = 0; i < d->batch.count; i++) {
         const struct message *m = &d->batch.messages[i];

@@ -66,7 +66,7 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
         deliver_to_subscriber(shard, member->sub, &chain, false);
     else
         deliver_traced(shard, member->sub, member->name, &chain);
-    if (member->sub->peer->watch == WATCH_IDLE)
+    if (member->sub->peer->liveness <= LIVENESS_IDLE)
         silent_member_watch(member->sub->peer);
     batch_drop_pieces(&d->batch);
 }
@@ -149,7 +149,7 @@ static void offer_to_intake(struct shard *shard, const struct plan_queue *q,
                                  .identity = d->decision->identity,
                                  .is_retry = is_retry,
                                  .is_dry_run = tracing_is_only(shard),
-                                 .has_no_echo = !c->peer.echo,
+                                 .has_no_echo = !c->connect.echo,
                                  .wants_receipt = wants_receipt(c, message)};
     struct intake_answer answer = modules[q->intake_slot].module->intake->admit(shard, &offer);
 

@@ -3,6 +3,7 @@
 #include "lib/base/log.h"
 #include "node/broker/client/client_auth.h"
 #include "node/broker/client/client_protocol.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/delivery.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/login/end_user_limits.h"
@@ -104,7 +105,7 @@ __attribute__((noinline)) static struct verdict publish_traced(struct client *c,
 static inline bool is_answered_singly(const struct client *c, unsigned flags)
 {
     if (!client_protocol_is_module(c->port_kind))
-        return c->verbose || c->connect.publish_acks;
+        return c->connect.verbose || c->connect.publish_acks;
     return client_protocols[c->port_kind].on_verdict == nullptr &&
            (flags & PUBLISH_UNANSWERED) == 0;
 }
@@ -203,12 +204,8 @@ static enum status apply_connect_options(struct client *c)
     if (c->connect.protocol < 0 || c->connect.protocol > 1)
         return STATUS_BAD_PROTOCOL_VERSION;
     client_options_changed(&c->peer);
-    c->peer.echo = c->connect.echo;
-    c->verbose = c->connect.verbose;
-    c->pedantic = c->connect.pedantic;
     client_set_checks(c);
-    c->no_responders = c->connect.no_responders;
-    if (c->no_responders && !c->peer.headers)
+    if (c->connect.no_responders && !c->peer.headers)
         return STATUS_NO_RESPONDERS_NEEDS_HEADERS;
     if (c->peer.headers != had_headers)
         client_regroup(&c->peer);
@@ -245,8 +242,9 @@ static enum status on_connect(struct client *c, const struct event *e)
     keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     if (!c->login.has_task)
         connect_forget_secrets(&c->connect);
-    c->info_is_due |= !c->is_logged_in && !c->connect.heartbeats;
-    c->has_new_login = true;
+    c->info_is_due |= !client_is_logged_in(c) && !c->connect.heartbeats;
+    if (c->login_stage == LOGIN_AWAITED)
+        client_set_login_stage(c, LOGIN_SENT);
     return st;
 }
 
@@ -265,7 +263,7 @@ __attribute__((noinline)) static enum status on_operation(struct client *c, cons
         delayed_pongs_answer(c);
     } else if (e->kind == EVENT_PONG) {
         keepalive_pong(&c->peer, c->peer.shard->now_ns);
-        if (c->peer.is_worker)
+        if (c->peer.role == ROLE_WORKER)
             MODULES_CALL_IN(intake, on_pong, c);
     }
     return STATUS_OK;
@@ -342,13 +340,13 @@ void client_session_end_input(struct client *c)
         delivery_flush(c->peer.shard);
         client_refill(&c->peer, REFILL_SOME);
     }
-    if (c->has_new_login)
+    if (c->login_stage == LOGIN_SENT)
         client_note_login(c);
 }
 
 static inline bool needs_slow_path(const struct client *c)
 {
-    return c->peer.has_delaying_limit || c->verbose || c->connect.publish_acks ||
+    return c->peer.has_delaying_limit || c->connect.verbose || c->connect.publish_acks ||
            history_order_applies(c);
 }
 
@@ -422,7 +420,7 @@ static size_t client_session_input(struct peer *p, struct bytes in, struct block
     struct client *c = client_of(p);
     size_t taken_len = in.len - process_input(c, in, input_block).len;
 
-    p->shard->confirms |= c->verbose;
+    p->shard->confirms |= c->connect.verbose;
     if (c->awaits_ack)
         publish_acks_send(c);
     client_session_end_input(c);
@@ -494,9 +492,11 @@ static struct ping_rules client_session_ping_rules(const struct peer *p)
         return (struct ping_rules){.interval_ns = HEARTBEAT_NS,
                                    .unanswered_max = 1,
                                    .needs_answer = true,
-                                   .may_block = c->is_logged_in};
+                                   .has_slow_rule = waiting_has_rule(p),
+                                   .may_block = client_is_logged_in(c)};
     }
     return (struct ping_rules){.interval_ns = (uint64_t)port.ping_interval_ns,
+                               .has_slow_rule = waiting_has_rule(p),
                                .is_left_to_tcp = client_protocol_is_module(c->port_kind),
                                .unanswered_max = options->ping_max};
 }

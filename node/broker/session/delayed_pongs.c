@@ -3,6 +3,7 @@
 #include "lib/base/clock.h"
 #include "node/broker/account/stream_import.h"
 #include "node/broker/client/stored.h"
+#include "node/broker/client/waiting.h"
 #include "node/broker/cluster/fence.h"
 #include "node/broker/cluster/route_queue.h"
 #include "node/broker/shard/broker.h"
@@ -50,8 +51,8 @@ static void send_pongs(struct client *c, uint32_t count, bool starts_reader)
     }
     for (uint32_t i = 0; i < count; i++)
         peer_send(&c->peer, bytes_of_str("PONG\r\n"));
-    if (!c->peer.has_ponged) {
-        c->peer.has_ponged = true;
+    if (!peer_has_ponged(&c->peer)) {
+        keepalive_set_liveness(&c->peer, LIVENESS_IDLE);
         keepalive_begin_pings(&c->peer, c->peer.shard->now_ns);
     }
     client_send_due_info(c);
@@ -172,7 +173,7 @@ void delayed_pongs_note_subscription(struct client *c)
 {
     if (speaks_nats(c))
         c->has_subscribed = true;
-    if ((!speaks_nats(c) || c->verbose) && confirms_subscriptions(c))
+    if ((!speaks_nats(c) || c->connect.verbose) && confirms_subscriptions(c))
         pause_output(c);
 }
 
@@ -182,14 +183,14 @@ void delayed_pongs_answer(struct client *c)
     struct delayed_pongs *state;
 
     c->has_subscribed = false;
-    if (needs_fence && (c->verbose || c->peer.is_output_paused))
+    if (needs_fence && (c->connect.verbose || c->peer.is_output_paused))
         pause_output(c);
     state = needs_fence ? ensure_state(c) : find_state(c->peer.shard, c);
     /* In paused output, a PONG is already behind the confirmations that wait. */
     if (state == nullptr || (speaks_nats(c) && c->peer.is_output_paused))
-        send_pongs(c, speaks_nats(c) ? 1 : 0, c->is_new_reader);
+        send_pongs(c, speaks_nats(c) ? 1 : 0, waiting_is_new_reader(c));
     else
-        add_pong(state, needs_fence, c->is_new_reader);
+        add_pong(state, needs_fence, waiting_is_new_reader(c));
 }
 
 size_t delayed_pongs_writable(struct peer *p, size_t written)

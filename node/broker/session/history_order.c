@@ -72,10 +72,7 @@ static bool may_reach_history(const struct stop *stop, struct bytes subject)
                                 stop);
 }
 
-/* The ways on which resumable subscribers may get a message. */
-enum ways { WAY_DIRECT = 1, WAY_VIA_HOME = 2, BOTH_WAYS = WAY_DIRECT | WAY_VIA_HOME };
-
-static enum ways find_ways(const struct client *c, const struct event *e)
+static enum history_ways find_ways(const struct client *c, const struct event *e)
 {
     const struct mappings *mappings = atomic_load(&c->account->mappings);
     const struct delivery *d = c->peer.shard->delivery;
@@ -105,16 +102,14 @@ static enum ways find_ways(const struct client *c, const struct event *e)
 bool history_order_allows(struct client *c, const struct event *e)
 {
     struct peer *p = &c->peer;
-    enum ways last = !p->sends_history ? WAY_DIRECT : c->uses_both_ways ? BOTH_WAYS : WAY_VIA_HOME;
-    enum ways ways = find_ways(c, e);
+    enum history_ways ways = find_ways(c, e);
 
-    if ((ways | last) != BOTH_WAYS || peer_is_closing(p)) /* a will has waited already */
+    if ((ways | p->ways) != BOTH_WAYS || peer_is_closing(p)) /* a will has waited already */
         return true;
     delivery_flush(p->shard);
     delivery_note_receivers(p->shard, p);
     peer_await_deliveries(p);
-    p->sends_history = ways != WAY_DIRECT;
-    c->uses_both_ways = ways == BOTH_WAYS;
+    p->ways = ways;
     if (p->awaited_shards == 0)
         return true;
     if (p->shard->is_bulk && !p->is_end_user)

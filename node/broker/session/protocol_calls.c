@@ -36,7 +36,7 @@ struct session_view session_view(const struct client *c)
                                  .connected_ns = c->peer.started_ns,
                                  .pending_bytes = c->peer.outbox.pending,
                                  .is_admitted = c->login.is_admitted,
-                                 .is_logged_in = c->is_logged_in,
+                                 .is_logged_in = client_is_logged_in(c),
                                  .must_move = client_must_move(c),
                                  .is_turned_away = c->login.is_turned_away,
                                  .is_encrypted = c->peer.tls_version != NULL,
@@ -117,16 +117,15 @@ void client_forget_certificate(struct client *c)
 
 /* --- login ------------------------------------------------------------------------------------ */
 
-/* Starts the check of credentials. If that is slow, the module calls client_login() again later, and <is_logging_in>
+/* Starts the check of credentials. If that is slow, the module calls client_login() again later, and <login_attempt>
  * keeps the check from starting twice. */
 static void begin_check(struct client *c, const struct login_request *request)
 {
     struct login *login = &c->login;
     enum status st = STATUS_OK;
 
-    c->is_logging_in = true;
-    c->had_credentials = login->has_credentials;
-    c->is_other_user = login->has_failed = false;
+    client_set_login_attempt(c, login->has_credentials ? ATTEMPT_FURTHER : ATTEMPT_FIRST, false);
+    login->has_failed = false;
     login->may_retry = request->may_retry;
     if (login->is_turned_away)
         st = login_turned_away_status(login);
@@ -149,6 +148,7 @@ static void begin_check(struct client *c, const struct login_request *request)
 static enum status end_check(struct client *c)
 {
     struct login *login = &c->login;
+    bool is_accepted;
 
     if (login->verification == NULL || !login->has_task) /* a task still needs the secrets */
         connect_forget_secrets(&c->connect);
@@ -156,10 +156,11 @@ static enum status end_check(struct client *c)
         return STATUS_PEER_CLOSED;
     if (login->verification != NULL)
         return STATUS_MORE;
-    c->is_logging_in = false;
-    if (login->is_admitted && !login->has_failed && !c->is_other_user)
+    is_accepted =
+        login->is_admitted && !login->has_failed && c->login_attempt != ATTEMPT_OTHER_USER;
+    client_set_login_attempt(c, ATTEMPT_NONE, !is_accepted);
+    if (is_accepted)
         return STATUS_OK;
-    login->has_credentials = c->had_credentials;
     if (!login->is_admitted)
         login_expect_connect(&c->peer);
     return login->has_failed ? STATUS_NOT_AUTHORIZED : STATUS_DENIED;
@@ -177,12 +178,12 @@ enum status client_login(struct client *c, const struct login_request *request)
     struct peer *p = &c->peer;
     enum status st;
 
-    if (!c->is_logging_in && !(request->is_implied && c->login.is_admitted))
+    if (c->login_attempt == ATTEMPT_NONE && !(request->is_implied && c->login.is_admitted))
         begin_check(c, request);
-    st = c->is_logging_in ? end_check(c) : STATUS_OK;
+    st = c->login_attempt != ATTEMPT_NONE ? end_check(c) : STATUS_OK;
     if (st != STATUS_OK)
         return st;
-    if (!c->is_logged_in && !protocol_of(c)->is_http && !client_may_stay(c))
+    if (!client_is_logged_in(c) && !protocol_of(c)->is_http && !client_may_stay(c))
         return STATUS_PEER_CLOSED;
     c->login.has_failed = false;
     client_note_login(c);
@@ -218,7 +219,7 @@ static enum status add_subscription(struct client *c, const struct subscribing *
 
     if (!c->login.is_admitted)
         return STATUS_DENIED;
-    if (c->is_new_reader && catch_up_is_subject(added.pattern))
+    if (waiting_is_new_reader(c) && catch_up_is_subject(added.pattern))
         return STATUS_BAD_SUBJECT;
     if (added.pattern.len + added.queue.len > c->peer.limits.control_line_max ||
         added.sid.len > UINT16_MAX || subject_token_count(added.pattern) > INTEREST_TOKENS_MAX)
@@ -261,7 +262,7 @@ enum status client_subscribe(struct client *c, const struct subscribing *request
     }
     protocol_warn_of_all_subjects(c, request->pattern);
     if (request->may_skip_echo)
-        c->peer.echo = false;
+        c->connect.echo = false;
     if (!request->is_brief)
         delayed_pongs_note_subscription(c);
     return STATUS_OK;

@@ -22,8 +22,9 @@ void protocol_info_changed(struct peer *p)
 /* Returns how long the client may be silent before it is stale, as with the keep alive of MQTT. 0: no limit. */
 static uint64_t silence_of(const struct client *c)
 {
-    return c->is_logged_in && protocol_of(c)->silence_ns != NULL ? protocol_of(c)->silence_ns(c)
-                                                                 : 0;
+    return client_is_logged_in(c) && protocol_of(c)->silence_ns != NULL
+               ? protocol_of(c)->silence_ns(c)
+               : 0;
 }
 
 static struct ping_rules protocol_ping_rules(const struct peer *p)
@@ -33,7 +34,7 @@ static struct ping_rules protocol_ping_rules(const struct peer *p)
     uint64_t silence_ns = silence_of(c);
 
     /* Many libraries for Redis and MQTT do not read while the application handles a message. */
-    rules.may_block = c->is_logged_in && !protocol_of(c)->is_http;
+    rules.may_block = client_is_logged_in(c) && !protocol_of(c)->is_http;
     rules.must_speak = silence_ns > 0;
     if (rules.must_speak)
         rules.interval_ns = silence_ns;
@@ -62,7 +63,7 @@ static size_t protocol_input(struct peer *p, struct bytes in, struct block *inpu
     size_t taken;
 
     renew_silence(c);
-    if (c->is_logged_in || !protocol_of(c)->logs_in_first)
+    if (client_is_logged_in(c) || !protocol_of(c)->logs_in_first)
         client_session_begin_input(c);
     p->shard->delivery->input.input_block = input_block;
     taken = protocol_of(c)->input(c, in);
@@ -86,8 +87,8 @@ static void protocol_send_error(struct peer *p, enum status st)
 
     if (st == STATUS_NOT_AUTHORIZED && c->login.has_expired && protocol_of(c)->is_http)
         st = STATUS_AUTH_EXPIRED;
-    if (st == STATUS_DENIED && c->is_logging_in)
-        c->is_other_user = true;
+    if (st == STATUS_DENIED && c->login_attempt != ATTEMPT_NONE)
+        client_set_login_attempt(c, ATTEMPT_OTHER_USER, true);
     else if (protocol_of(c)->send_error != NULL)
         protocol_of(c)->send_error(c, st);
 }
@@ -134,8 +135,9 @@ static void protocol_resumed(struct peer *p)
 /* Starts the login timeout for a protocol with <logs_in_first>, even if the client is admitted as the default user. */
 static void expect_login(struct client *c)
 {
-    if (protocol_of(c)->logs_in_first && !c->is_logged_in && !c->is_logging_in &&
-        c->peer.admit_due_ns == 0 && c->peer.shard->options->auth != NULL)
+    if (protocol_of(c)->logs_in_first && !client_is_logged_in(c) &&
+        c->login_attempt == ATTEMPT_NONE && c->peer.admit_due_ns == 0 &&
+        c->peer.shard->options->auth != NULL)
         login_expect_connect(&c->peer);
 }
 
@@ -244,8 +246,8 @@ struct client *protocol_begin_client(const struct peer_setup *setup)
     with_kind.kind = client_protocol_is_module(setup->port_kind) ? &kinds[setup->port_kind] : NULL;
     c = client_session_begin(&with_kind);
     if (c != NULL && with_kind.kind != NULL) {
-        c->verbose = c->pedantic = false;
-        c->no_responders = protocol_of(c)->notify != NULL;
+        c->connect.verbose = c->connect.pedantic = false;
+        c->connect.no_responders = protocol_of(c)->notify != NULL;
         c->connect.headers =
             protocol_of(c)->format != NULL && protocol_of(c)->format->write != NULL;
         client_options_changed(&c->peer);

@@ -51,9 +51,9 @@ static struct checked deny_publish(struct client *c, const char *what, struct by
 static struct checked drop_publish(struct client *c, const struct event *e, enum loss loss)
 {
     struct verdict verdict = verdict_of_loss(loss);
-    bool expects_reply = c->no_responders && e->reply.len > 0;
+    bool expects_reply = c->connect.no_responders && e->reply.len > 0;
 
-    if (c->verbose || expects_reply || verdict.kind == VERDICT_REFUSED)
+    if (c->connect.verbose || expects_reply || verdict.kind == VERDICT_REFUSED)
         delivery_flush(c->peer.shard);
     client_tell_verdict(c, e->subject, verdict);
     if (expects_reply)
@@ -202,7 +202,7 @@ struct checked check_publish(struct client *c, struct event *e)
     if (c->login.user != NULL && c->login.user->kind == AUTH_JWT &&
         !(checked = check_token_user(c, e)).passes)
         return checked;
-    if (c->pedantic && subject_check_publish(e->subject) != STATUS_OK) {
+    if (c->connect.pedantic && subject_check_publish(e->subject) != STATUS_OK) {
         delivery_flush(c->peer.shard);
         /* the client gets an error, but the message is delivered */
         peer_error(&c->peer, STATUS_BAD_PUBLISH_SUBJECT);

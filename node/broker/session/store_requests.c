@@ -103,7 +103,8 @@ static bool publish_held_value(struct client *c, struct event *e)
         return false;
     }
     verdict = client_session_publish_singly(c, e, NULL, 0);
-    if (verdict.kind == VERDICT_REFUSED && verdict.reason != LOSS_PUBLISH_DENIED && !c->verbose)
+    if (verdict.kind == VERDICT_REFUSED && verdict.reason != LOSS_PUBLISH_DENIED &&
+        !c->connect.verbose)
         client_send_refusal(c, "Publish to", subject, verdict);
     return verdict.kind != VERDICT_REFUSED;
 }

@@ -33,7 +33,7 @@ static uint64_t watch_stage_ns(const struct peer *p)
 {
     uint64_t timeout_ns = (uint64_t)p->shard->options->queue_member_timeout_ns;
 
-    if (p->watch == WATCH_ASKED)
+    if (p->liveness == LIVENESS_ASKED)
         return timeout_ns / 4 * 3 + (p->rtt_ns < timeout_ns ? p->rtt_ns : timeout_ns);
     return timeout_ns / 4;
 }
@@ -133,7 +133,7 @@ static void demand_pong(struct peer *p)
 /* The PING of demand_pong() has not left before now, so the time for its answer begins again. */
 static void restart_wait_for_pong(struct peer *p, uint64_t now_ns)
 {
-    if (p->probed_ns > p->heard_ns && p->watch != WATCH_WAITING)
+    if (p->probed_ns > p->heard_ns && p->liveness != LIVENESS_WATCHED)
         p->probed_ns = now_ns;
     if (p->pings_out > 0 && p->ping_sent_ns > p->heard_ns)
         p->ping_due_ns = now_ns + ping_interval_ns(p);
@@ -170,39 +170,58 @@ static void send_ping_if_needed(struct peer *p, uint64_t now_ns)
         keepalive_ask_tcp(p);
         return;
     }
-    p->is_timing_rtt = true;
+    p->next_pong = p->next_pong >= PONG_OF_WATCH ? PONG_OF_WATCH_THEN_TIMED : PONG_TIMED;
     p->pings_out++;
     check_socket_progress(p);
     demand_pong(p);
 }
 
-static void enter_watch_stage(struct peer *p, enum watch stage, uint64_t now_ns)
+void keepalive_set_liveness(struct peer *p, enum liveness to)
 {
-    bool was_silent = p->watch == WATCH_SILENT;
+#define FROM(stage) (1u << LIVENESS_##stage)
+    static const uint8_t sources[] = {
+        /* A probe has passed, or a client has left its queue groups. */
+        [LIVENESS_UNCHECKED] = FROM(PROBING) | FROM(UNWATCHABLE),
+        /* It has got its first PONG, or has spoken. */
+        [LIVENESS_IDLE] = FROM(UNCHECKED) | FROM(WATCHED) | FROM(ASKED) | FROM(SILENT),
+        [LIVENESS_WATCHED] = FROM(IDLE),
+        /* A member that works off a backlog gets more time. */
+        [LIVENESS_ASKED] = FROM(WATCHED) | FROM(ASKED),
+        [LIVENESS_SILENT] = FROM(ASKED) | FROM(SILENT),
+        [LIVENESS_UNWATCHABLE] = FROM(UNCHECKED),
+        /* The last round of a flush ends as a probe. */
+        [LIVENESS_PROBING] = FROM(UNCHECKED) | FROM(FLUSHING),
+        [LIVENESS_FLUSHING] = FROM(UNCHECKED) | FROM(PROBING) | FROM(FLUSHING)};
+#undef FROM
+    enum liveness from = p->liveness;
 
-    p->watch = stage & 7u;
-    p->probed_ns = stage == WATCH_IDLE ? 0 : now_ns;
-    if (was_silent != (stage == WATCH_SILENT))
-        p->kind->set_silent(p, stage == WATCH_SILENT);
+    assert((sources[to] >> from & 1) != 0);
+    p->liveness = to;
+    if (to <= LIVENESS_IDLE || to == LIVENESS_UNWATCHABLE)
+        p->probed_ns = 0;
+    else if (from != LIVENESS_FLUSHING || to != LIVENESS_PROBING)
+        p->probed_ns = p->shard->now_ns;
+    if ((from == LIVENESS_SILENT) != (to == LIVENESS_SILENT))
+        p->kind->set_silent(p, to == LIVENESS_SILENT);
 }
 
 /* Returns the stage of keepalive_watch() that follows the one that has just ended. */
-static enum watch next_watch_stage(struct peer *p)
+static enum liveness next_watch_stage(struct peer *p)
 {
     if (p->heard_ns > p->probed_ns || p->shard->options->queue_member_timeout_ns == 0)
-        return WATCH_IDLE;
-    if (p->watch == WATCH_SILENT)
-        return WATCH_SILENT;
+        return LIVENESS_IDLE;
+    if (p->liveness == LIVENESS_SILENT)
+        return LIVENESS_SILENT;
     check_socket_progress(p);
-    return p->watch == WATCH_WAITING || p->write_progress_ns > p->probed_ns ? WATCH_ASKED
-                                                                            : WATCH_SILENT;
+    return p->liveness == LIVENESS_WATCHED || p->write_progress_ns > p->probed_ns ? LIVENESS_ASKED
+                                                                                  : LIVENESS_SILENT;
 }
 
-static void continue_watch(struct peer *p, uint64_t now_ns)
+static void continue_watch(struct peer *p)
 {
-    enter_watch_stage(p, next_watch_stage(p), now_ns);
-    if (p->watch == WATCH_ASKED && p->pongs_due == 0) { /* otherwise an earlier PING serves */
-        p->owes_watch_pong = true;
+    keepalive_set_liveness(p, next_watch_stage(p));
+    if (p->liveness == LIVENESS_ASKED && p->pongs_due == 0) { /* otherwise an earlier PING serves */
+        p->next_pong = PONG_OF_WATCH;
         demand_pong(p);
     }
 }
@@ -211,7 +230,7 @@ void keepalive_watch(struct peer *p)
 {
     if (keepalive_is_overdue(p))
         return;
-    enter_watch_stage(p, WATCH_WAITING, p->shard->now_ns);
+    keepalive_set_liveness(p, LIVENESS_WATCHED);
     keepalive_set_timer(p);
 }
 
@@ -230,21 +249,25 @@ static enum status check_deadlines(struct peer *p, uint64_t now_ns)
 {
     if (p->output != OUTPUT_FLOWING && now_ns >= next_socket_check_ns(p)) {
         check_socket_progress(p);
-        if (p->write_progress_ns > p->blocked_ns || p->has_slow_rule || is_busy_server(p))
+        if (p->write_progress_ns > p->blocked_ns || p->kind->ping_rules(p).has_slow_rule ||
+            is_busy_server(p))
             p->blocked_ns = now_ns;
         else if (now_ns >= next_socket_check_ns(p))
             return STATUS_SLOW_DEADLINE;
     }
     if (p->admit_due_ns != 0 && now_ns >= p->admit_due_ns)
         return STATUS_AUTH_TIMEOUT;
-    if (p->probed_ns != 0 && now_ns >= probe_end_ns(p) && p->type == PEER_CLIENT) {
-        continue_watch(p, now_ns);
-    } else if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
+    if (p->probed_ns != 0 && now_ns >= probe_end_ns(p)) {
+        bool is_flushing = p->liveness == LIVENESS_FLUSHING;
+
         /* A node that flushes is stopping. STATUS_SLOW_DEADLINE discards the output, so the node need not wait for
          * it. */
-        if (!is_alive(p, p->probed_ns))
-            return p->flushed_in > 0 ? STATUS_SLOW_DEADLINE : STATUS_STALE;
-        p->probed_ns = p->flushed_in > 0 ? now_ns : 0;
+        if (p->type == PEER_CLIENT)
+            continue_watch(p);
+        else if (is_alive(p, p->probed_ns))
+            keepalive_set_liveness(p, is_flushing ? LIVENESS_FLUSHING : LIVENESS_UNCHECKED);
+        else
+            return is_flushing ? STATUS_SLOW_DEADLINE : STATUS_STALE;
     }
     if (now_ns >= p->ping_due_ns && p->kind->ping_rules(p).must_speak &&
         now_ns - p->heard_ns >= ping_interval_ns(p))
@@ -400,7 +423,7 @@ void keepalive_end_handshake(struct peer *p, uint64_t now_ns)
 
 void keepalive_begin_pings(struct peer *p, uint64_t now_ns)
 {
-    bool is_short = p->has_ponged && ping_interval_ns(p) < FIRST_PING_DELAY_NS;
+    bool is_short = peer_has_ponged(p) && ping_interval_ns(p) < FIRST_PING_DELAY_NS;
 
     set_first_ping(p, now_ns, is_short ? ping_interval_ns(p) : FIRST_PING_DELAY_NS);
 }
@@ -421,45 +444,44 @@ void keepalive_expect(struct peer *p, uint64_t due_ns)
         keepalive_set_timer(p);
 }
 
-static void begin_probe(struct peer *p)
+static void begin_probe(struct peer *p, enum liveness stage)
 {
     check_socket_progress(p); /* progress counts from now on */
-    p->probed_ns = p->shard->now_ns;
+    keepalive_set_liveness(p, stage);
     demand_pong(p);
     keepalive_set_timer(p);
 }
 
 void keepalive_probe(struct peer *p)
 {
-    if (p->probed_ns == 0)
-        begin_probe(p);
+    if (p->liveness == LIVENESS_UNCHECKED)
+        begin_probe(p, LIVENESS_PROBING);
 }
 
 void keepalive_flush(struct peer *p)
 {
     peer_refill(p, REFILL_ALL); /* the PING follows everything else */
-    begin_probe(p);
+    begin_probe(p, LIVENESS_FLUSHING);
     p->flushed_in = p->pongs_due;
 }
 
 bool keepalive_is_flushed(const struct peer *p)
 {
-    return p->flushed_in == 0 || peer_is_closing(p);
+    return p->liveness != LIVENESS_FLUSHING || peer_is_closing(p);
 }
 
 void keepalive_pong(struct peer *p, uint64_t now_ns)
 {
     p->confirmed_msgs = p->pinged_msgs;
     p->pongs_due -= p->pongs_due > 0;
-    p->flushed_in -= p->flushed_in > 0;
-    if (p->is_timing_rtt && !p->owes_watch_pong) {
+    if (p->liveness == LIVENESS_FLUSHING && --p->flushed_in == 0)
+        keepalive_set_liveness(p, LIVENESS_PROBING);
+    if (p->next_pong == PONG_TIMED)
         p->rtt_ns = now_ns - p->ping_sent_ns;
-        p->is_timing_rtt = false;
-    }
-    p->owes_watch_pong = false;
+    p->next_pong = p->next_pong == PONG_OF_WATCH_THEN_TIMED ? PONG_TIMED : PONG_UNTIMED;
     p->pings_out = 0;
-    if (p->watch == WATCH_ASKED || p->watch == WATCH_SILENT)
-        enter_watch_stage(p, WATCH_IDLE, now_ns);
+    if (p->liveness == LIVENESS_ASKED || p->liveness == LIVENESS_SILENT)
+        keepalive_set_liveness(p, LIVENESS_IDLE);
 }
 
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns)

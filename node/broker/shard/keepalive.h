@@ -18,7 +18,7 @@
  *   may be unread then gets a PING (may_answer_late()).
  *
  * Each peer has one timer, for the earliest of all its deadlines. Start reading at on_timer(). Besides the regular
- * PINGs, there are three checks, which share the field <probed_ns>:
+ * PINGs, there are three checks, of which one runs at a time (enum liveness):
  *
  *   probe   Is this link still alive? The link is closed if not.
  *   flush   A probe whose PONG also proves that all earlier data has arrived.
@@ -58,6 +58,9 @@ void keepalive_note_hold(struct peer *p);
  * runs out, the connection goes on without deadlines. */
 void keepalive_set_timer(struct peer *p);
 
+/* Begins a stage, and tells a client's kind when its silence begins or ends. It does not set the timer. */
+void keepalive_set_liveness(struct peer *p, enum liveness to);
+
 /* Whether the peer has missed a deadline. The timer for its last read must not move then. */
 static inline bool keepalive_is_overdue(const struct peer *p)
 {
@@ -96,7 +99,7 @@ void keepalive_expect(struct peer *p, uint64_t due_ns);
 /* Call this after writing to the socket: <n> bytes were written, and <is_blocked> if it accepts no more. */
 void keepalive_written(struct peer *p, size_t n, bool is_blocked, uint64_t now_ns);
 
-/* Call this when a client in WATCH_IDLE was sent a message as a member of a queue group. If it sends nothing for a
+/* Call this when a client in LIVENESS_IDLE was sent a message as a member of a queue group. If it sends nothing for a
  * quarter of queue_member_timeout, it gets a PING, which counts neither towards ping_max nor for the round trip time.
  * If it neither sends anything nor works off a backlog in the rest of that time, it is silent (peer_kind.set_silent)
  * until it answers. */

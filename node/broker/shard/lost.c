@@ -124,7 +124,7 @@ enum loss lost_reason_of_closing(const struct peer *p)
     case STATUS_SHUTDOWN:
         return LOSS_SHUTDOWN;
     default:
-        if (p->is_lookupd || has_node_stopped(p->shard, p->cid))
+        if (p->role == ROLE_LOOKUPD || has_node_stopped(p->shard, p->cid))
             return LOSS_CONNECTION_CLOSED;
         if (p->type != PEER_CLIENT)
             return LOSS_ROUTE_CLOSED;

@@ -190,7 +190,7 @@ void peer_set_held(struct peer *p, unsigned by, bool is_held)
 {
     uint64_t bit = UINT64_C(1) << by;
 
-    is_held &= !p->is_stopping;
+    is_held &= p->role != ROLE_STOPPING_NODE;
     set_holders(p, is_held ? p->held_by | bit : p->held_by & ~bit);
     p->shard->step.is_over |= is_held && p->shard->step.sender == p;
 }
@@ -481,7 +481,7 @@ void peer_await_deliveries(struct peer *p)
     uint64_t home = UINT64_C(1) << SHARD_HOME;
 
     send_fences(p, p->unconfirmed_shards, false);
-    if (p->sends_history && p->unconfirmed_shards != 0 && p->shard->index != SHARD_HOME)
+    if (p->ways != WAY_DIRECT && p->unconfirmed_shards != 0 && p->shard->index != SHARD_HOME)
         send_fences(p, atomic_load(&p->shard->broker->used_shards) & ~home, true);
     p->unconfirmed_shards = 0;
 }
@@ -541,6 +541,7 @@ bool peer_init(struct peer *p, const struct peer_setup *setup)
     p->flow = &setup->shard->ready.unauthenticated;
     p->cid = setup->cid;
     p->port = setup->port;
+    p->ways = WAY_DIRECT;
     p->is_in_handshake = setup->has_handshake;
     p->started_ns = setup->now_ns;
     p->active_ns = setup->now_ns;

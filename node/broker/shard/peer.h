@@ -63,6 +63,7 @@ struct ping_rules {
     bool is_left_to_tcp; /* its protocol has no PING for servers: see shard.probe_socket */
     bool needs_answer;   /* taking output is no sign of life, since a proxy may do that */
     bool must_speak;     /* it is stale after one interval of silence */
+    bool has_slow_rule;  /* so its full socket counts as accepting data: see client/waiting.h */
     bool may_block;      /* write_deadline does not close it */
 };
 
@@ -81,9 +82,20 @@ enum wait_reason {
     WAIT_TIMED = WAIT_TURN | WAIT_RATE_LIMIT | WAIT_OPERATION /* those of peer_wait_until() */
 };
 
-/* The stages of keepalive_watch(). A member of a queue group is WAITING after it was sent a message, ASKED after it was
- * sent a PING, and SILENT if it has not answered. NEVER is for protocols without PING. */
-enum watch { WATCH_IDLE, WATCH_WAITING, WATCH_ASKED, WATCH_SILENT, WATCH_NEVER };
+/* The check that runs besides the regular PINGs: see keepalive.h. keepalive_set_liveness() changes it. */
+enum liveness : uint8_t {
+    LIVENESS_UNCHECKED,   /* a link between checks, or a client before it has got a PONG */
+    LIVENESS_IDLE,        /* a NATS client between checks */
+    LIVENESS_WATCHED,     /* it has got a message as a member of a queue group */
+    LIVENESS_ASKED,       /* and then a PING */
+    LIVENESS_SILENT,      /* and has not answered */
+    LIVENESS_UNWATCHABLE, /* such a member of a protocol without PING */
+    LIVENESS_PROBING,     /* a link must show that it is alive */
+    LIVENESS_FLUSHING     /* the same again and again, until it has sent <flushed_in> PONGs */
+};
+
+/* Which PING the next PONG answers. Only a regular PING measures the round trip time. */
+enum next_pong : uint8_t { PONG_UNTIMED, PONG_TIMED, PONG_OF_WATCH, PONG_OF_WATCH_THEN_TIMED };
 
 /* How far a peer is from its end. It only advances, by peer_set_life(), and may skip stages. */
 enum life : uint8_t {
@@ -110,6 +122,21 @@ enum deadlines : uint8_t {
     DEADLINES_AWAIT_WRITE, /* a PING is still in the outbox, although the socket has room */
     DEADLINES_MISSED,      /* what the peer owes may be in its socket, so it gets one more turn */
     DEADLINES_FINAL        /* it has had that turn */
+};
+
+/* The ways on which resumable subscribers may get a message: see session/history_order.h. */
+enum history_ways : uint8_t {
+    WAY_DIRECT = 1,
+    WAY_VIA_HOME = 2,
+    BOTH_WAYS = WAY_DIRECT | WAY_VIA_HOME
+};
+
+/* What the other side has turned out to be. */
+enum peer_role : uint8_t {
+    ROLE_ORDINARY,
+    ROLE_WORKER,       /* a client that has got a message from an intake: see api/intake.h */
+    ROLE_LOOKUPD,      /* its route carries no messages of users */
+    ROLE_STOPPING_NODE /* see peer_set_held() */
 };
 
 /* The limits of an end user, with the names that the log and the metric give them. */
@@ -209,11 +236,10 @@ struct peer {
     enum life life;
     bool is_dirty;             /* the runtime must write to it, close it, or update what it reads */
     bool is_paused;            /* see peer_pause() */
-    bool echo;                 /* its own messages are delivered to its own subscriptions */
     bool allows_responses : 1; /* it may publish to the reply subjects that it receives */
-    bool sends_history : 1;    /* its latest message went to a subject with history */
     bool headers;              /* supports headers, as negotiated */
     uint8_t awaited_shards;    /* answers due to peer_await_deliveries() or peer_close_in_order() */
+    enum peer_role role;
     enum output output;
     enum deadlines deadlines;
     uint16_t refused_subscriptions; /* of a client; it stops at its maximum */
@@ -236,18 +262,13 @@ struct peer {
     bool has_delaying_limit : 1; /* any message may have to wait: see login_rate_limit.h */
     uint8_t : 0;                 /* writing the bits above does not touch those below */
     bool is_in_handshake : 1;    /* TLS or WebSocket: no NATS operations yet */
-    bool has_ponged : 1;         /* was sent its first PONG */
-    bool has_slow_rule : 1;      /* may be slow, by a rule: see waiting.h */
     bool needs_rtt : 1;          /* the next PING is sent even if there is traffic */
-    bool is_timing_rtt : 1;      /* the PING of <ping_sent_ns> is unanswered */
     /* It gets messages without their reply subjects, because of its permissions or its format. */
     bool hides_replies : 1;
     bool is_output_paused : 1; /* some of its output waits: see peer_writable() */
-    bool owes_watch_pong : 1;  /* its next PONG answers the PING of keepalive_watch() */
-    bool is_worker : 1;        /* has got a message from an intake: see api/intake.h */
     bool is_end_user : 1;      /* a copy of user->is_end_user */
-    bool is_stopping : 1;      /* a route to a node that has said so: see peer_set_held() */
-    uint8_t watch : 3;         /* enum watch */
+    enum next_pong next_pong : 2;
+    enum liveness liveness;
     uint64_t in_msgs;
     uint64_t in_bytes;
     struct traffic_sampler sampler; /* chooses the messages that /trafficz counts */
@@ -255,16 +276,16 @@ struct peer {
     uint64_t unconfirmed_shards;    /* that got its messages since peer_await_deliveries() */
     uint64_t held_by;               /* the shards that hold it: see peer_set_held() */
 
-    /* Identity and lifetime. <pings_out> fills a gap. */
-    uint64_t cid;          /* the connection's ID in this node */
-    enum status status;    /* why it closes; STATUS_OK: it stays open */
-    uint16_t pings_out;    /* PINGs unanswered since it last showed signs of life */
-    bool is_lookupd;       /* a route to a lookup daemon, which carries no messages of users */
-    uint8_t slowed_inputs; /* see pace_is_slowed() */
-    struct peer *next;     /* in the shard's list of all peers */
-    struct peer **back;    /* the pointer that points to this peer */
-    uint64_t number;       /* order in the shard's list, where the highest comes first */
-    void *owner;           /* the runtime's connection */
+    /* Identity and lifetime. The small fields fill a gap. */
+    uint64_t cid;           /* the connection's ID in this node */
+    enum status status;     /* why it closes; STATUS_OK: it stays open */
+    uint16_t pings_out;     /* PINGs unanswered since it last showed signs of life */
+    enum history_ways ways; /* of its latest message */
+    uint8_t slowed_inputs;  /* see pace_is_slowed() */
+    struct peer *next;      /* in the shard's list of all peers */
+    struct peer **back;     /* the pointer that points to this peer */
+    uint64_t number;        /* order in the shard's list, where the highest comes first */
+    void *owner;            /* the runtime's connection */
 
     /* Counting the messages that are lost when it closes */
     /* receives unwritten data when the peer is freed; NULL: it is lost. See lost.h. */
@@ -292,7 +313,7 @@ struct peer {
     uint64_t ping_due_ns;  /* when to check whether a PING is needed */
     uint64_t ping_sent_ns; /* when the last regular PING was sent */
     uint64_t rtt_ns;       /* round trip time; 0: not measured yet */
-    uint64_t probed_ns;    /* when keepalive_probe() or the stage <watch> began; 0: neither runs */
+    uint64_t probed_ns;    /* when <liveness> began; 0: it has no deadline */
     uint32_t pongs_due;    /* all PINGs that are still unanswered */
     uint32_t flushed_in;   /* PONGs until keepalive_is_flushed() */
 
@@ -434,6 +455,12 @@ void peer_await_deliveries(struct peer *p);
 void peer_note_fence_answer(struct peer *p);
 
 void peer_set_life(struct peer *p, enum life to);
+
+/* Whether it is a NATS client that was sent its first PONG. Clients expect neither PING nor a second INFO before. */
+static inline bool peer_has_ponged(const struct peer *p)
+{
+    return p->liveness >= LIVENESS_IDLE && p->liveness <= LIVENESS_SILENT;
+}
 
 /* Whether to stop reading from it: it is closing, or waits to close in order. */
 static inline bool peer_is_ending(const struct peer *p)

@@ -13,7 +13,7 @@ static const struct account *account_of(struct peer *p)
 {
     if (leaf_of(p) != NULL)
         return leaf_of(p)->link.account;
-    return client_of(p)->is_logged_in ? client_of(p)->account : NULL;
+    return client_is_logged_in(client_of(p)) ? client_of(p)->account : NULL;
 }
 
 /* Adds the fields that differ between clients and leaf nodes. A refused peer has no user, so its event shows the
@@ -30,7 +30,7 @@ static void describe_peer(struct peer *p, struct event_client *event)
         event->version = c->connect.version;
         event->type = client_protocols[c->port_kind].name;
         event->mqtt_client = client_protocols[c->port_kind].name_is_id ? event->name : NULL;
-        refused = c->is_logged_in ? NULL : &c->connect;
+        refused = client_is_logged_in(c) ? NULL : &c->connect;
     } else if (leaf->login.has_failed && leaf->connect != NULL) {
         refused = &leaf->connect->common;
         event->name = refused->name;
@@ -102,7 +102,7 @@ void client_events_end(struct peer *p)
     /* This is status_reason(), unless an auth callout has refused the peer and given its own text. */
     const char *reason = login_closing_reason(login_of(p), p);
 
-    if (leaf == NULL && client_of(p)->is_logged_in) {
+    if (leaf == NULL && client_is_logged_in(client_of(p))) {
         publish_event(p, client_of(p)->account->name, ".DISCONNECT", status_reason(p->status));
     } else if (leaf != NULL && leaf->has_begun_events) {
         if (leaf_handover_is_lost(leaf))

@@ -399,7 +399,7 @@ static bool may_have_unread_input(const struct connection *conn)
 {
     const struct client *c = client_of(conn->peer);
 
-    if (c == nullptr || !c->is_logged_in || peer_is_closing(&c->peer))
+    if (c == nullptr || !client_is_logged_in(c) || peer_is_closing(&c->peer))
         return false;
     return !c->peer.has_delaying_limit || accepts_input(conn) || peer_is_held(&c->peer) ||
            client_protocols[c->port_kind].has_will;
@@ -414,7 +414,7 @@ static void write_outbox(struct connection *conn)
     bool is_full = false;
     size_t writable;
 
-    if (p->has_slow_rule && !conn->limits_unsent) {
+    if (waiting_has_rule(p) && !conn->limits_unsent) {
         conn->limits_unsent = true; /* messages in the kernel can be neither replaced nor dropped */
         tcp_socket_limit_unsent(conn->stream.fd, WAITING_READY_BYTES);
     }
@@ -479,7 +479,7 @@ bool connection_flush(struct connection *conn)
         write_outbox(conn);
     else
         keepalive_written(p, 0, true, conn->worker->shard.now_ns);
-    if (conn->is_reset && p->watch == WATCH_NEVER && !peer_is_closing(p) &&
+    if (conn->is_reset && p->liveness == LIVENESS_UNWATCHABLE && !peer_is_closing(p) &&
         client_protocols[client_of(p)->port_kind].has_will)
         client_leave_queue_groups(client_of(p));
     /* Removing very many subscriptions takes long, so peer_shed() removes only some in each call. */

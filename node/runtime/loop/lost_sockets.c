@@ -32,7 +32,8 @@ bool lost_sockets_keep(struct lost_sockets *sockets, struct connection *conn)
     struct peer *p = conn->peer;
     struct lost_socket *lost;
 
-    if (route_of(p) == NULL || p->kind->is_lane || p->is_lookupd || route_is_natter(route_of(p)) ||
+    if (route_of(p) == NULL || p->kind->is_lane || p->role == ROLE_LOOKUPD ||
+        route_is_natter(route_of(p)) ||
         (p->status != STATUS_STALE && status_fate(p->status) != CLOSES_SLOW))
         return false;
     lost = &sockets->items[sockets->count++ % LOST_SOCKETS_MAX];

@@ -23,7 +23,7 @@ static bool has_logged_in(struct peer *p)
     if (p->in_msgs > 0)
         return true;
     return !p->kind->is_unauthenticated(p) &&
-           (c == NULL || c->is_logged_in || c->has_new_login || c->has_subscribed);
+           (c == NULL || c->login_stage != LOGIN_AWAITED || c->has_subscribed);
 }
 
 /* An HTTP request counts twice, because its parser has a copy. */

@@ -384,7 +384,7 @@ Test(waiting, reload_keeps_equal_rules_and_flushes_changed_ones)
     text = heard(reader); /* with an INFO */
     cr_expect_eq(count_of(text, "MSG "), 2);
     cr_expect(strstr(text, MSG("p.a", "3")) == text && count_of(text, MSG("p.a", "4")) == 1);
-    cr_expect_not(reader->peer.has_slow_rule);
+    cr_expect_not(waiting_has_rule(&reader->peer));
 }
 
 Test(waiting, interval_goes_on_in_another_shard)

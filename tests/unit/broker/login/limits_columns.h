@@ -171,7 +171,7 @@ static void page_subscribes(struct peer *p, const char *subject)
 /* Writes events as MSG, errors as -ERR, and the success of a request with an Origin as PONG. */
 static const char *page_hears(struct peer *p)
 {
-    struct peer *other = client_of(p)->is_logged_in ? PAGE_OF(p)->other : NULL;
+    struct peer *other = client_is_logged_in(client_of(p)) ? PAGE_OF(p)->other : NULL;
     struct bytes rest = bytes_of_str(
         text_of("%s%s", peer_hears(p).data, other == NULL ? "" : peer_hears(other).data));
     const char *all = "";
@@ -315,9 +315,9 @@ static bool is_refused(struct peer *p, const char *error)
                strcmp(status_text(p->status), error) == 0 &&
                (!(is_full || is_blocked) ||
                 count_of(hear(p), device_is_v5(p) ? "CONNACK 136" : "CONNACK 3") == 1);
-    if (is_http() &&
-        (client_of(p)->is_logged_in ? PAGE_OF(p)->query == NULL
-                                    : p->status == STATUS_AUTH_TIMEOUT)) /* no request is open */
+    if (is_http() && (client_is_logged_in(client_of(p))
+                          ? PAGE_OF(p)->query == NULL
+                          : p->status == STATUS_AUTH_TIMEOUT)) /* no request is open */
         return peer_is_closing(p) && status_text(p->status) != NULL &&
                strcmp(status_text(p->status), error) == 0;
     if (!is_redis())

@@ -92,8 +92,8 @@ Test(client, empty_connect_keeps_the_defaults)
 
     say(c, "CONNECT {}\r\nSUB foo 1\r\n");
     cr_expect_str_eq(heard(c), "+OK\r\n+OK\r\n");
-    cr_expect(c->peer.echo && c->pedantic && c->verbose);
-    cr_expect_not(c->peer.headers || c->no_responders);
+    cr_expect(c->connect.echo && c->connect.pedantic && c->connect.verbose);
+    cr_expect_not(c->peer.headers || c->connect.no_responders);
 }
 
 Test(client, second_connect_changes_only_its_options)
@@ -102,7 +102,7 @@ Test(client, second_connect_changes_only_its_options)
 
     say(c, "CONNECT " QUIET "\r\nSUB foo 1\r\nCONNECT {\"verbose\":true}\r\nPING\r\n");
     cr_expect_str_eq(heard(c), "+OK\r\nPONG\r\n");
-    cr_expect_not(c->pedantic);
+    cr_expect_not(c->connect.pedantic);
 }
 
 Test(client, second_connect_can_enable_headers)

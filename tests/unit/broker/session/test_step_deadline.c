@@ -407,7 +407,7 @@ static void begin_requests(void)
     fixture_open(1);
     publisher = join(0);
     subscriber = join(0);
-    publisher->no_responders = true;
+    publisher->connect.no_responders = true;
     for (int i = 0; i < MEMBERS; i++)
         add_line("SUB in workers %d\r\n", i);
     say(subscriber, lines);
@@ -430,7 +430,7 @@ Test(inbox_search, others_have_their_turn_after_a_long_search)
 {
     static const char request[] = "PUB no.body in 0\r\n\r\n";
 
-    subscriber->no_responders = true;
+    subscriber->connect.no_responders = true;
     cr_expect_eq(turn_input(&subscriber->peer, bytes_of_str(text_of("%s%s", request, request)),
                             NULL, fixture.now_ns),
                  strlen(request));

@@ -186,7 +186,7 @@ Test(http, invalid_request_does_not_log_in)
         struct client *c = page(cases[i][0]);
 
         expect_in(last_words(c), cases[i][1]);
-        cr_expect_not(c->is_logged_in, "%s", cases[i][0]);
+        cr_expect_not(client_is_logged_in(c), "%s", cases[i][0]);
     }
 }
 
