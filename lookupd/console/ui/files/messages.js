@@ -41,6 +41,11 @@ function explainFailure(error) {
     needsLogin ||= isRefusedLogin(error);
     if (isRefusedLogin(error))
         return `The node rejected the credentials (${error.refusal}). Enter a client’s user and password, or a token or bearer JWT, under “Credentials”.`;
+    // Every refused message is a "Permissions Violation", because client libraries survive that error.
+    const [, reason, text] = /^Permissions [^"]*"\S*", dropped \((\w+)\): (.*)/.exec(error.refusal) ?? [];
+    if (reason === "work_queue_full")
+        return "A work queue is full, and has refused the message. Any other subscribers still receive it.";
+    if (reason !== undefined) return `The node has refused the message (${reason}): ${text}.`;
     if (/^Permissions/.test(error.refusal)) return `These credentials do not allow it. ${error.message}`;
     if (error instanceof ApiError) return explain(error);
     return error instanceof TypeError ? "The connection to the lookup daemon broke." : error.message;
@@ -226,11 +231,24 @@ async function findTarget(login) {
 
 const inAccount = (account) => (account === undefined ? "" : ` in the account ${accountText(account)}`);
 
-async function publish(login, operation, account) {
+// A node also confirms a duplicate and an outdated version, and the NATS protocol does not tell them apart.
+const IGNORED_IF = new Map([
+    ["nats-msg-id", "it has had this id in the last two minutes"],
+    ["nats-version", "it is versioned, and has this version or a later one"],
+]);
+
+function describeConfirmation(headers, node, account) {
+    const conditions = headers.flatMap(([name]) => IGNORED_IF.get(name.toLowerCase()) ?? []);
+    const where = `${nameOf(node)}${inAccount(account)}`;
+    if (conditions.length === 0) return `Published at ${where}.`;
+    return `Confirmed by ${where}, but perhaps not delivered: a stored subject ignores the message if ${conditions.join(", or if ")}.`;
+}
+
+async function publish(login, { subject, headers, body }, account) {
     let node;
-    for await (const event of relay(login + operation())) {
+    for await (const event of relay(login + publishOperation(subject, headers, body))) {
         node ??= event.node;
-        if (event.line === "PONG") return { text: `Published at ${nameOf(node)}${inAccount(account)}.` };
+        if (event.line === "PONG") return { text: describeConfirmation(headers, node, account) };
     }
 }
 
@@ -252,12 +270,13 @@ function describeReply(reply, node, account) {
     };
 }
 
-async function request(login, operation, account) {
+async function request(login, { subject, headers, body }, account) {
     const inbox = `_INBOX.${crypto.getRandomValues(new Uint32Array(4)).join("")}.1`;
+    const operations = `${login}SUB ${inbox} 1\r\n${publishOperation(subject, headers, body, inbox)}`;
     const timeout = new AbortController();
     let node;
     try {
-        for await (const event of relay(`${login}SUB ${inbox} 1\r\n${operation(inbox)}`, { signal: timeout.signal })) {
+        for await (const event of relay(operations, { signal: timeout.signal })) {
             node ??= event.node;
             if (event.line === "PONG") setTimeout(() => timeout.abort(), TIMEOUT_S * 1000);
             if (event.message) return describeReply(event.message, node, account);
@@ -266,7 +285,7 @@ async function request(login, operation, account) {
         if (!timeout.signal.aborted) throw error;
     }
     return {
-        error: `Timeout: no reply within ${TIMEOUT_S} s, although a subscriber or a work queue${inAccount(account)} has the request.`,
+        error: `Timeout: no reply within ${TIMEOUT_S} s${inAccount(account)}. A subscriber or a work queue has the request, unless the subject is stored and has neither.`,
     };
 }
 
@@ -281,19 +300,24 @@ const confirmTarget = (target, shown) =>
         action: "Send",
     });
 
+// Without an answer from the daemon or the node, the fate of the message is unknown. Throws any other error.
+function describeInterruption(error) {
+    if (error instanceof ApiError || error.refusal !== undefined) throw error;
+    return { error: `${explainFailure(error)} The message may or may not have been sent.` };
+}
+
 // <action> is publish or request. <shown> is the account that the user is looking at.
 async function send(action, shown) {
     if (whyNotSend()) return;
     const mine = { text: action === request ? "Waiting for the reply…" : "Sending…", isPending: true };
-    const { subject, headers, payload: body } = draft;
-    const operation = (reply) => publishOperation(subject.trim(), readHeaders(headers), body, reply);
+    const message = { subject: draft.subject.trim(), headers: readHeaders(draft.headers), body: draft.payload };
     const login = connectOperation(credentials);
     result = mine;
     redraw();
     try {
         const target = await findTarget(login);
         if (target === shown || (await confirmTarget(target, shown)))
-            Object.assign(mine, await action(login, operation, target));
+            Object.assign(mine, await action(login, message, target).catch(describeInterruption));
         else mine.text = "Nothing was sent.";
     } catch (error) {
         mine.error = explainFailure(error);
