@@ -107,11 +107,12 @@ async function startExample(t, proxy = "nginx", tokenSeconds = 3600) {
         for (const node of nodes) {
             const routes = othersOf(node).map(({ link }) => `nats://${link.address}`);
             const own = `-m -1 --ports_file_dir ${folder} --cluster_advertise ${node.link.address}`;
-            fs.writeFileSync(`${folder}/${node.name}.arguments`, routes.length > 0 ? `${own} --routes ${routes}` : own);
+            fs.writeFileSync(`${folder}/${node.name}.arguments`, `${own} --routes ${routes}`);
         }
     };
     // The example starts one node after another. A node would wait for a link that has no node behind it yet.
-    setRoutes((node) => nodes.slice(0, nodes.indexOf(node)));
+    // Each node also lists itself, because a node with stored subjects refuses to start without routes.
+    setRoutes((node) => nodes.slice(0, nodes.indexOf(node) + 1));
     for (const node of nodes) node.link.onFirstUse = () => node.adopt();
     fs.writeFileSync(`${folder}/natter-node`, NODE_SCRIPT, { mode: 0o755 });
     const env = {
