@@ -6,20 +6,29 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
-const { Process, pause, until } = require("../../support/harness");
+const { Process, freePort, pause, until } = require("../../support/harness");
 const { openBrowser } = require("./browser");
 
 const ROOT = path.join(__dirname, "../../..");
+const FROZEN_MS = 60_000; // a node closes a silent browser within this time
 
 let example;
 let browser;
 let page;
+let port;
+
+// Returns the address that it prints.
+async function startExample() {
+    port ??= await freePort();
+    const env = { ...process.env, NATTER_BIN: path.dirname(process.env.NATTER_NODE_DEFAULT), PORT: port };
+    example = new Process(path.join(ROOT, "deploy/examples/prices/run"), { env, endSignal: "SIGTERM" }).start([]);
+    return (await example.logs(/file:\S+(?=\n)/))[0];
+}
 
 before(async () => {
-    const env = { ...process.env, NATTER_BIN: path.dirname(process.env.NATTER_NODE_DEFAULT) };
-    example = new Process(path.join(ROOT, "deploy/examples/prices/run"), { env, endSignal: "SIGTERM" }).start([]);
+    const url = await startExample();
     browser = await openBrowser({ throttlesHiddenTabs: true });
-    page = await browser.open((await example.logs(/file:\S+(?=\n)/))[0]);
+    page = await browser.open(url);
 });
 
 after(async () => {
@@ -27,7 +36,16 @@ after(async () => {
     await browser?.close();
 });
 
-const liveCount = async (reader) => Number((await page.text(`${reader} output`)).match(/(\d+) live/)[1]);
+const liveCount = async (reader) => Number((await page.text(`${reader} output`)).match(/(\d+) live/)?.[1] ?? 0);
+
+async function seesNewPrices() {
+    for (const reader of ["#normal", "#slow"]) {
+        await page.sees(/\d+ live/, `${reader} output`);
+        const count = await liveCount(reader);
+        await until(async () => (await liveCount(reader)) > count + 12 || pause(200), `${reader} gets new prices`);
+        await page.sees(/TEA\s+[\d.]+\s+[01]\.\d s/, reader);
+    }
+}
 
 test("the slow reader gets all subjects, but fewer prices than the fast one", async () => {
     for (const reader of ["#normal", "#slow"])
@@ -71,9 +89,41 @@ test("without its rule, the slow reader falls behind", async () => {
     await page.sees(/\d\d waiting/, "#slow output");
 });
 
+test("after Back, the box says whether the slow reader has its rule", async () => {
+    await page.page.goto("about:blank");
+    await page.page.goBack();
+    await until(async () => (await liveCount("#normal")) > 200 || pause(200), "four seconds of prices");
+    const isBehind = /\d{3} waiting/.test(await page.text("#slow output"));
+    assert.equal(await page.page.$eval("#slow input", (box) => box.checked), isBehind);
+});
+
+test("a tab that the browser has frozen gets current prices again", async () => {
+    page.expectErrors(/WebSocket|ERR_CONNECTION_/);
+    const session = await page.page.createCDPSession();
+    await session.send("Page.setWebLifecycleState", { state: "frozen" });
+    await pause(FROZEN_MS);
+    await session.send("Page.setWebLifecycleState", { state: "active" });
+    await session.send("Emulation.setFocusEmulationEnabled", { enabled: true }); // or the tab would stay hidden
+    await seesNewPrices();
+});
+
 test("a signal ends the node and the feed, and the page says so", { timeout: 60_000 }, async () => {
-    page.expectErrors(/WebSocket/);
     example.signal("SIGTERM");
     await example.closed; // no process has its output open any more
     await page.sees("No connection", "#normal output");
+});
+
+test("prices age while the node is down, and are current again after its restart", async () => {
+    await page.sees(/TEA\s+[\d.]+\s+([3-9]|\d\d+)\.\d s/, "#normal");
+    assert.equal(await startExample(), page.page.url());
+    await seesNewPrices();
+});
+
+test("a page that opens without a node says what to do", async () => {
+    page.expectErrors(/WebSocket|ERR_CONNECTION_|Failed to fetch/);
+    example.signal("SIGTERM");
+    await example.closed;
+    await page.page.setCacheEnabled(false);
+    await page.page.reload();
+    await page.sees("Start deploy/examples/prices/run", "#normal output");
 });
