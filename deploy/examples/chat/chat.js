@@ -48,12 +48,18 @@ natter.presence("online.*", { as: `online.${me}` }, (members) => {
         else $("#online").insertBefore(Object.assign(newMember(id.split(".")[1]), { id }), next);
     }
 });
+
+function showNote(list, item) {
+    item.querySelector("time").append(" · private");
+    list.prepend(item);
+    requestAnimationFrame(() => (list.scrollTop = 0)); // at once, it would force a layout for each note
+}
 natter.subscribe(`notify.${me}.*`, ({ subject, data, ageMs }) => {
-    $("#notifications").prepend(newItem(subject.split(".")[2], data, ageMs));
+    showNote($("#notifications"), newItem(subject.split(".")[2], data, ageMs));
 });
 natter.subscribe(`notify.*.${me}`, ({ subject, data, headers, ageMs }) => {
     markSent(headers);
-    $("#sent").prepend(newItem(`To ${subject.split(".")[1]}`, data, ageMs));
+    showNote($("#sent"), newItem(`To ${subject.split(".")[1]}`, data, ageMs));
 });
 
 // --- Rooms
@@ -67,11 +73,18 @@ const ENDS = {
 let room, subscription;
 let oldest; // the id of the oldest message on the page
 const answers = new Map(); // subject -> the function that stops watching it
+const drafts = new Map(); // room -> the text in its message field
 
 function enterRoom() {
+    const { text, error } = $("#say");
+    drafts.set(room, text.value);
     room = location.hash.slice(1) || "lobby";
+    text.value = drafts.get(room) ?? "";
+    error.value = "";
     for (const link of $("nav").children) link.ariaCurrent = link.text === room;
+    for (const item of document.querySelectorAll("#unsent [data-room]")) item.hidden = item.dataset.room !== room;
     leaveRoom();
+    $("main").scrollTop = 0; // the end of the reversed column
     let count = 0;
     let isLive = false;
     subscription = natter.subscribe(
@@ -133,6 +146,14 @@ $("#older").onclick = async () => {
     if (page.end) $("#chat").prepend(newItem("Note", ENDS[page.end]));
 };
 
+// Browsers round scrollTop, so the end is not always at 0. See .at-end in chat.css.
+$("main").onscroll = () => $("main").classList.toggle("at-end", $("main").scrollTop > -10);
+
+// The Tab key skips the button while it is out of view, because focusing it would scroll the room to its top.
+new IntersectionObserver((changes) => {
+    $("#older").tabIndex = changes.at(-1).isIntersecting ? 0 : -1;
+}).observe($("#older"));
+
 addEventListener("hashchange", enterRoom);
 enterRoom();
 
@@ -144,13 +165,15 @@ function newMember(name) {
     const button = item.appendChild(document.createElement("button"));
     button.textContent = "Remove";
     button.ariaLabel = button.title = `Remove ${name} from this room`;
-    button.onclick = () =>
-        post(`/remove/${me}`, { room, member: name }).then(
-            () => $("#chat").append(newItem("Note", `You have removed ${name} from this room.`)),
-            () => {
-                $("#say").error.value = "The removal was not confirmed. Please try again.";
-            },
-        );
+    button.onclick = async () => {
+        const from = room; // the user may be in another room when the backend answers
+        try {
+            await post(`/remove/${me}`, { room: from, member: name });
+            $("#chat").append(newItem("Note", `You have removed ${name} from #${from}.`));
+        } catch {
+            $("#say").error.value = `The removal of ${name} from #${from} was not confirmed. Please try again.`;
+        }
+    };
     return item;
 }
 
@@ -158,7 +181,7 @@ function newMember(name) {
 
 const REFUSALS = {
     400: "The message is invalid.",
-    403: "You may not write here.",
+    403: "You may not write there.",
     413: "The message is too long: the limit is 4 kB.", // max_payload in node.conf
 };
 let sending = Promise.resolve(); // each message waits for the one before
@@ -186,7 +209,7 @@ $("#say").onsubmit = (event) => {
     const { text, error } = event.target;
     const line = text.value.trim();
     const plain = line.replace(/^[\s\p{Cf}]*[@＠﹫]/u, "@"); // keyboards add invisible marks, or have a wide @
-    const [, name, note] = plain.match(/^@([a-z0-9]{1,20})[\s,:]+(.+)/i) ?? [];
+    const [, name, note] = plain.match(/^@([a-z0-9]{1,20})[,:]?\s+(.+)/is) ?? [];
     const to = name?.toLowerCase();
     if (plain.startsWith("@") && !to) {
         error.value = "Not sent. Write a private note like this: @bob hello"; // it must never reach the room
@@ -194,24 +217,27 @@ $("#say").onsubmit = (event) => {
     }
     text.value = error.value = "";
     if (line === "") return;
-    for (const refused of document.querySelectorAll(".refused")) refused.remove();
+    for (const refused of document.querySelectorAll(".refused:not([hidden])")) refused.remove();
+    const isNote = to && to !== "bot";
+    const from = room; // the user may be in another room when the node answers
     const item = $("#unsent").appendChild(newItem(me, line));
     item.id = `message-${Math.random().toString(36).slice(2)}`;
+    if (!isNote) item.dataset.room = from;
     item.querySelector("time").textContent = "not sent yet";
-    $("main").scrollTop = 0; // the end of the reversed column
+    $("main").scrollTop = 0;
 
-    const [subject, data] = to && to !== "bot" ? [`notify.${to}.${me}`, note] : [`room.${room}.${me}`, line];
-    const bot = to === "bot" && `/ask/${room}`;
+    const [subject, data] = isNote ? [`notify.${to}.${me}`, note] : [`room.${from}.${me}`, line];
     sending = sending.then(async () => {
         try {
             await send(item, subject, data);
         } catch ({ status }) {
             item.className = "refused";
             item.querySelector("time").textContent = "not sent";
-            text.value ||= line;
-            error.value = REFUSALS[status];
+            if (!item.hidden) text.value ||= line;
+            error.value = `Not sent to ${isNote ? `@${to}` : `#${from}`}. ${REFUSALS[status]}`;
             return;
         }
-        if (bot) post(bot).catch(() => (error.value = "The bot cannot be reached. Please ask again."));
+        if (to !== "bot") return;
+        post(`/ask/${from}`).catch(() => (error.value = `The bot cannot be reached. Please ask again in #${from}.`));
     });
 };

@@ -325,7 +325,7 @@ async function removeMember(t) {
     await eve.sees("No advertising", "#notifications");
     await eve.type("Message", "Let me in!");
     await eve.press("Send");
-    await eve.sees("You may not write here.", "#say");
+    await eve.sees("Not sent to #lobby. You may not write there.", "#say");
 
     await eve.page.click('[href="#design"]');
     await say(eve, "The other rooms still work.");

@@ -7,7 +7,9 @@ const { TIMEOUT_MS, until } = require("../../support/harness");
 const { openBrowser } = require("./browser");
 const { startExample, startLink } = require("./chat_example");
 
-const FAILED_REQUEST = /WebSocket connection to|ERR_CONNECTION_|ERR_SOCKET_|ERR_EMPTY_RESPONSE|status of (413|50[023])/;
+// After several failed connections, the client probes /subscribe, which a node answers with 400.
+const FAILED_REQUEST =
+    /WebSocket connection to|ERR_CONNECTION_|ERR_SOCKET_|ERR_EMPTY_RESPONSE|status of (413|50[023]|400 .*\/subscribe\))/;
 
 const endings = [];
 let example, browser, network, ann, mod;
@@ -159,4 +161,181 @@ test("the Remove buttons are usable on a phone", async () => {
     for (const { height, left, right } of boxes) assert.ok(height >= 44 && left >= 0 && right <= 320);
     await mod.press("Remove zoe from this room");
     await until(async () => (await mod.text("#chat")).includes("You have removed zoe"), "zoe is removed");
+});
+
+// --- Scrolling and small screens
+
+// Whether all of the element is on the screen, and not clipped by a box that scrolls.
+const isInView = async (tab, selector) => (await tab.page.$(selector)).isIntersectingViewport({ threshold: 0.95 });
+
+async function afterFrames(tab) {
+    await tab.evaluate(async () => {
+        for (let i = 0; i < 3; i++) await new Promise(requestAnimationFrame);
+    });
+}
+
+async function scrollTo(tab, selector, top) {
+    await tab.page.$eval(selector, (box, top) => void (box.scrollTop = top), top);
+    await afterFrames(tab);
+}
+
+async function enter(tab, room) {
+    await tab.page.click(`[href="#${room}"]`);
+    await tab.sees(room, "[aria-current=true]");
+}
+
+test("a new line comes into view at the end of a room, but does not move a user who reads back", async () => {
+    for (const height of [800, 801, 667]) {
+        await ann.resize(1280, "light", height);
+        await scrollTo(ann, "main", -100);
+        await scrollTo(ann, "main", 1000);
+        await publishAs("bob", "room.design.bob", `news ${height}`);
+        await ann.sees(`news ${height}`, "#chat");
+        assert.ok(await isInView(ann, "#chat li:last-child"));
+    }
+
+    await scrollTo(ann, "main", -300);
+    const place = () => ann.page.$eval("#chat li", (item) => item.getBoundingClientRect().top);
+    const before = await place();
+    await publishAs("bob", "room.design.bob", "later");
+    await ann.sees("later", "#chat");
+    assert.ok(Math.abs((await place()) - before) < 2);
+});
+
+test("Tab reaches the message field without scrolling the room, and the button for older messages at its top", async () => {
+    const tabToField = async () => {
+        const stops = [];
+        await ann.page.focus("nav a:last-child");
+        while (stops.at(-1) !== "text") {
+            await ann.keys("Tab");
+            stops.push(await ann.evaluate(() => document.activeElement.name || document.activeElement.id));
+        }
+        return stops;
+    };
+    await ann.page.reload();
+    await ann.sees("Show older messages");
+    await afterFrames(ann);
+    await tabToField();
+    assert.ok(await isInView(ann, "#chat li:last-child"));
+
+    await ann.page.focus("main");
+    await ann.keys("Home");
+    await until(() => isInView(ann, "#older"), "the room is at its top");
+    await afterFrames(ann);
+    assert.ok((await tabToField()).includes("older"));
+});
+
+test("a note arrives as it was written", async () => {
+    for (const note of [":D", ", she said", "one\u2028two\u2029three"]) {
+        const count = await mod.page.$$eval("#notifications li", (all) => all.length);
+        await send(ann, `@mod ${note}`);
+        await mod.page.waitForSelector(`#notifications li:nth-child(${count + 1})`, { timeout: TIMEOUT_MS });
+        assert.equal(await mod.page.$eval("#notifications p", (p) => p.textContent), note);
+    }
+});
+
+test("a new note is in view and labelled as private, on any screen", async () => {
+    for (let i = 0; i < 12; i++) await publishAs(`user${i}`, `notify.mod.user${i}`, `old note ${i}`);
+    await mod.sees("old note 11", "#notifications");
+    for (const [width, height] of [
+        [375, 667],
+        [667, 375],
+        [1280, 800],
+    ]) {
+        await mod.resize(width, "light", height);
+        for (const box of ["aside", "#notifications"]) await scrollTo(mod, box, 10_000);
+        await send(ann, `@mod fresh ${width}`);
+        await mod.sees(`fresh ${width}`, "#notifications");
+        await send(mod, `@ann thanks ${width}`);
+        await mod.sees(`thanks ${width}`, "#sent");
+        await afterFrames(mod);
+        for (const list of ["#notifications", "#sent"]) {
+            assert.ok(await isInView(mod, `${list} p`), `${list} at ${width}`);
+            assert.match(await mod.text(`${list} li:first-child`), /private/);
+        }
+    }
+});
+
+test("the conversation is readable on a phone with notes, upright and sideways", async () => {
+    await send(mod, "@ann One more.");
+    await mod.sees("One more.", "#sent");
+    for (const [width, height] of [
+        [568, 320],
+        [667, 375],
+        [844, 390],
+        [320, 568],
+        [700, 500],
+    ]) {
+        await mod.resize(width, "light", height);
+        const box = await (await mod.page.$("main")).boundingBox();
+        assert.ok(box.height >= 200 && box.width >= 300, `${box.width} × ${box.height} of ${width} × ${height}`);
+        for (const part of ["#chat li:last-child", "#say button", "nav", "#state"])
+            assert.ok(await isInView(mod, part), `${part} at ${width}`);
+    }
+    await mod.resize(1280);
+});
+
+// --- Switching rooms
+
+// Holds back the requests of <tab> for <path>. Returns a function that lets them pass, or fails them.
+async function holdBack(tab, path) {
+    const session = await tab.page.createCDPSession();
+    const paused = new Promise((resolve) => session.once("Fetch.requestPaused", resolve));
+    await session.send("Fetch.enable", { patterns: [{ urlPattern: `*${path}*` }] });
+    return async (errorReason) => {
+        const { requestId } = await paused;
+        await session.send(errorReason ? "Fetch.failRequest" : "Fetch.continueRequest", { requestId, errorReason });
+        await session.detach();
+    };
+}
+
+test("the outcome of a removal names its room", async () => {
+    for (const [failure, text] of [
+        [undefined, "You have removed bob from #lobby."],
+        ["ConnectionReset", "The removal of bob from #lobby was not confirmed."],
+    ]) {
+        await enter(mod, "lobby");
+        const release = await holdBack(mod, "/remove/");
+        await mod.press("Remove bob from this room");
+        await enter(mod, "support");
+        await release(failure);
+        await mod.sees(text);
+    }
+});
+
+const fieldOf = (tab) => tab.page.$eval("#say input", (input) => input.value);
+
+test("a refused line stays in its room", async () => {
+    const line = "y".repeat(5000);
+    await enter(ann, "lobby");
+    await send(ann, line);
+    await ann.sees("too long", "#say");
+    await enter(ann, "support");
+    assert.doesNotMatch(await ann.text(), /yyy|not sent|too long/i);
+    assert.equal(await fieldOf(ann), "");
+    await send(ann, "elsewhere");
+    await enter(ann, "lobby");
+    await ann.sees(/not sent\s+yyy/, "#unsent");
+    assert.equal(await fieldOf(ann), line);
+});
+
+test("an unsent line stays in its room, and a late refusal names that room", async () => {
+    await enter(ann, "lobby");
+    const port = network.to;
+    network.to = 0;
+    network.cut();
+    try {
+        await ann.sees("reconnecting", "#state");
+        for (const line of ["for the lobby", "z".repeat(5000), "@mod for no room"]) await send(ann, line);
+        await enter(ann, "support");
+        assert.equal(await ann.text("#unsent p"), "@mod for no room");
+    } finally {
+        network.to = port;
+    }
+    await ann.sees("Not sent to #lobby. The message is too long", "#say");
+    assert.equal(await fieldOf(ann), "");
+    assert.doesNotMatch(await ann.text(), /zzz/);
+    await enter(ann, "lobby");
+    await ann.sees(/not sent\s+zzz/, "#unsent");
+    await ann.sees("for the lobby", "#chat");
 });
