@@ -24,6 +24,7 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 
 include(cmake/flags.cmake)     # natter_flags: language, warnings, hardening, sanitizers
 include(cmake/libraries.cmake) # natter::ev, natter::jansson, natter::xxhash ... found once
+include(cmake/js_client.cmake) # the JavaScript client, as one module
 
 # Each directory is one target and links only what it may include: the build enforces the map in
 # docs/architecture.md.

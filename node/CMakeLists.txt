@@ -29,6 +29,7 @@ foreach(dir ${dirs})
         message(FATAL_ERROR "The tests need all modules: add -DNATTER_TESTS=OFF, or -D${with}=ON")
     endif()
 endforeach()
+set_property(SOURCE protocols/http/http_request.c PROPERTY COMPILE_OPTIONS ${NATTER_EMBED_JS_CLIENT})
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS runtime/*.c)
 add_library(natter_runtime STATIC ${sources})

@@ -93,6 +93,7 @@ target_compile_definitions(test_source PRIVATE NATTER_SOURCE="${CMAKE_SOURCE_DIR
 foreach(folder redis mqtt http)
     natter_unit_tests(protocols/${folder} natter_broker_fixture natter_out_of_memory natter_broker)
 endforeach()
+target_compile_options(test_http_stream PRIVATE ${NATTER_EMBED_JS_CLIENT})
 natter_unit_tests(features/values natter_broker_fixture natter_out_of_memory natter_broker natter::jansson)
 natter_unit_tests(features/work_queues natter_broker_fixture natter_out_of_memory natter_broker natter::jansson)
 natter_unit_tests(monitor/system_account natter_broker_fixture natter_out_of_memory natter_broker)

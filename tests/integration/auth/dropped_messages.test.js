@@ -3,7 +3,6 @@
 
 const { it } = require("node:test");
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { connectLine, dial, listen, programs, run, startNode, until } = require("../../support/harness");
 const mqtt = require("../../support/js/mqtt.js");
 const resp = require("../../support/js/resp.js");
@@ -30,7 +29,6 @@ const CONFIG = ({ mqttPort, redisPort }) => `
     }`;
 
 const BROKEN = `broken.${"x".repeat(3500)}`; // the mapping makes it too long
-const CLIENT = fs.readFileSync(require.resolve("../../../lib/js/natter.js"), "utf8");
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
 
 async function post(node, user, path, body) {
@@ -77,7 +75,7 @@ const PUBLISHERS = {
     HTTP: (node, user, subject, payload) => post(node, user, `/publish/${subject}`, payload),
     "HTTP batch": (node, user, subject, data) => post(node, user, "/publish", `${JSON.stringify({ subject, data })}\n`),
     async "natter.js"(node, user, subject, payload) {
-        const { connect } = await import(`data:text/javascript,${encodeURIComponent(CLIENT)}`);
+        const { connect } = await import("../../../lib/js/natter.js");
         const client = connect({ url: `http://127.0.0.1:${node.websocketPort}`, user, pass: "x" });
         try {
             await client.publish(subject, payload);

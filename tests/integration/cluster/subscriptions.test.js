@@ -3,7 +3,6 @@
 // protocol, and with default options. A node also tells its operator of the subscriptions that it refuses.
 
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { describe, it } = require("node:test");
 const {
     connectLine,
@@ -20,7 +19,6 @@ const { encode: mqtt } = require("../../support/js/mqtt.js");
 
 const DELAY_MS = 100; // each way between the nodes
 const STALL_MS = 900; // after a second, a node stops waiting for the other one
-const JS_CLIENT = fs.readFileSync(require.resolve("../../../lib/js/natter.js"), "utf8");
 
 const request = (target) => `GET ${target} HTTP/1.1\r\nHost: a\r\n\r\n`;
 
@@ -57,7 +55,7 @@ const SUBSCRIBERS = {
         ]),
     ),
     async "natter.js"(t, node, subject) {
-        const { connect } = await import(`data:text/javascript,${encodeURIComponent(JS_CLIENT)}`);
+        const { connect } = await import("../../../lib/js/natter.js");
         const client = connect({ url: `http://127.0.0.1:${node.websocketPort}` });
         let text = "";
         t.after(() => client.close());

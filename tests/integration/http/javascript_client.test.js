@@ -14,7 +14,6 @@ const ws = require("ws");
 const { clusterBlock, dial, pause, startNode, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 
-const SOURCE = fs.readFileSync(require.resolve("../../../lib/js/natter.js"), "utf8");
 const CONFIG = `
     accounts {
         WEB { users: [ { user: web, password: x } ]
@@ -31,9 +30,11 @@ const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => St
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
 const inSeconds = (seconds) => Math.ceil(Date.now() / 1000) + seconds;
 
+let servedClient; // the module that the nodes serve
+
 // <constants> replace those of the JavaScript client.
 function importClient(constants = {}) {
-    const source = SOURCE.replace(
+    const source = servedClient.replace(
         /^const (\w+) = (\w+)/gm,
         (_, name, value) => `const ${name} = ${constants[name] ?? value}`,
     );
@@ -61,6 +62,7 @@ class Site {
             await until(
                 async () => (await node.page("routez")).num_routes === count - 1 && (await node.fetch("readyz")).ok,
             );
+        servedClient ??= await (await fetch(`http://127.0.0.1:${site.nodes[0].websocketPort}/natter.js`)).text();
         const proxy = http.createServer({ keepAliveTimeout: 0 }, (request, response) =>
             site.forward(request, response),
         );
