@@ -15,11 +15,16 @@ export interface Refusal extends Error {
 export interface TokenRequest {
     /** The patterns and subjects that the client uses. The user can forge them, so the issuer must check each one. */
     subjects: string[];
+    /** A node has refused the last token, or something under it. Do not return a cached one. */
+    fresh: boolean;
 }
 
 export interface ConnectOptions {
-    /** The node's WebSocket port, or a proxy. The default is "/", or the directory from which a node served the client. */
-    url?: string | URL;
+    /**
+     * The WebSocket port of one or more nodes, or a proxy. The default is "/", or the directory from which a node
+     * served the client.
+     */
+    url?: string | URL | (string | URL)[];
     /** A function is called before the token expires, and after a refusal. It may refresh a cookie and return nothing. */
     token?: string | ((request: TokenRequest) => string | void | Promise<string | void>);
     /** For backends that authenticate with a password instead of a token. */
@@ -27,6 +32,8 @@ export interface ConnectOptions {
     pass?: string;
     /** "include" sends cookies to another origin. */
     credentials?: "omit" | "same-origin" | "include";
+    /** Opens the WebSocket for publish() even without subscriptions, and closes it when it has been idle for 1 s. */
+    publishOver?: "websocket";
     /** Replaces the global WebSocket, for example by the class of the package "ws". */
     WebSocket?: new (url: string) => unknown;
     onstate?: (state: State, error?: RequestError) => void;
@@ -57,6 +64,13 @@ export interface SubscribeOptions {
     last?: number;
     /** In place of `last`: the id of a message, or the header Nats-Event-Id of a publish. */
     after?: string | null;
+    /** Joins this queue group, whose members share the live messages. */
+    queue?: string;
+    /**
+     * Fetches and applies a snapshot, while the subscription holds later messages back. It is called again after a gap,
+     * or if it fails. The signal is aborted when the snapshot is no longer needed.
+     */
+    load?: (request: { signal: AbortSignal }) => unknown;
     /** Called when catch-up is complete: at the start, and after each interruption. */
     onlive?: () => void;
     /** Called if history messages may be missing. */
@@ -100,6 +114,10 @@ export interface RequestOptions {
     timeoutMs?: number;
 }
 
+export interface ReplyOptions {
+    headers?: Record<string, string>;
+}
+
 export interface PublishOptions {
     headers?: Record<string, string>;
     /** A stored subject ignores the message if it has had this id from the same user in the last two minutes. */
@@ -109,6 +127,10 @@ export interface PublishOptions {
 }
 
 export interface Subscription {
+    /** Its place in the history, for the option `after`. Once it is live, this is set if the pattern has a history. */
+    readonly id: string | undefined;
+    /** Takes no further messages, waits for the handlers of a queue group, and closes the subscription. */
+    drain(): Promise<void>;
     close(): void;
 }
 
@@ -129,29 +151,61 @@ export interface Client {
     history(pattern: string, options?: HistoryOptions): Promise<Page>;
     /** Rejects with a RequestError. */
     publish(subject: string, data?: Payload, options?: PublishOptions): Promise<void>;
+    /** Replies to a request or a job. Does nothing if the message has no reply subject. */
+    reply(message: Message, data?: Payload, options?: ReplyOptions): Promise<void>;
     /** Returns the text of the first reply. Rejects with a RequestError. */
     request(subject: string, data?: Payload, options?: RequestOptions): Promise<string>;
+    /** Drains the subscriptions in queue groups, waits for all publishes, and closes the client. */
+    drain(): Promise<void>;
     close(): void;
 }
 
 export function connect(options?: ConnectOptions): Client;
 
-/**
- * "incomplete": the next part has not arrived for 15 seconds. The answer may still continue.
- * "stopped": the answer has ended early, because its source was aborted or has failed.
- */
-export type AnswerState = "writing" | "incomplete" | "stopped" | "done";
+/** Escapes a claim, such as a user name, as nodes do in permissions. The result is one token of a subject. */
+export function encodeClaim(claim: string | number): string;
 
-/** Publishes a text while it is being generated, and resolves with all of it. Use a new subject for each answer. */
+/**
+ * - "waiting": the answer has not begun, or has expired.
+ * - "writing": its writer is alive.
+ * - "incomplete": its writer has been silent for 15 seconds, and has probably crashed. The answer may still continue.
+ * - "unstored": its subject has no history, so parts can be missing.
+ *
+ * These are final:
+ *
+ * - "done": it is complete.
+ * - "stopped": a user has stopped it, or its source was aborted.
+ * - "failed": its source has thrown another error.
+ * - "refused": the node has refused the subscription.
+ */
+export type AnswerState = "waiting" | "writing" | "incomplete" | "unstored" | "done" | "stopped" | "failed" | "refused";
+
+export interface AnswerDetails<Part = unknown> {
+    /** All parts so far, in which adjacent strings are joined. */
+    parts: Part[];
+    /** Explains the states "incomplete", "unstored", "failed" and "refused". */
+    error?: Error;
+}
+
+/** Strings, and other values that JSON can represent. */
+export type AnswerSource = AsyncIterable<unknown> | Iterable<unknown>;
+
+/**
+ * Publishes an answer while it is being generated, and resolves with its text. Use a new subject for each answer.
+ * To support stopAnswer(), pass a function that returns the parts.
+ */
 export function streamAnswer(
     client: Client,
     subject: string,
-    parts: AsyncIterable<string> | Iterable<string>,
+    source: AnswerSource | ((signal: AbortSignal) => AnswerSource | Promise<AnswerSource>),
 ): Promise<string>;
 
-/** Reports the text so far after each change. Returns a function that stops watching. */
-export function watchAnswer(
+/** Reports the answer so far after each change. Returns a function that stops watching. */
+export function watchAnswer<Part = unknown>(
     client: Client,
     subject: string,
-    onchange: (text: string, state: AnswerState) => void,
+    onchange: (text: string, state: AnswerState, details: AnswerDetails<Part>) => void,
 ): () => void;
+
+/** Stops an answer, even one that has not begun. It needs the permission to publish to `${subject}.stop`. */
+export function stopAnswer(client: Client, subject: string): Promise<void>;

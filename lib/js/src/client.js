@@ -9,7 +9,8 @@
 import { Connection } from "./connection.js";
 import { call, errorOf, errorWith, plannedEnd } from "./errors.js";
 import { readPage } from "./history.js";
-import { ID_HEADER, NOTICE_SUBJECT, bytesOf, fitsLine, sidOf, writeHeaders, writeHeadersWithId } from "./protocol.js";
+import { checkOptions, resolveUrls } from "./options.js";
+import { ID_HEADER, NOTICE_SUBJECT, bytesOf, sidOf, writeHeaders, writeHeadersWithId } from "./protocol.js";
 import { Subscription } from "./subscription.js";
 import { QUICK_RETRIES, RESPONSE_TIMEOUT_MS, inTime, now, retryMs } from "./time.js";
 
@@ -37,6 +38,15 @@ import { QUICK_RETRIES, RESPONSE_TIMEOUT_MS, inTime, now, retryMs } from "./time
  * @property {{ headers: Uint8Array, resolve: (result: Result) => void }} [change]
  */
 
+/**
+ * @typedef {object} Ending of a connection
+ * @property {Failure} [error]
+ * @property {number} [liveAt]
+ * @property {boolean} [isBlocked]
+ * @property {boolean} [isUnauthorized]
+ * @property {boolean} [mayBeRevoked]
+ */
+
 /** @typedef {{ connection: Connection, login: number } | undefined} Route of a publish; undefined for a POST */
 /** @typedef {{ sent: Promise<Route>, ended: Promise<void> }} Publish */
 
@@ -45,6 +55,8 @@ const REPEAT_MS_MAX = 60_000; // until the last retry of a publish; well below I
 const HOLD_MS = 30_000; // a held value is renewed at the first input after this time
 const RENEWAL_MS_MIN = 1000; // between two calls of token() for an expiry
 const REVOKED_MS = 1000; // iat counts seconds, so a revocation also covers new tokens for up to this time
+const IDLE_MS = 1000; // until a connection that only publishes closes, so that the process can exit
+const LEAVE_MS_MAX = 60_000; // a worker stays at a node in lame duck mode for its jobs; the default max_work
 const STABLE_MS = 5000; // a connection that fails earlier does not reset the delay
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const VALUE_BYTES_MAX = 4095; // a held value is sent before the node names its limit, and must not close the connection
@@ -53,22 +65,17 @@ const RECENT_SUBJECTS_MAX = 32; // of publishes and requests, which token() stil
 const NATS_JWT_START = "eyJ0eXAiOiJKV1QiLCJhbGciOiJlZDI1NTE5"; // of a user in operator mode
 
 let defaultUrl = "/"; // a node that serves this file appends a line that sets it to the file's directory
-export const POST_MESSAGE = Symbol(); // names a method of Client that is private to this package
+
+// These name methods of Client that are private to this package, of which a page may have loaded two copies.
+export const POST_MESSAGE = Symbol.for("natter.postMessage");
+export const PING_NODE = Symbol.for("natter.pingNode");
 
 /** @param {Api.ConnectOptions} options */
 export function connect(options = {}) {
+    const known = ["url", "token", "user", "pass", "credentials", "publishOver", "WebSocket", "onstate"];
+    checkOptions("connect", options, known);
+    if (![undefined, "websocket"].includes(options.publishOver)) throw new TypeError('publishOver must be "websocket"');
     return new Client(options);
-}
-
-// Returns undefined for a relative URL outside a browser, because server-side rendering also runs connect().
-/** @param {string | URL} address */
-function resolveBaseUrl(address) {
-    const base = globalThis.location?.href;
-    if (!base && !/^[^/]*:/.test(`${address}`)) return undefined;
-    const url = new URL(address, base);
-    if (!url.protocol.startsWith("http")) throw new TypeError("connect() needs the HTTP url of natter");
-    if (!url.pathname.endsWith("/")) url.pathname += "/";
-    return url;
 }
 
 // btoa() and HTTP headers take one character per byte.
@@ -94,7 +101,8 @@ export class Client {
     /** @type {Api.State} */
     state = "connecting";
     #options;
-    #url;
+    #urls;
+    #urlIndex; // of the one in use
     /** @type {Connection | undefined} */
     #connection;
     /** @type {Set<Subscription>} */
@@ -120,6 +128,8 @@ export class Client {
     /** @type {Login | undefined} */
     #login; // the last of these that a node has accepted
     #revoked = { number: 0, until: 0 }; // tokens up to that number, and those issued until then, may be revoked
+    #refusedNumber = 0; // the latest token number when a node last refused something
+    #freshNumber = 0; // of the last call that was told to skip its cache
     #sentNumber = 0; // of the last login on this connection
     /** @type {Promise<number> | undefined} */
     #renewal; // the running call of #renew()
@@ -127,33 +137,52 @@ export class Client {
     #renewalTimer;
     #failures = 0; // consecutive attempts to connect, which set the backoff
     #isHidden = false; // the page is in the browser's back/forward cache
-    #listeners = new AbortController();
+    /** @type {number | undefined} */
+    #idleTimer;
+    /** @type {AbortController | undefined} */
+    #listeners;
     /** @type {(endsDelay?: boolean) => void} */
     #wake = () => {};
 
     /** @param {Api.ConnectOptions} options */
     constructor(options) {
         this.#options = options;
-        this.#url = resolveBaseUrl(options.url ?? defaultUrl);
-        for (const name of ["pagehide", "pageshow", "online"]) {
-            globalThis.addEventListener?.(name, () => this.#follow(name), { signal: this.#listeners.signal });
-        }
+        this.#urls = resolveUrls(options.url ?? defaultUrl);
+        this.#urlIndex = Math.floor(Math.random() * this.#urls.length);
         this.#run();
     }
 
-    /** @param {string} pattern @param {Api.SubscribeOptions | ((message: Api.Message) => unknown)} options @param {(message: Api.Message) => unknown} [onmessage] @returns {Api.Subscription} */
+    /**
+     * @param {string} pattern
+     * @param {Api.SubscribeOptions | ((message: Api.Message) => unknown)} options
+     * @param {(message: Api.Message) => unknown} [onmessage]
+     * @returns {Api.Subscription}
+     */
     subscribe(pattern, options, onmessage) {
         if (typeof options === "function") return this.subscribe(pattern, {}, options);
+        const listeners = ["onlive", "ongap", "onincomplete", "onrefused", "ondeleted"];
+        checkOptions("subscribe", options, ["last", "after", "load", "queue", ...listeners]);
+        const { load, queue } = options ?? {};
+        if ([options?.last ?? options?.after, load, queue].filter((start) => (start ?? null) !== null).length > 1)
+            throw new TypeError("use only one of the options load, queue, and last or after");
+        if (queue !== undefined && (typeof queue !== "string" || !/^[^\0- ]{1,255}$/.test(queue)))
+            throw new TypeError("queue must be a name without spaces");
         const last = options?.last ?? 0;
         if (!Number.isSafeInteger(last) || last < 0) throw new RangeError("last must be a whole number");
         if (!/^[\w-]{0,600}$/.test(options?.after ?? ""))
             throw new TypeError("after must be the id of a history message");
-        return this.#add(new Subscription(pattern, { ...options, as: undefined, oncount: undefined, onmessage }));
+        return this.#add(new Subscription(pattern, { ...options, onmessage }));
     }
 
-    /** @param {string} pattern @param {Api.PresenceOptions | ((members: Map<string, string>) => void)} options @param {(members: Map<string, string>) => void} [onmembers] @returns {Api.Subscription} */
+    /**
+     * @param {string} pattern
+     * @param {Api.PresenceOptions | ((members: Map<string, string>) => void)} options
+     * @param {(members: Map<string, string>) => void} [onmembers]
+     * @returns {Api.Subscription}
+     */
     presence(pattern, options, onmembers) {
         if (typeof options === "function") return this.presence(pattern, {}, options);
+        checkOptions("presence", options, ["as", "value", "onrefused"]);
         const members = new Map();
         let [isLive, hasChanged] = [false, true];
         /** @param {boolean} isChange */
@@ -182,16 +211,31 @@ export class Client {
         return this.#add(sub);
     }
 
-    /** @param {string} pattern @param {Api.PresenceOptions | ((count: number) => void)} options @param {(count: number) => void} [oncount] @returns {Api.Subscription} */
+    /**
+     * @param {string} pattern
+     * @param {Api.PresenceOptions | ((count: number) => void)} options
+     * @param {(count: number) => void} [oncount]
+     * @returns {Api.Subscription}
+     */
     count(pattern, options, oncount) {
         if (typeof options === "function") return this.count(pattern, {}, options);
+        checkOptions("count", options, ["as", "value", "onrefused"]);
         if (typeof oncount !== "function") throw new TypeError("count() needs a callback");
         return this.#add(new Subscription(pattern, { ...options, oncount }));
     }
 
-    /** @param {string} subject @param {Api.Payload} [data] @param {Omit<Api.PublishOptions, "headers"> & { headers?: Fields }} options */
-    async publish(subject, data, { headers, id, version } = {}) {
-        if (version !== undefined) headers = { ...headers, "Nats-Version": version };
+    /** @param {string} subject @param {Api.Payload} [data] @param {Api.PublishOptions} options */
+    async publish(subject, data, options = {}) {
+        checkOptions("publish", options, ["headers", "id", "version"]);
+        if (this.#options.publishOver && this.state === "connecting") {
+            this.#checkUsable();
+            this.#watchPage();
+            this.#awaitReconnect();
+            this.#wake();
+        }
+        let { headers } = options;
+        const { id, version } = options;
+        if (version !== undefined) headers = { ...headers, "Nats-Version": `${version}` };
         if (id !== undefined && id !== null) headers = { ...headers, [ID_HEADER]: id };
         const before = this.#publishes.get(subject);
         /** @type {(route?: Route) => void} */
@@ -203,37 +247,56 @@ export class Client {
         const ended = Promise.allSettled([published, before?.ended]).then(() => {
             onsent();
             if (this.#publishes.get(subject)?.ended === ended) this.#publishes.delete(subject);
+            this.#closeWhenIdle();
         });
         this.#publishes.set(subject, { sent, ended });
         await published;
     }
 
+    /** @param {Api.Message} message @param {Api.Payload} [data] @param {Api.ReplyOptions} options */
+    async reply({ reply }, data, options = {}) {
+        checkOptions("reply", options, ["headers"]);
+        if (reply) await this.publish(reply, data, options);
+    }
+
     /** @param {string} subject @param {Api.Payload} [data] @param {Api.RequestOptions} options */
-    async request(subject, data, { headers, timeoutMs = 5000 } = {}) {
+    async request(subject, data, options = {}) {
+        checkOptions("request", options, ["headers", "timeoutMs"]);
+        const { headers, timeoutMs = 5000 } = options;
         data = await this.#prepare(data);
         const path = `request/${encodeURIComponent(subject)}?timeout_ms=${timeoutMs}`;
         return (await this.#withSubject(subject, () => this.#send("POST", path, data, headers, timeoutMs))).text;
     }
 
     /** @param {string} pattern @param {Api.HistoryOptions} options */
-    async history(pattern, { before, limit } = {}) {
+    async history(pattern, options = {}) {
+        checkOptions("history", options, ["before", "limit"]);
+        const { before, limit } = options;
         const query = new URLSearchParams({ subject: pattern, before: before ?? "now" });
         if (limit !== undefined) query.set("limit", `${limit}`);
         const get = () => this.#send("GET", `subscribe?${query}`, undefined, {}, 0);
         return readPage((await this.#withSubject(pattern, get)).text);
     }
 
+    // Other subscriptions stay until the end, because the running jobs may depend on them.
+    async drain() {
+        await Promise.all(this.#queueMembers().map((sub) => this.#drainSubscription(sub)));
+        while (this.#publishes.size > 0) await this.#publishesEnded();
+        this.close();
+    }
+
     close() {
         this.#setState("closed");
         this.#connection?.close(new Error("the client is closed"));
         for (const sub of this.#subs) this.#remove(sub);
-        this.#listeners.abort();
+        clearTimeout(this.#idleTimer);
+        this.#listeners?.abort();
         this.#wake();
     }
 
     #checkUsable() {
         if (this.state === "closed") throw new Error("the client is closed");
-        if (!this.#url) throw errorWith("connect() needs an absolute url outside a browser", 400);
+        if (this.#urls.length === 0) throw errorWith("connect() needs an absolute url outside a browser", 400);
     }
 
     /** @param {Api.State} state @param {Failure} [error] */
@@ -245,6 +308,10 @@ export class Client {
     }
 
     // --- publishing
+
+    #publishesEnded() {
+        return Promise.all([...this.#publishes.values()].map(({ ended }) => ended));
+    }
 
     // Passes <subject> to token() while send() runs. It also stays among the recent subjects, or a client that
     // alternates between two of them would need a token for each message.
@@ -260,7 +327,11 @@ export class Client {
 
     // Sends a message behind <before>, the previous publish to its subject. It waits for the end of that one, unless
     // both use the same WebSocket and login: otherwise it could overtake a POST or a retry.
-    /** @param {{ subject: string, data?: Api.Payload, headers?: Fields }} message @param {Publish | undefined} before @param {(route: Route) => void} onsent */
+    /**
+     * @param {{ subject: string, data?: Api.Payload, headers?: Fields }} message
+     * @param {Publish | undefined} before
+     * @param {(route: Route) => void} onsent
+     */
     async #publishInOrder({ subject, data, headers }, before, onsent) {
         const wasHeld = this.#holds.has(subject); // if presence() is closed meanwhile, a PUB would hold it again
         const tokenNumber = this.#tokenNumber;
@@ -269,11 +340,11 @@ export class Client {
         const earlier = await before?.sent;
         let head; // the same for all attempts
         /** @type {{ error: Failure, sentAt: number } | undefined} */
-        let unconfirmed; // { error, sentAt } of the first attempt that has got no answer
+        let unconfirmed; // the first attempt that has got no answer
         let [isRetry, staleNumber] = [false, 0]; // a retry needs a login after that number
         for (;;) {
             const [connection, login, hold] = [this.#connection, this.#sentNumber, this.#holds.get(subject)];
-            const prefersSocket = isEncodable && !hold && !wasHeld && this.#subs.size > 0;
+            const prefersSocket = isEncodable && !hold && !wasHeld && this.#needsConnection;
             const usesSocket = prefersSocket && this.state === "live" && connection?.canPublish;
             const followsEarlier = connection === earlier?.connection && login === earlier?.login;
             const ageMs = unconfirmed && now() - unconfirmed.sentAt;
@@ -309,6 +380,7 @@ export class Client {
                 const { token, user } = this.#options;
                 const mayChange = typeof token === "function" || (!token && !user); // a new token, or new cookies
                 if (error.status !== 403 || isRetry || !mayChange) throw unconfirmed?.error ?? error;
+                this.#refusedNumber = this.#tokenNumber;
                 [isRetry, staleNumber] = [true, Math.max(login, tokenNumber)];
             }
         }
@@ -333,23 +405,48 @@ export class Client {
     async #prepare(data) {
         if (data?.constructor === Object || Array.isArray(data)) throw new TypeError("use JSON.stringify() for data");
         const copy = data instanceof Uint8Array ? new Uint8Array(data) : data;
+        if (this.#subs.size === 0) return copy;
         await inTime(Promise.all([...this.#subs].map((sub) => sub.begun)), "subscribe()", {
             progressAt: () => this.#inputAt,
         });
         return copy;
     }
 
+    // After a failure, later requests use the next URL. This one is repeated only if it cannot have arrived.
     /** @param {string} path @param {RequestInit} [init] */
-    #fetch(path, init, waitMs = 0) {
+    async #fetch(path, init, waitMs = 0) {
         this.#checkUsable();
         const { credentials } = this.#options;
         const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS + waitMs);
-        return fetch(new URL(path, this.#url), { ...init, credentials, signal, cache: "no-store" });
+        for (let attempt = 1; ; attempt++) {
+            const index = this.#urlIndex;
+            try {
+                const url = new URL(path, this.#urls[index]);
+                const response = await fetch(url, { ...init, credentials, signal, cache: "no-store" });
+                if (response.status === 202) this.#avoidUrl(index); // the node is partitioned
+                return response;
+            } catch (error) {
+                this.#avoidUrl(index);
+                const { cause } = /** @type {{ cause?: { code?: string } }} */ (error);
+                if (cause?.code !== "ECONNREFUSED" || attempt === this.#urls.length) throw error;
+            }
+        }
+    }
+
+    /** @param {number} index */
+    #avoidUrl(index) {
+        if (index === this.#urlIndex) this.#urlIndex = (index + 1) % this.#urls.length;
     }
 
     // Repeats only after 401 or 403, which a new token may solve. After other errors, the message may be published.
     // After 401, the token has usually expired. Only if its successor fails too is a revocation worth a delay.
-    /** @param {string} method @param {string} path @param {Api.Payload | undefined} body @param {Fields | undefined} fields @param {number} waitMs */
+    /**
+     * @param {string} method
+     * @param {string} path
+     * @param {Api.Payload | undefined} body
+     * @param {Fields | undefined} fields
+     * @param {number} waitMs
+     */
     async #send(method, path, body, fields, waitMs) {
         const tokenNumber = this.#tokenNumber;
         for (let attempt = 1, staleNumber = 0; ; attempt++) {
@@ -366,6 +463,7 @@ export class Client {
             const error = await errorOf(response);
             const attemptsMax = { 401: 3, 403: 2 }[response.status] ?? 1;
             if (attempt >= attemptsMax || typeof this.#options.token !== "function") throw error;
+            this.#refusedNumber = this.#tokenNumber;
             if (attempt === 2) this.#noteRevocation(number);
             staleNumber = Math.max(number, tokenNumber);
         }
@@ -376,6 +474,11 @@ export class Client {
     [POST_MESSAGE](message, timeoutMs) {
         const post = () => this.#send("POST", "publish", JSON.stringify(message), {}, timeoutMs - RESPONSE_TIMEOUT_MS);
         return this.#withSubject(message.subject, post);
+    }
+
+    // Resolves with true if the connection works, and has delivered all that the node had for it.
+    async [PING_NODE]() {
+        return this.state === "live" && this.#connection !== undefined && !(await this.#connection.flush());
     }
 
     // Browsers do not say why a WebSocket has failed. A node answers this request with 400.
@@ -402,8 +505,15 @@ export class Client {
         }
         sub.tokenNumber = this.#tokenNumber;
         this.#subs.add(sub);
+        this.#watchPage();
         this.#wake();
-        return { close: () => this.#remove(sub) };
+        return {
+            get id() {
+                return sub.id;
+            },
+            drain: () => this.#drainSubscription(sub),
+            close: () => this.#remove(sub),
+        };
     }
 
     // Messages for its sid may still be on their way, so that stays taken until the node has answered.
@@ -414,6 +524,7 @@ export class Client {
         sub.isClosed = true;
         sub.begin();
         sub.detach();
+        this.#closeWhenIdle();
         if (as && this.#holdersOf(as).length === 0 && this.#holds.delete(as)) connection?.hold("END", as);
         if (!sid || !connection) return;
         connection.send(`UNSUB ${sid}\r\n`);
@@ -425,20 +536,21 @@ export class Client {
     #sendNew(connection) {
         /** @param {Hold | Subscription} item */
         const isDue = (item) => !item.awaitsLogin || this.#sentNumber > item.tokenNumber;
-        for (const sub of this.#subs) if (!sub.sid && !fitsLine(sub.pattern)) this.#refuse(sub, "Invalid Subject");
+        for (const sub of this.#subs) if (!sub.sid && !sub.isValid) this.#refuse(sub, "Invalid Subject");
         for (const [subject, hold] of this.#holds)
             if (!hold.isSent && isDue(hold)) this.#sendHold("SET", subject, hold);
-        const subs = [...this.#subs].filter((sub) => !sub.sid && isDue(sub) && fitsLine(sub.pattern));
+        const subs = [...this.#subs].filter((sub) => !sub.sid && isDue(sub) && sub.isValid && !sub.isDraining);
         for (const sub of subs) {
             const hash = (sub.sid = sidOf(sub.pattern));
             for (let i = 1; connection.subs.has(sub.sid); i++) sub.sid = `${hash}-${i}`;
             sub.sentNumber = this.#sentNumber;
             sub.awaitsLogin = false;
             connection.subs.set(sub.sid, sub);
-            connection.send(`SUB ${sub.subject} ${sub.sid}\r\n`);
+            connection.send(`SUB ${sub.target} ${sub.sid}\r\n`);
         }
-        const confirmed = subs.length > 0 ? connection.flush() : undefined;
-        for (const sub of subs) sub.confirmed = confirmed;
+        if (subs.length === 0) return;
+        const confirmed = connection.flush();
+        for (const sub of subs) sub.noteSent(confirmed);
     }
 
     /** @param {Subscription | undefined} sub @param {Api.Message} message */
@@ -458,6 +570,41 @@ export class Client {
         if (reason.startsWith("Permissions") && this.#awaitLogin(sub, sentNumber)) return;
         sub.reportRefusal(sub.pattern, reason);
         this.#remove(sub);
+    }
+
+    // --- workers
+
+    #queueMembers() {
+        return [...this.#subs].filter(({ options }) => options.queue);
+    }
+
+    // Takes no further messages on this connection, and waits for the jobs, including those that are on their way.
+    /** @param {Subscription} sub */
+    async #finishJobs(sub) {
+        if (sub.sid) this.#connection?.send(`UNSUB ${sub.sid}\r\n`);
+        await this.#connection?.flush();
+        await Promise.all(sub.jobs);
+        await this.#publishesEnded(); // the replies
+    }
+
+    /** @param {Subscription} sub */
+    async #drainSubscription(sub) {
+        sub.isDraining = true;
+        sub.begin();
+        await this.#finishJobs(sub);
+        this.#remove(sub);
+    }
+
+    // A work queue counts a job as lost unless its reply comes on the same connection.
+    /** @param {Connection} connection @param {Failure} reason */
+    #leaveAfterJobs(connection, reason) {
+        const members = this.#queueMembers();
+        if (members.length === 0 || !connection.canPublish) return void connection.leave(reason);
+        const timer = setTimeout(() => connection.leave(reason), LEAVE_MS_MAX);
+        Promise.all(members.map((sub) => this.#finishJobs(sub))).then(() => {
+            clearTimeout(timer);
+            connection.leave(reason);
+        });
     }
 
     // --- held values
@@ -518,9 +665,11 @@ export class Client {
         const ask = async (number) => {
             const [source, waitMs] = [this.#options.token, this.#revoked.until - now()];
             if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs)).then(() => this.#checkUsable());
+            const fresh = this.#refusedNumber >= (this.#latest?.number ?? 1);
+            if (fresh) this.#freshNumber = number;
             const token =
                 typeof source === "function"
-                    ? await inTime(source({ subjects: this.#neededSubjects() }), "token()")
+                    ? await inTime(source({ subjects: this.#neededSubjects(), fresh }), "token()")
                     : source;
             return (this.#latest = { token: token || undefined, number, expiresAt: Infinity, failedRenewals: 0 });
         };
@@ -538,6 +687,7 @@ export class Client {
     /** @param {number} number */
     #noteRevocation(number) {
         if (typeof this.#options.token !== "function" || number <= this.#revoked.number) return;
+        this.#refusedNumber = this.#tokenNumber;
         this.#revoked = { number: this.#tokenNumber, until: now() + REVOKED_MS };
     }
 
@@ -548,7 +698,12 @@ export class Client {
     // Lets a refused subscription or held value wait for a newer login. False if that cannot help.
     /** @param {Hold | Subscription} item @param {number} sentNumber */
     #awaitLogin(item, sentNumber) {
+        // Even a token that was fetched for a new item can come from a cache.
+        const mayBeCached = typeof this.#options.token === "function" && this.#freshNumber <= item.tokenNumber;
+        if (mayBeCached && !("wasLive" in item && item.wasLive))
+            item.tokenNumber = Math.max(item.tokenNumber, sentNumber);
         item.awaitsLogin = this.#canRenew && sentNumber <= item.tokenNumber;
+        if (item.awaitsLogin) this.#refusedNumber = this.#tokenNumber;
         this.#wake();
         return item.awaitsLogin;
     }
@@ -619,6 +774,30 @@ export class Client {
 
     // --- the connection
 
+    get #needsConnection() {
+        return this.#subs.size > 0 || (this.#options.publishOver !== undefined && this.#publishes.size > 0);
+    }
+
+    get #isIdle() {
+        return this.#options.publishOver !== undefined && !this.#needsConnection;
+    }
+
+    // Node.js cannot unref() a WebSocket, so only closing it lets the process exit.
+    #closeWhenIdle() {
+        if (!this.#isIdle || this.state === "closed") return;
+        clearTimeout(this.#idleTimer);
+        this.#idleTimer = setTimeout(() => this.#isIdle && this.#connection?.close(plannedEnd("idle")), IDLE_MS);
+    }
+
+    // This waits for the first use, so that a client which React discards leaves nothing behind.
+    #watchPage() {
+        if (this.#listeners) return;
+        const { signal } = (this.#listeners = new AbortController());
+        for (const name of ["pagehide", "pageshow", "online"]) {
+            globalThis.addEventListener?.(name, () => this.#follow(name), { signal });
+        }
+    }
+
     /** @param {string} event */
     #follow(event) {
         if (event !== "online") this.#isHidden = event === "pagehide";
@@ -642,17 +821,22 @@ export class Client {
         for (const [subject, hold] of this.#holds) if (hold.isSent) this.#sendHold("RENEW", subject, hold);
     }
 
-    #open() {
-        const url = new URL("subscribe", this.#url).href.replace("http", "ws");
+    /** @param {URL} base */
+    #open(base) {
+        const url = new URL("subscribe", base).href.replace("http", "ws");
         this.#heldAt = now();
         const socket = /** @type {WebSocket} */ (new (this.#options.WebSocket ?? WebSocket)(url));
-        return new Connection(socket, {
+        /** @type {Connection} */
+        const connection = new Connection(socket, {
             onmessage: (sub, message) => this.#take(sub, message),
             onrevoked: (sub, reason) => sub?.sid && this.#refuse(sub, reason, this.#sentNumber),
+            onrefused: (sub, reason) => this.#refuse(sub, reason),
+            onlameduck: (reason) => this.#leaveAfterJobs(connection, reason),
             oninput: () => this.#oninput(),
             onleave: () => this.state === "live" && this.#awaitReconnect(),
             onclose: () => this.#wake(),
         });
+        return connection;
     }
 
     get #unexpiredLogin() {
@@ -660,18 +844,20 @@ export class Client {
     }
 
     // Makes one connection, and returns how it has ended.
-    /** @returns {Promise<{ error?: Failure, liveAt?: number, isBlocked?: boolean, isUnauthorized?: boolean, mayBeRevoked?: boolean }>} */
+    /** @returns {Promise<Ending>} */
     async #connect() {
         const old = this.#unexpiredLogin;
         const isReused = old && old.number > this.#revoked.number;
+        const urlIndex = this.#urlIndex;
         let connection, login, liveAt;
         try {
             login = isReused ? old : await this.#tokenAfter(this.#latest?.number ?? 0);
             if (this.state === "closed" || this.#isHidden) return {};
-            connection = this.#connection = this.#open();
+            connection = this.#connection = this.#open(this.#urls[urlIndex]);
             await this.#logIn(connection, login);
             liveAt = performance.now();
             this.#setState("live");
+            this.#closeWhenIdle();
             while (!connection.error) {
                 const change = this.#nextChange();
                 this.#sendNew(connection);
@@ -686,6 +872,8 @@ export class Client {
             if (endedEarly) this.#noteRevocation(endedEarly.number);
             if (isRefused && login) this.#noteRevocation(login.number);
             if (isRefused) this.#login = undefined;
+            if (connection && (error?.status === 401 || isRefused)) this.#refusedNumber = this.#tokenNumber;
+            if (connection) this.#avoidUrl(urlIndex);
             connection?.close(error);
             const [isBlocked, isUnauthorized] = [connection?.hasOpened === false, isRefused && !isReused];
             const mayBeRevoked = login && login.number <= this.#revoked.number;
@@ -702,8 +890,10 @@ export class Client {
         let blocked = 0; // consecutive attempts whose WebSocket did not even open
         let refusals = 0; // of new tokens, since the last login
         while (this.state !== "closed") {
-            if (this.#subs.size === 0 || this.#isHidden) {
-                await this.#nextChange();
+            if (!this.#needsConnection || this.#isHidden) {
+                const change = this.#nextChange();
+                if (this.#isIdle) this.#setState("connecting");
+                await change;
                 continue;
             }
             const diagnosis = blocked === QUICK_RETRIES ? await this.#diagnose() : undefined;
@@ -712,6 +902,7 @@ export class Client {
             this.#failures = isPlanned || (liveAt && performance.now() - liveAt > STABLE_MS) ? 1 : this.#failures + 1;
             blocked = isBlocked ? blocked + 1 : 0;
             refusals = liveAt ? 0 : refusals + (isUnauthorized ? 1 : 0);
+            if (this.#isIdle) continue;
             if (isUnauthorized && mayBeRevoked && refusals === 1) continue; // the next token tells
             if (diagnosis && isBlocked) this.#setState("reconnecting", diagnosis, true);
             else this.#setState(isUnauthorized ? "unauthorized" : "reconnecting", error);

@@ -13,6 +13,8 @@ import { RESPONSE_TIMEOUT_MS, now } from "./time.js";
  * @typedef {object} ConnectionEvents
  * @property {(sub: Subscription | undefined, message: Message) => void} onmessage
  * @property {(sub: Subscription | undefined, reason: string) => void} onrevoked
+ * @property {(sub: Subscription, reason: string) => void} onrefused
+ * @property {(reason: Failure) => void} onlameduck the client has to call leave()
  * @property {() => void} oninput
  * @property {() => void} onleave
  * @property {() => void} onclose
@@ -223,7 +225,7 @@ export class Connection {
             this.payloadMax = info.max_payload;
             this.canRetry = Boolean(info.safe_retries);
             this.expiresAt = now() + (info.expires_in_ms ?? Infinity);
-            if (info.ldm) this.leave(plannedEnd("Lame Duck Mode"));
+            if (info.ldm) this.#events.onlameduck(plannedEnd("Lame Duck Mode"));
             else this.canPublish = Boolean(info.publish_acks && info.headers && !this.#leaving);
         } else if (operation === "+ACK") {
             for (const number of this.unconfirmed.keys()) if (number <= Number(text)) this.#settle(number);
@@ -240,8 +242,15 @@ export class Connection {
     #handleError(reason) {
         const [, revocation, sid] = reason.match(/^(Permissions Violation for Subscription .*) \(sid "(.+)"\)$/s) ?? [];
         const [, subject, more] = reason.match(/^Permissions Violation for Publish to "([^ ]*)"(.*)$/s) ?? [];
+        const [, pattern, queue] =
+            reason.match(/^Permissions Violation for Subscription to "(.*)" using queue "([^ ]*)"/s) ?? [];
         if (sid) {
             this.#events.onrevoked(this.subs.get(sid), revocation);
+        } else if (queue !== undefined) {
+            for (const sub of this.subs.values()) {
+                if (sub.sid && sub.pattern === pattern && sub.options.queue === queue)
+                    this.#events.onrefused(sub, reason);
+            }
         } else if (subject !== undefined) {
             const status = /rate limit/.test(more) ? 429 : /not stored/.test(more) ? 507 : 403;
             const flush = this.#flushes.find((each) => each.subject === subject && !each.denial);

@@ -33,6 +33,13 @@ export function join(parts) {
 /** @param {string} subject */
 export const fitsLine = (subject) => /^[^\0- ]+$/.test(subject) && bytesOf(subject).length <= SUBJECT_BYTES_MAX;
 
+// Escapes a name as nodes do when they insert a claim into a permission. The result is one token without wildcards.
+/** @param {string | number} claim */
+export function encodeClaim(claim) {
+    const escape = (/** @type {string} */ character) => character.charCodeAt(0).toString(16).padStart(2, "0");
+    return `${claim}`.replace(/[^\w@\-\x80-\uffff]/g, (character) => `~${escape(character).toUpperCase()}`);
+}
+
 // The node renders a message once for all clients that use the same sid. So the sid is a hash of the pattern (FNV-1a).
 /** @param {string} pattern */
 export function sidOf(pattern) {
@@ -78,6 +85,7 @@ export function skipLine(input, at) {
 // Splits a line at its blanks. Most words are those of the line <before>, and comparing is faster than decoding.
 /** @param {Uint8Array} input @param {number} start @param {number} end @param {string[]} before */
 export function readWords(input, start, end, before) {
+    /** @type {string[]} */
     const words = [];
     for (let at = start; at <= end; start = ++at) {
         const word = before[words.length] ?? "";

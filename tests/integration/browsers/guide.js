@@ -1,13 +1,16 @@
 "use strict";
-// guide: the code blocks of docs/guides/browsers.md, and tokens for its configuration.
+// guide: the code blocks of docs/guides/browsers.md or of another guide, and a node and tokens for their configuration.
 
 const { createHmac } = require("node:crypto");
 const fs = require("node:fs");
+const { file, startNode } = require("../../support/harness");
 
-const GUIDE = fs.readFileSync(`${__dirname}/../../../docs/guides/browsers.md`, "utf8");
+const read = (guide) => fs.readFileSync(`${__dirname}/../../../docs/guides/${guide}.md`, "utf8");
 const SECRET = "a secret of at least thirty-two bytes";
-const blocks = (language) =>
-    [...GUIDE.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((block) => block[1] === language).map((block) => block[2]);
+const blocks = (language, guide = "browsers") =>
+    [...read(guide).matchAll(/^```(\w+)\n(.*?)^```/gms)]
+        .filter((block) => block[1] === language)
+        .map((block) => block[2]);
 
 const withoutImports = (code) => code.replace(/^import .*/gm, "");
 
@@ -20,4 +23,14 @@ function signClaims(claims) {
 
 const sign = (seconds, sub = "ann") => signClaims({ sub, rooms: [7, 8], exp: Math.ceil(Date.now() / 1000) + seconds });
 
-module.exports = { SECRET, blocks, sign, signClaims, withoutImports };
+// Returns the URL of a node with the guide's first configuration.
+async function startGuideNode(t, guide) {
+    if (!fs.existsSync(file("token.secret"))) fs.writeFileSync(file("token.secret"), SECRET);
+    const rules = blocks("conf", guide)[0]
+        .replace(/^websocket.*/, "")
+        .replace("token.secret", `"${file("token.secret")}"`);
+    const node = await startNode(rules, "no_tls: true, http: true", { killAfter: t });
+    return `http://127.0.0.1:${node.websocketPort}`;
+}
+
+module.exports = { SECRET, blocks, sign, signClaims, startGuideNode, withoutImports };

@@ -2,72 +2,69 @@
 // The JavaScript client as `npm pack` ships it: with Vite, server-side rendering, and React Native's compiler.
 
 const assert = require("node:assert/strict");
-const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
-const { before, test } = require("node:test");
+const { test } = require("node:test");
 const babel = require("@babel/core");
-const { file, freePort, newFolder, startNode, until } = require("../../support/harness");
+const { freePort, until } = require("../../support/harness");
 const { openBrowser } = require("./browser");
-const { SECRET, blocks, sign } = require("./guide");
+const { blocks, sign, startGuideNode } = require("./guide");
+const { newApplication } = require("./npm_package");
 
-const root = newFolder(),
-    installed = `${root}/node_modules/natter-client`;
-
-// An application around the hooks of docs/guides/browsers.md.
-const APPLICATION = {
+// The components of docs/guides/browsers.md, and one with the other hooks. window.set() changes the props of both.
+const root = newApplication({
     "package.json": '{ "type": "module" }',
     "index.html": '<link rel="icon" href="data:,"><main></main><script type="module" src="/browser.jsx"></script>',
     "app.jsx": `${blocks("jsx")[0]}
-        const fetchToken = () => window.token;
+        import { Activity, StrictMode, useEffect, useState } from 'react';
+        import { connect } from 'natter-client';
+        import * as hooks from 'natter-client/react';
+        const fetchToken = () => window.tokens[window.user];
         export const moduleClient = connect({ url: '/' });
-        export function App() {
-            const [userId, setUserId] = useState(null);
-            const natter = useNatter(userId), { text, state } = useAnswer(natter, 'answer.7.1');
-            useEffect(() => { Object.assign(window, { natter, setUserId }); });
-            return <p>{[userId ?? 'nobody', state, text].join()}</p>;
+        function Hooks({ user, room = 7, status }) {
+            const natter = hooks.useNatter(), [log, setLog] = useState([]);
+            const { messages, error } = useMessages('room.' + room + '.>', { limit: 2 });
+            const { text, state } = hooks.useAnswer('answer.' + room + '.1');
+            const { members } = usePresence('online.*', { as: 'online.' + user, value: status });
+            const load = async () => setLog(['loaded']);
+            hooks.useSubscription('user.' + user + '.>', { load }, ({ data }) => setLog([...log, data]));
+            useEffect(() => void (window.natter = natter));
+            const line = [hooks.useConnectionState().state, messages.map(({ data }) => data), error ? 'refused' : '', state, text,
+                [...hooks.useValues('stock.*').values], [...members], hooks.useCount('online.*').count, log].join('|');
+            if (room === 9) globalThis.linesOfRoom9 = [...(globalThis.linesOfRoom9 ?? []), line];
+            return <output>{line}</output>;
+        }
+        export function Page() {
+            const [props, setProps] = useState({ user: 'ann' });
+            globalThis.user = props.user;
+            useEffect(() => void (window.set = (changes) => setProps((old) => ({ ...old, ...changes }))), []);
+            return <StrictMode><Activity mode={props.mode}>{props.isGuide ? <App user={props.user} /> :
+                props.user && <NatterProvider key={props.user} token={fetchToken}><Hooks {...props} /></NatterProvider>}
+            </Activity></StrictMode>;
         }`,
     "browser.jsx": `import { hydrateRoot } from 'react-dom/client';
-        import { App } from './app.jsx';
-        hydrateRoot(document.querySelector('main'), <App />);`,
+        import { Page } from './app.jsx';
+        window.tokens = ${JSON.stringify({ ann: sign(3600, "ann"), bob: sign(3600, "bob") })};
+        window.sockets = [];
+        window.WebSocket = class extends WebSocket { constructor(url) { sockets.push(super(url)); } };
+        hydrateRoot(document.querySelector('main'), <Page />);`,
     "server.jsx": `import { renderToString } from 'react-dom/server';
-        import { App } from './app.jsx';
-        export const html = renderToString(<App />);`,
-};
-
-before(() => {
-    const source = `${__dirname}/../../../lib/js`;
-    const archive = execFileSync("npm", ["pack", "--silent", "--offline", "--cache", "cache", source], {
-        cwd: root,
-        encoding: "utf8",
-    }).trim();
-    const [, release] = fs.readFileSync(`${source}/../nats/version.h`, "utf8").match(/define NATTER_RELEASE "(.*)"/);
-    assert.equal(archive, `natter-client-${release}.tgz`);
-    fs.mkdirSync(installed, { recursive: true });
-    execFileSync("tar", ["-xzf", archive, "--strip-components=1", "-C", installed], { cwd: root });
-    for (const name of ["react", "react-dom", "@babel"])
-        fs.symlinkSync(`${__dirname}/node_modules/${name}`, `${root}/node_modules/${name}`);
-    for (const [name, text] of Object.entries(APPLICATION)) fs.writeFileSync(`${root}/${name}`, text);
+        import { Page } from './app.jsx';
+        export const html = renderToString(<Page />);`,
 });
+const installed = `${root}/node_modules/natter-client`;
 
-// Starts the guide's node, and returns the options with which its backend connects.
-async function startGuideNode(t) {
-    fs.writeFileSync(file("token.secret"), SECRET);
-    const rules = blocks("conf")[0]
-        .replace(/^websocket.*/, "")
-        .replace("token.secret", `"${file("token.secret")}"`);
-    const node = await startNode(rules, "no_tls: true, http: true", { killAfter: t });
-    return { url: `http://127.0.0.1:${node.websocketPort}`, user: "backend", pass: "example" };
-}
+const backendOptions = async (t) => ({ url: await startGuideNode(t), user: "backend", pass: "example" });
 
-// Builds and renders APPLICATION, and serves it with a proxy to <target>. Returns its URL.
+// Builds and renders the application, and serves it with a proxy to <target>. Returns its URL.
 async function serveApplication(t, target) {
     const vite = await import("vite");
     const config = { root, logLevel: "error" };
-    await vite.build(config);
+    // Only React's development build runs effects twice in StrictMode.
+    await vite.build({ ...config, define: { "process.env.NODE_ENV": '"development"' }, build: { minify: false } });
     await vite.build({ ...config, build: { ssr: "server.jsx", outDir: "ssr" } });
     const { html } = await import(`${root}/ssr/server.js`),
         index = `${root}/dist/index.html`;
-    assert.equal(html, "<p>nobody,writing,</p>");
+    assert.match(html, /<output>connecting\|\|\|waiting\|\|\|\|0\|<\/output>/);
     fs.writeFileSync(index, fs.readFileSync(index, "utf8").replace("<main>", `<main>${html}`));
     const proxy = { "^/(subscribe|publish)": { target, ws: true } };
     const server = await vite.preview({
@@ -88,56 +85,59 @@ test("on a server, a relative URL fails only when the client is used", async () 
     assert.throws(() => connect({ url: "ws://127.0.0.1" }), /HTTP url/);
 });
 
-test("a Vite build of a server-rendered React application shows an answer, and changes users", async (t) => {
+test("the hooks work in a Vite build of a server-rendered React application, in StrictMode", async (t) => {
     const { connect, streamAnswer } = await import(`${installed}/natter.js`);
     const browser = await openBrowser();
     t.after(() => browser.close());
-    const backend = await startGuideNode(t);
-    const tab = await browser.open(await serveApplication(t, backend.url));
-    await streamAnswer(connect(backend), "answer.7.1", ["a", "b"]);
-    await until(() => tab.evaluate(() => "setUserId" in window), "the page is hydrated");
-    const publishAs = (user) =>
-        tab.evaluate(
-            (user) =>
-                window.natter.publish(`room.7.${user}`, "hi").then(
-                    () => "ok",
-                    ({ status }) => status,
-                ),
-            user,
-        );
-    tab.expectErrors(/status of 403/);
+    const options = await backendOptions(t);
+    const backend = connect(options);
+    for (const data of "abc") await backend.publish("room.7.bot", data);
+    await backend.publish("stock.tea", "7");
+    const tab = await browser.open(await serveApplication(t, options.url));
+    const set = (props) => tab.evaluate((props) => window.set(props), props);
+    const socketStates = () => tab.evaluate(() => window.sockets.map(({ readyState }) => readyState).join());
+    await tab.sees("live|b,c||waiting||stock.tea,7|online.ann,online|1|loaded");
 
-    for (const [user, other] of [
-        ["ann", "bob"],
-        ["bob", "ann"],
-        ["bob", "ann"],
-    ]) {
-        await tab.evaluate(
-            (user, token) => {
-                window.token = token;
-                window.setUserId(user);
-            },
-            user,
-            sign(3600, user),
-        );
-        await tab.sees(`${user},done,ab`);
-        assert.deepEqual([await publishAs(other), await publishAs(user)], [403, "ok"]);
-        await tab.evaluate(() => {
-            window.previous = window.natter;
-            window.setUserId(null);
-        });
-        await tab.sees(/^nobody,writing,$/);
-        await until(() => tab.evaluate(() => window.previous.state === "closed"), "the logout closes the client");
-    }
+    await streamAnswer(backend, "answer.7.1", ["x", "y"]);
+    for (const [subject, data] of Object.entries({
+        "room.7.bot": "d",
+        "stock.tea": "",
+        "stock.oil": "1",
+        "user.ann.a": "e",
+    }))
+        await backend.publish(subject, data);
+    await set({ status: "busy" });
+    await tab.sees("live|c,d||done|xy|stock.oil,1|online.ann,busy|1|loaded,e");
+
+    await set({ room: 9 });
+    await tab.sees("live||refused|refused||");
+    assert.doesNotMatch(await tab.evaluate(() => window.linesOfRoom9.join()), /c,d|xy/);
+
+    await set({ room: 7, mode: "hidden" });
+    await tab.sees(/^$/, "output");
+    await backend.publish("room.7.bot", "f");
+    await set({ mode: "visible" });
+    await tab.sees("live|d,f||done|xy|");
+    assert.equal(await socketStates(), "1");
+
+    await set({ user: "bob" });
+    await tab.sees("online.bob,busy");
+    await until(async () => (await socketStates()) === "3,1", "the new user has the only connection");
+    await set({ isGuide: true });
+    await tab.sees(/^\d online\s+a\s+b\s+c\s+d\s+f$/, "section");
+    await set({ user: null });
+    await until(async () => (await socketStates()) === "3,3,3", "the logout closes the client");
 });
 
 test("the client works when it is compiled with React Native's preset", async (t) => {
-    const { code } = babel.transformFileSync(`${installed}/natter.js`, {
-        presets: [require.resolve("@react-native/babel-preset")],
-    });
-    fs.writeFileSync(`${root}/native.cjs`, code); // as in Hermes, import.meta is a syntax error in CommonJS
-    const { connect, streamAnswer, watchAnswer } = require(`${root}/native.cjs`);
-    const natter = connect(await startGuideNode(t));
+    for (const name of ["natter.js", ...fs.globSync("src/*.js", { cwd: installed })]) {
+        const presets = [require.resolve("@react-native/babel-preset")];
+        fs.mkdirSync(`${root}/native/src`, { recursive: true });
+        fs.writeFileSync(`${root}/native/${name}`, babel.transformFileSync(`${installed}/${name}`, { presets }).code);
+    }
+    fs.writeFileSync(`${root}/native/package.json`, '{ "type": "commonjs" }'); // as in Hermes, import.meta is an error
+    const { connect, streamAnswer, watchAnswer } = require(`${root}/native/natter.js`);
+    const natter = connect(await backendOptions(t));
     t.after(() => natter.close());
     let shown;
     watchAnswer(natter, "answer.7.1", (text, state) => {

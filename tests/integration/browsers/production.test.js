@@ -32,9 +32,10 @@ const PAGE = `<link rel="icon" href="data:,"><output></output><main></main><a>ne
         import { connect, watchAnswer } from '/natter.js';
         import { StrictMode, createElement, createRoot, useEffect, useState } from '/react.js';
         window.natter = connect({ onstate: (state) => { document.querySelector('output').value = state; } });
-        ${withoutImports(blocks("jsx")[0])}
         function Answer({ subject }) {
-            const { text, state } = window.answer = useAnswer(natter, subject);
+            const [answer, setAnswer] = useState({ text: '' });
+            useEffect(() => watchAnswer(natter, subject, (text, state) => setAnswer({ text, state })), [subject]);
+            const { text, state } = window.answer = answer;
             return state + ': ' + text.slice(-20);
         }
         const root = createRoot(document.querySelector('main'));
@@ -249,7 +250,7 @@ async function failAnswers(t) {
     const backend = connect({ url, user: "backend", pass: "example" });
     t.after(() => backend.close());
     await assert.rejects(streamAnswer(connect({ url, token: sign(3600) }), "answer.7.1", []), { status: 403 });
-    await assert.rejects(streamAnswer(backend, "answer.7.0", [{}]), TypeError);
+    await assert.rejects(streamAnswer(backend, "answer.7.0", [undefined]), TypeError);
 
     const states = [];
     t.after(watchAnswer(backend, "answer.7.1", (text, state) => states.push(`${state}: ${text}`)));
@@ -259,7 +260,7 @@ async function failAnswers(t) {
         throw new Error("the model failed");
     }
     await assert.rejects(streamAnswer(backend, "answer.7.1", failingModel()), /the model failed/);
-    await until(() => states.at(-1) === "stopped: a");
+    await until(() => states.at(-1) === "failed: a");
 }
 
 let browser;
@@ -337,7 +338,7 @@ async function missParts(t) {
     const tab = await openPage(t, site.url),
         expired = await openPage(t, site.url, "answer.7.0");
     await tab.sees(/^incomplete: ab$/, "main");
-    await expired.sees(/^incomplete:$/, "main");
+    await expired.sees(/^waiting:$/, "main");
     await publishPart(site, 2, "c");
     await tab.sees("writing: abcd", "main");
     await expired.evaluate(() => {

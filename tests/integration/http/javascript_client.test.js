@@ -13,6 +13,7 @@ const nats = require("nats");
 const ws = require("ws");
 const { clusterBlock, dial, pause, startNode, until } = require("../../support/harness");
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
+const { importClient } = require("./served_client.js");
 
 const CONFIG = `
     accounts {
@@ -29,17 +30,6 @@ const CONFIG = `
 const numbers = (count, first = 0) => Array.from({ length: count }, (_, i) => String(first + i));
 const basic = (user) => ({ authorization: `Basic ${btoa(`${user}:x`)}` });
 const inSeconds = (seconds) => Math.ceil(Date.now() / 1000) + seconds;
-
-let servedClient; // the module that the nodes serve
-
-// <constants> replace those of the JavaScript client.
-function importClient(constants = {}) {
-    const source = servedClient.replace(
-        /^const (\w+) = (\w+)/gm,
-        (_, name, value) => `const ${name} = ${constants[name] ?? value}`,
-    );
-    return import(`data:text/javascript,${encodeURIComponent(`${source}//# sourceURL=natter.js`)}`);
-}
 
 // Nodes behind a proxy. The backend publishes at the last node.
 class Site {
@@ -62,7 +52,6 @@ class Site {
             await until(
                 async () => (await node.page("routez")).num_routes === count - 1 && (await node.fetch("readyz")).ok,
             );
-        servedClient ??= await (await fetch(`http://127.0.0.1:${site.nodes[0].websocketPort}/natter.js`)).text();
         const proxy = http.createServer({ keepAliveTimeout: 0 }, (request, response) =>
             site.forward(request, response),
         );
@@ -154,7 +143,7 @@ class Site {
 
     // Returns a client of Ann, with the list <states>. <constants> are for importClient().
     async connect(claims = () => ({}), constants = {}, options = {}) {
-        const { connect } = await importClient(constants);
+        const { connect } = await importClient(this.nodes[0], constants);
         const states = [];
         const token = async () => tokenOf("ann", { rooms: ["a", "b", "c"], ...claims() });
         const natter = connect({ url: this.url, token, onstate: (state) => states.push(state), ...options });
@@ -651,7 +640,7 @@ describe("natter.js", { concurrency: 3 }, () => {
 
     it("reconnects when the browser comes online, also during a handshake after many failures", async (t) => {
         const site = await Site.start(t);
-        const { connect } = await importClient({
+        const { connect } = await importClient(site.nodes[0], {
             SILENCE_MS: 1e6,
             RESPONSE_TIMEOUT_MS: 1e6,
             RETRY_MS_MIN: 1,
@@ -660,9 +649,10 @@ describe("natter.js", { concurrency: 3 }, () => {
         const browser = new EventTarget();
         globalThis.addEventListener = browser.addEventListener.bind(browser);
         const natter = connect({ url: site.url, user: "web", pass: "x" });
+        const subscribed = subscribe(natter, "room.a");
         delete globalThis.addEventListener;
         site.cleanups.push(() => natter.close());
-        const room = await subscribe(natter, "room.a");
+        const room = await subscribed;
         site.intercept = ({ headers }) => headers.upgrade;
         site.silenceStreams();
         await site.publish("room.a", "missed");
@@ -1058,7 +1048,7 @@ describe("tokens that name only the needed subjects", { concurrency: 3 }, () => 
         assert.deepEqual(issuer.calls.at(-1), ["room.b", "brief.*", "brief.c", "ask.e", "price.d"]);
         assert.deepEqual([issuer.calls.length, site.upgrades], [4, 1]);
 
-        const { connect, streamAnswer } = await importClient();
+        const { connect, streamAnswer } = await importClient(site.nodes[0]);
         const asked = [];
         await streamAnswer(
             connect({ url: site.url, user: "web", pass: "x", token: ({ subjects }) => void asked.push(...subjects) }),
@@ -1210,7 +1200,7 @@ describe("streamed answers", { concurrency: 3 }, () => {
     // watch(subject) returns the list of an answer's changes.
     async function startAnswers(t, constants) {
         const site = await Site.start(t);
-        const { connect, streamAnswer, watchAnswer } = await importClient(constants);
+        const { connect, streamAnswer, watchAnswer } = await importClient(site.nodes[0], constants);
         const backend = connect({ url: site.url, user: "web", pass: "x" }),
             browser = await site.connect();
         function watch(subject) {
@@ -1222,13 +1212,14 @@ describe("streamed answers", { concurrency: 3 }, () => {
     }
 
     it("stay in the state writing while the model thinks", async (t) => {
-        const { watch, stream } = await startAnswers(t, { ANSWER_HEARTBEAT_MS: 100, ANSWER_IDLE_MS: 5000 });
+        const { site, watch, stream } = await startAnswers(t, { ANSWER_HEARTBEAT_MS: 100, ANSWER_IDLE_MS: 5000 });
         const changes = watch("room.a");
         await stream(
             "room.a",
             (async function* think() {
                 yield "a";
                 await until(() => changes.includes("writing: a"));
+                await site.publish("room.b", JSON.stringify({ number: 0, part: "" }));
                 const abandoned = watch("room.b");
                 await until(() => abandoned.includes("incomplete: "));
                 yield "b";
