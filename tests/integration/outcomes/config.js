@@ -17,6 +17,7 @@ const USERS = {
 const SIZES = { small: 0, medium: 900, large: 6000, oversized: 40_000 };
 const TIGHT_BYTES = "4kb";
 const WHOLE_HISTORY = 10_000; // more than a scenario publishes
+const ANSWER_RULE = { subject: "answer.>", history: WHOLE_HISTORY };
 const COPY_PREFIX = "copy."; // of the streams that the account B imports
 
 // The subject to publish to, for each way into a channel.
@@ -89,7 +90,7 @@ accounts {
             "split.*.*": [ { destination: "$1.$2.a", weight: 50% }, { destination: "$1.$2.b", weight: 50% } ]
         }
         exports: ${list(exported)}
-        last_value: ${list(stored.map(storeRule))}
+        last_value: ${list([...stored.map(storeRule), ...(node === bareNode ? [] : [ANSWER_RULE])])}
         work_queues: ${list(node === "leaf" ? [] : channels.flatMap(queueRules))}
     }
     B { users: [ { user: partner, password: x } ], imports: ${list(imported)}, ${withoutLanes} }

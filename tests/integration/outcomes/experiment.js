@@ -4,6 +4,7 @@
 const { TIMEOUT_MS } = require("../../support/harness");
 const { drivers } = require("../../support/js/drivers.js");
 const programDrivers = require("../../support/js/program_drivers.js");
+const { Answering } = require("./answering.js");
 const checks = require("./checks/index.js");
 const { USERS, maxInFlight } = require("./config.js");
 const { Deployment } = require("./deployment.js");
@@ -52,12 +53,14 @@ class Experiment {
             sessions: [],
             reads: [],
             traces: [],
+            answers: [],
             audits: [],
             losses: new Map(),
         };
         this.deployment = new Deployment(scenario);
         this.publishing = new Publishing(this);
         this.reading = new Reading(this);
+        this.answering = new Answering(this);
     }
 
     // Ends the experiment after the current round.
@@ -176,13 +179,15 @@ class Experiment {
             this.findings.set(finding.text, { ...finding, round: this.record.rounds.length - 1 });
     }
 
-    async #runRound({ threads, traces, holdsJobs }, index) {
+    async #runRound({ threads, traces, answers = [], holdsJobs }, index) {
         const fault = threads.flat().find(({ type }) => FAULTS.includes(type));
         this.record.rounds.push({ index, fault, isSlow: false });
         this.reading.holdJobs(holdsJobs);
+        const written = Promise.all(answers.map((answer) => this.answering.write(answer)));
         const results = await Promise.allSettled(threads.map((steps) => this.#runThread(steps)));
         for (const { reason } of results) if (reason) throw reason;
         await this.#recover();
+        await written;
         for (const trace of fault ? [] : traces) {
             await this.publishing.trace(trace, named(this.scenario.channels, trace.channel));
             await this.#comeToRest();
@@ -191,6 +196,7 @@ class Experiment {
         await this.#awaitChecks(checks.ofArrivals);
         await this.#awaitChecks(checks.ofState, () => this.#audit());
         this.#report(this.#newFindings(checks.invariants));
+        this.answering.close();
         if (this.#failure) throw this.#failure;
     }
 
@@ -207,6 +213,7 @@ class Experiment {
             reportError(error);
         }
         for (const connection of this.#connections) connection.close();
+        this.answering.close();
         await this.deployment.stop().catch(reportError);
         return [...this.findings.values()];
     }

@@ -7,7 +7,7 @@
 //     channels     { name, store, queues, sharedAs }: the features that meet on the subjects NAME.>
 //     publishers   { name, protocol, user, node }
 //     readers      the same, with a <role> and a <channel>
-//     rounds       { threads, traces, holdsJobs }. The threads race each other, and each is a list of steps
+//     rounds       { threads, traces, answers, holdsJobs }. The threads, each a list of steps, race the answers
 
 const { newRandom } = require("../../support/js/random.js");
 const { WHOLE_HISTORY } = require("./config.js");
@@ -25,6 +25,7 @@ const PUBLISHERS = {
     websocket: { hasHeaders: true, hasReplies: true },
     acknowledged: { hasHeaders: true },
     javascript: { hasHeaders: true },
+    javascript_backend: { hasHeaders: true },
     cli: { hasHeaders: true },
     http: { hasHeaders: true, sendsOversized: true },
     mqtt: { sendsOversized: true },
@@ -37,7 +38,7 @@ const READERS = {
     plain: ["nats", "websocket", "mqtt", "mqtt3", "redis"],
     resumable: ["nats", "http", "javascript", "forwarder"],
     member: ["nats", "websocket", "mqtt", "mqtt3", "http"], // of a plain queue group
-    worker: ["nats", "websocket"],
+    worker: ["nats", "websocket", "javascript"],
     counter: ["nats"], // watches the number of values
 };
 
@@ -313,7 +314,8 @@ class Generator {
             ...(isRace ? this.race(focus, i) : []),
             ...this.newThread(focus),
         ]);
-        return { threads, traces: [this.newTrace()], holdsJobs: this.chance(0.8) };
+        const answer = { parts: this.pick([3, 10, 30]), isLarge: this.chance(0.2), isStopped: this.chance(0.3) };
+        return { threads, traces: [this.newTrace()], answers: [answer], holdsJobs: this.chance(0.8) };
     }
 
     // The first round has no event, and a thread that makes sure of the traffic that traffic.js requires.

@@ -61,7 +61,9 @@ const wasAccepted = ({ receipts }) => receipts.values().some(({ role }) => role 
 function sharesConnection(a, b) {
     const { protocol } = a.publisher;
     if (protocol === "http" || protocol === "cli") return a.batch === b.batch;
-    return a.connection === b.connection && (protocol !== "javascript" || (a.key === b.key && a.path === b.path));
+    return (
+        a.connection === b.connection && (!protocol.startsWith("javascript") || (a.key === b.key && a.path === b.path))
+    );
 }
 
 // Whether all nodes of the cluster had the stored message <a> when <b> was sent.

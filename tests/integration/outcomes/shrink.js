@@ -11,6 +11,7 @@ function* listsOf({ rounds, readers }) {
     yield rounds;
     for (const round of rounds) yield round.threads;
     for (const round of rounds) yield round.traces;
+    for (const round of rounds) yield round.answers ?? [];
     yield readers;
     for (const round of rounds) yield* round.threads;
     for (const step of rounds.flatMap(({ threads }) => threads.flat())) if (step.messages) yield step.messages;

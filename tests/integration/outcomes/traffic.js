@@ -29,6 +29,7 @@ function countTraffic({ scenario, record, deployment }) {
         ["to groups", deliveries(({ role }) => role === "member"), 4],
         ...(scenario.hasLanes ? [["lanes", deployment.openedLanes, 2]] : ofStores),
         ["traces", traces, 1],
+        ["answers", record.answers, 1],
         ...Object.keys(PUBLISHERS).map((name) => [
             `from ${name}`,
             confirmed.filter(({ publisher }) => publisher.protocol === name),

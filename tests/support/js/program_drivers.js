@@ -13,29 +13,50 @@ const { Driver, verdictOfStatus } = require("./drivers.js");
 // The driver closes where the library would reconnect, so that one driver is one connection.
 class JavaScript extends Driver {
     #closed = Promise.withResolvers();
+    #drained;
+    #jobs = new Map(); // by reply subject
+    #subscriptions = [];
 
-    // The library publishes over its WebSocket only if it has a subscription.
     async open(node) {
+        this.connect(node);
+        await this.subscribeAndWait({ pattern: "unused" }); // makes the library publish over its WebSocket
+    }
+
+    connect(node, options) {
         const { user, password } = this;
         this.client = connect({
+            ...options,
             url: `http://127.0.0.1:${node.websocketPort}`,
             ...(user.isEndUser ? { token: password } : { user: user.name, pass: password }),
             onstate: (state) => ["reconnecting", "unauthorized"].includes(state) && this.close(),
         });
-        await this.subscribeAndWait({ pattern: "unused" });
     }
 
-    subscribeAndWait({ pattern, after }) {
+    subscribeAndWait({ pattern, after, queue }) {
         const live = Promise.withResolvers();
         const onlive = () => {
             this.onEvent({ event: "live" });
             live.resolve();
         };
-        this.client.subscribe(pattern, { after, onlive, ongap: () => this.onEvent({ event: "gap" }) }, (message) => {
-            const { subject, data: payload, stored: isStored, id: eventId } = message;
-            this.onMessage({ subject, payload, isStored, eventId });
+        const options = { after, queue, onlive, ongap: () => this.onEvent({ event: "gap" }) };
+        const subscription = this.client.subscribe(pattern, options, (message) => {
+            const { subject, data: payload, stored: isStored, id: eventId, reply } = message;
+            const job = reply && Promise.withResolvers();
+            if (job) this.#jobs.set(reply, job);
+            this.onMessage({ subject, payload, isStored, eventId, reply, queue });
+            return job?.promise.then(() => this.client.reply(message).catch(() => {}));
         });
+        if (queue) this.#subscriptions.push(subscription);
         return Promise.race([live.promise, this.#closed.promise]);
+    }
+
+    // Only replies to jobs.
+    publish({ subject }) {
+        this.#jobs.get(subject).resolve();
+    }
+
+    unsubscribeAll() {
+        this.#drained = Promise.all(this.#subscriptions.map((subscription) => subscription.drain()));
     }
 
     publishAndWait(messages) {
@@ -49,13 +70,22 @@ class JavaScript extends Driver {
         return Promise.all(messages.map(publish));
     }
 
-    sync() {}
+    sync() {
+        return this.#drained;
+    }
 
     close() {
         if (this.isClosed) return;
         this.isClosed = true;
         this.#closed.resolve();
         this.client.close();
+    }
+}
+
+// It has no subscription, so its WebSocket opens for a publish, and closes when it is idle.
+class JavaScriptBackend extends JavaScript {
+    open(node) {
+        this.connect(node, { publishOver: "websocket" });
     }
 }
 
@@ -127,4 +157,4 @@ class Forwarder extends Cli {
     }
 }
 
-module.exports = { javascript: JavaScript, cli: Cli, forwarder: Forwarder };
+module.exports = { javascript: JavaScript, javascript_backend: JavaScriptBackend, cli: Cli, forwarder: Forwarder };

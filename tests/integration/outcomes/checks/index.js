@@ -2,7 +2,7 @@
 // checks: all checks, by the time at which they apply. A check is a generator function that takes the record, and
 // yields findings.
 
-const MODULES = ["verdicts", "subscribers", "histories", "jobs", "stores", "traces", "losses"].map((name) =>
+const MODULES = ["verdicts", "subscribers", "histories", "jobs", "stores", "traces", "losses", "answers"].map((name) =>
     require(`./${name}.js`),
 );
 

@@ -31,7 +31,9 @@ function possiblyLost({ attempts, scenario }, reason) {
                 (!model.isConfirmed(attempt) || mayBeRefusedLater(attempt)),
         )
         .flatMap((attempt) =>
-            reason === "publish_denied" && attempt.publisher.protocol === "javascript" ? [attempt, attempt] : [attempt],
+            reason === "publish_denied" && attempt.publisher.protocol.startsWith("javascript")
+                ? [attempt, attempt]
+                : [attempt],
         );
 }
 

@@ -7,7 +7,7 @@ const model = require("../model.js");
 const { finding } = require("./finding.js");
 const { checkOrder, nameOf, sessionsOf } = require("./subscribers.js");
 
-const WAITS_FOR_STORE = ["http", "acknowledged", "javascript"];
+const WAITS_FOR_STORE = ["http", "acknowledged", "javascript", "javascript_backend"];
 
 const placeOf = ({ channel, server }) => `${channel.name} at ${server.name}`;
 const valuesOf = ({ entries }) => new Map(entries.map((attempt) => [attempt.destination, attempt]));
