@@ -5,7 +5,7 @@
 
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { httpHead, mqtt, natsPublish, resp, times } = require("./clients.js");
-const { dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits } = require("./loads.js");
+const { answers, dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits } = require("./loads.js");
 const { DOMAIN } = require("./servers.js");
 
 const DEFAULTS = {
@@ -585,5 +585,37 @@ add("client/natter.js", receiving, {
     warmRounds: 30,
     peers: { "nats.js": { command: subscriber("nats.js") } },
 });
+const publisher =
+    (library, window) =>
+    ({ ports }) => [process.execPath, `${__dirname}/publisher.js`, library, ports.web, window];
+for (const [way, window] of [
+    ["websocket", 1],
+    ["websocket", 64],
+    ["post", 1],
+])
+    add(`client/natter.js/${way}/${window}`, {
+        load: sendingClient,
+        measuresClient: true,
+        command: publisher(way, window),
+        line: (payload) => `${payload}\n`,
+        round: 1024,
+        perLine: 1024,
+        peers: { "nats.js": { command: publisher("nats.js", window) } },
+    });
+
+// --- streamed answers
+
+for (const readers of [1, 100])
+    add(`answer/${readers}`, {
+        load: answers,
+        to: "websocket",
+        config: 'last_value: [ { subject: "bench.*", history: 20000 } ]',
+        readers,
+        parts: 2000,
+        partsPerSecond: 250,
+        warmRounds: 0,
+        rounds: 1,
+        peers: {},
+    });
 
 module.exports = { cases };

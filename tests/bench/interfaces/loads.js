@@ -9,7 +9,7 @@ const { isUtf8 } = require("node:buffer");
 const dgram = require("node:dgram");
 const { once } = require("node:events");
 const http = require("node:http");
-const { run, spawnChild, until } = require("../../support/harness");
+const { TIMEOUT_MS, run, spawnChild, until } = require("../../support/harness");
 const { INTERFACES, Tally, natsPublish, open, times } = require("./clients.js");
 
 const ROUND_BYTES = 2 << 20; // of all deliveries together
@@ -178,6 +178,23 @@ async function postingClient(side, context) {
     return receivingClient(side, { ...context, url: `http://127.0.0.1:${server.address().port}`, posted });
 }
 
+// Each operation is one of the <parts> of a streamed answer. The writer uses the node's own natter.js, so that the
+// binaries decide which version is measured. The readers subscribe as natter.js does, but only look for the end.
+async function answers(side, context) {
+    const ended = await openReaders({ ...side, pattern: "$SYS.READ.ALL.bench.*", message: '{"whole"' }, context);
+    let number = 0;
+    async function round() {
+        const args = [`http://127.0.0.1:${context.ports.web}`, `bench.${number++}`, side.parts, side.partsPerSecond];
+        const { status, stderr } = await run(process.execPath, [`${__dirname}/answerer.js`, ...args.map(String)], {
+            timeout: 4 * TIMEOUT_MS,
+        });
+        if (status !== 0) throw new Error(`answerer.js: ${status} ${stderr}`);
+        await ended.more(side.readers);
+        return side.parts;
+    }
+    return { round };
+}
+
 // Asks for the A records of <name> over UDP.
 async function dns(side, { ports, atEnd }) {
     const labels = side.name.split(".").map((label) => String.fromCharCode(label.length) + label);
@@ -207,4 +224,4 @@ function natterLoad(side, { ports, loadGenerator }) {
     return { round };
 }
 
-module.exports = { dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits };
+module.exports = { answers, dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits };
