@@ -25,6 +25,13 @@ const UNCONFIRMED_MAX = 64; // under a rate limit, more publishes would hold up 
 const UNCONFIRMED_BYTES_MAX = 32_768; // for the same reason; the last message may exceed it
 const HEARTBEAT_MS = 15_000; // without input or output, before a PING; less would cause reconnects on poor links
 
+// Publishes to one subject follow each other in a chain of promises. Only nextTick() waits for all of it, which saves
+// a system call for each message. Bundlers can give browsers a slow imitation of it, but without a version of Node.js.
+const { process: runtime } =
+    /** @type {{ process?: { versions?: { node?: string }, nextTick: typeof queueMicrotask } }} */ (globalThis);
+/** @param {() => void} callback */
+const afterTask = (callback) => (runtime?.versions?.node ? runtime.nextTick(callback) : queueMicrotask(callback));
+
 export class Connection {
     hasOpened = false;
     /** @type {Result} */
@@ -75,7 +82,7 @@ export class Connection {
     // Takes texts and bytes. All parts of one task share a frame.
     /** @param {Payload[]} parts */
     send(...parts) {
-        if (this.#unsent.length === 0) queueMicrotask(() => this.#write());
+        if (this.#unsent.length === 0) afterTask(() => this.#write());
         this.#unsent.push(...parts.map(bytesOf));
     }
 
