@@ -17,7 +17,7 @@ block(PROPAGATE NATTER_EMBED_JS_CLIENT)
     endforeach()
     file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/js_client/natter.js CONTENT "@joined@" @ONLY)
 
-    # The options for a file that uses #embed <natter.js>. The hash is for ccache, which ignores embedded files.
+    # The options for a file that uses #embed "natter.js". The hash is for ccache, which ignores embedded files.
     string(SHA256 hash "${joined}")
     set(NATTER_EMBED_JS_CLIENT --embed-dir=${CMAKE_BINARY_DIR}/js_client -DJS_CLIENT_SHA256=${hash})
 endblock()

@@ -4,10 +4,9 @@ import { defineConfig } from "vite";
 // A real backend checks the session, takes the user's name from it, and signs with a JWT library.
 function signToken(user: string) {
     const claims = { sub: user, exp: Math.floor(Date.now() / 1000) + 600 };
-    const text = [{ alg: "HS256" }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
-    return [...text, createHmac("sha256", process.env.TOKEN_SECRET!).update(text.join(".")).digest("base64url")].join(
-        ".",
-    );
+    const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString("base64url");
+    const text = `${encode({ alg: "HS256" })}.${encode(claims)}`;
+    return `${text}.${createHmac("sha256", process.env.TOKEN_SECRET!).update(text).digest("base64url")}`;
 }
 
 export default defineConfig({

@@ -105,7 +105,7 @@ static bool open_inbox(struct http_client *h)
 static bool send_js_client(struct http_client *h)
 {
     static const unsigned char source[] = {
-#embed <natter.js>
+#embed "natter.js"
     };
 
     h->exchange->action = HTTP_GETS_JS_CLIENT;

@@ -156,7 +156,8 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
             "{}",
             ...["a.b", "*", "", ["a"]].map((id) => JSON.stringify({ id, messages: [] })),
         ];
-        for (let i = 0; i < 21; i++) await ann.publish("chat.ann.b.ask", questions[i % questions.length]); // over max_in_flight
+        // These are more than max_in_flight, so each must get a reply.
+        for (let i = 0; i < 21; i++) await ann.publish("chat.ann.b.ask", questions[i % questions.length]);
         const chat = open();
         await chat.sendMessage({ text: "q" });
         await shows(chat, "q,a");

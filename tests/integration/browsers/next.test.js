@@ -1,5 +1,5 @@
 "use strict";
-// The code of docs/guides/ai-chats.md as a Next.js application with strict TypeScript, and the package from its tarball.
+// The code of docs/guides/ai-chats.md in Next.js with strict TypeScript, and with the package from its tarball.
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -15,8 +15,8 @@ async function importClient(node, constants = {}) {
     return importText(source.replace(/^const (\w+) = (\w+)/gm, replace));
 }
 
-// Starts <count> nodes, and returns the client's exports with <nodes>. Its connect() knows the URLs of all nodes, logs in
-// as "backend" unless it gets a token, and closes the client after the test.
+// Starts <count> nodes, and returns the client's exports with <nodes>. Its connect() knows the URLs of all nodes, logs
+// in as "backend" unless it gets a token, and closes the client after the test.
 async function startWithClient(t, settings, { count = 1, constants } = {}) {
     const [nodes, clients] = [[], []];
     t.after(() => clients.forEach((client) => client.close()));

@@ -1,5 +1,5 @@
 "use strict";
-// answering: streamed answers. Their clients have the URLs of all nodes with rules, and find another node by themselves.
+// answering: streamed answers. Their clients have the URLs of all nodes with rules, and fail over by themselves.
 //
 // An answer is recorded as { subject, round, parts, isStopped, text, error, views }. <parts> are those that its source
 // has yielded, <text> or <error> is the result of streamAnswer(), and each view is the list of a reader's reports.

@@ -69,7 +69,7 @@ static void expect_in(const char *text, const char *part)
 Test(http_stream, script_is_served_as_javascript)
 {
     static const unsigned char source[] = {
-#embed <natter.js> suffix(, 0)
+#embed "natter.js" suffix(, 0)
     };
     const char *text = heard(get("/natter.js"));
     const char *body = strstr(text, "\r\n\r\n") + 4;
