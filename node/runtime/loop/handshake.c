@@ -27,7 +27,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 
 #define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
 
@@ -59,7 +58,7 @@ struct handshake {
     enum info_time info_time;
     bool is_optional;            /* the other side need not use TLS */
     bool by_websocket;           /* the last stage is a WebSocket upgrade */
-    bool has_had_turn;           /* handshake_event() has run */
+    bool has_had_turn;           /* handshake_event() has run since <stage> began */
     char *url;                   /* the WebSocket URL that this node has dialled, or NULL */
     int64_t upgrade_ns;          /* with <url>: the time limit for the upgrade */
     struct http_opening opening; /* without <url>: the HTTP request of the other side */
@@ -88,6 +87,7 @@ static void enter_stage(struct handshake *handshake, enum stage next)
         break;
     }
     handshake->stage = next;
+    handshake->has_had_turn = false;
 }
 
 static void leave_proxy_stage(struct handshake *handshake)
@@ -450,15 +450,14 @@ int handshake_wanted_events(const struct connection *conn)
 
 /* --- timeout ----------------------------------------------------------------------------------- */
 
-/* Whether the first input for a WebSocket port has arrived, but the node has been too busy to look at it. Closing would
- * make a proxy answer 502, after which EventSource gives up for good. Later input does not count, so a client cannot
- * prolong its handshake. */
+/* Whether the first input of this stage has arrived, but the node has been too busy to look at it. Closing would blame
+ * the client, and make a proxy answer 502, after which EventSource gives up for good. Later input does not count, so a
+ * client cannot prolong its handshake. An incomplete first record stays in the kernel although it was looked at. */
 static bool awaits_first_turn(const struct connection *conn)
 {
-    int unread = 0;
-
-    return conn->handshake->by_websocket && !conn->handshake->has_had_turn &&
-           (conn->events != 0 || (ioctl(conn->stream.fd, FIONREAD, &unread) == 0 && unread > 0));
+    return !conn->handshake->has_had_turn &&
+           (conn->events != 0 || (conn->handshake->stage != STAGE_FIRST_RECORD &&
+                                  connection_has_unread_input(conn->peer)));
 }
 
 /* Either the client has not started TLS in time and gets INFO in plaintext, or the handshake has failed. */
@@ -481,7 +480,8 @@ static void on_timeout(struct ev_loop *loop, ev_timer *timer, int events)
         return;
     }
     if (awaits_first_turn(conn)) {
-        login_of(conn->peer)->is_overdue = true;
+        if (handshake->by_websocket)
+            login_of(conn->peer)->is_overdue = true;
         set_timeout(conn, handshake->seconds);
     } else if (handshake->info_time == INFO_AFTER_TIMEOUT && handshake->stage <= STAGE_FIRST_BYTE) {
         handshake->info_time = INFO_AT_ONCE;
