@@ -34,6 +34,7 @@
     X(lookup)                                                                                      \
     X(subjects)                                                                                    \
     X(queues)                                                                                      \
+    X(tenants)                                                                                     \
     X(accounts)                                                                                    \
     X(drain)                                                                                       \
     X(undrain)                                                                                     \

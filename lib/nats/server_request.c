@@ -122,6 +122,8 @@ static const struct option {
     {"mqtt_client", OPTION_TEXT, "mqtt_client", NULL},
     {"stream", OPTION_TEXT, "stream", NULL},
     {"name", OPTION_TEXT, "name", NULL},
+    {"tenant", OPTION_TEXT, "tenant", NULL},
+    {"after", OPTION_TEXT, "after", NULL},
 };
 
 static void put_value(struct buffer *query, const char *text)

@@ -46,7 +46,8 @@ struct auth_account {
     int64_t max_subscriptions; /* per connection */
     int64_t max_payload;       /* bytes, headers included */
     int64_t max_leafnodes;
-    struct rate_limit *rate_limit; /* shared by all clients of the account; NULL: none */
+    struct rate_limit *rate_limit;           /* shared by all clients of the account; NULL: none */
+    const struct tenant_rules *tenant_rules; /* NULL: none */
     struct last_value_option last_value;
     /* The original, if <last_value> is a copy that can be overwritten while other shards run. */
     const struct last_value_option *shared_last_value;

@@ -183,6 +183,7 @@ struct options {
     const struct conf_value *unrouted;     /* the same */
     const struct conf_value *last_value;   /* the same */
     const struct conf_value *queue_groups; /* the same */
+    const struct conf_value *tenants;      /* the same */
     const struct conf_value *slow_subscribers;
     const struct conf_value *jetstream;
     const struct conf_value *default_js_domain;

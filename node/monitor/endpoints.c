@@ -36,6 +36,7 @@ static const struct endpoint {
     {"/accountz", "Accounts", accountz_write, SHOWS_NAMES},
     {"/accstatz", "Traffic of accounts", accstatz_write, SHOWS_NODE},
     {"/trafficz", "Busiest subjects and clients", trafficz_write, SHOWS_NAMES},
+    {"/tenantz", "Usage of tenants", tenantz_write, SHOWS_NAMES},
     {"/leafz", NULL, leafz_write, SHOWS_NAMES},
     {"/gatewayz", NULL, gatewayz_write, SHOWS_NODE},
     {"/jsz", NULL, jsz_write, SHOWS_NODE},

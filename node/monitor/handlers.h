@@ -21,6 +21,7 @@ endpoint_fn leafz_write;    /* /leafz */
 /* nats-server has no such endpoints. */
 endpoint_fn metrics_write;         /* /metrics */
 endpoint_fn trafficz_write;        /* /trafficz */
+endpoint_fn tenantz_write;         /* /tenantz */
 endpoint_fn module_endpoint_write; /* the endpoint of request->module */
 
 endpoint_fn account_info_write; /* the details of the account "acc"; only in the system account */

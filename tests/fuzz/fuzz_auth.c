@@ -115,6 +115,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sources.unrouted = conf_find(conf_root(conf), "unrouted");
     sources.last_value = conf_find(conf_root(conf), "last_value");
     sources.queue_groups = conf_find(conf_root(conf), "queue_groups");
+    sources.tenants = conf_find(conf_root(conf), "tenants");
     sources.no_auth_user = no_auth_user == NULL ? NULL : no_auth_user->text;
     sources.slow_subscribers = conf_find(conf_root(conf), "slow_subscribers");
     sources.authority = operator_module.authority;

@@ -32,6 +32,8 @@ static const struct api_route routes[] = {
      "account cluster node sort recent limit"},
     {HTTP_GET, ROLE_VIEWER, "/queues", api_queues, ONE_ACCOUNT,
      "account all cluster subject group history" PAGED},
+    {HTTP_GET, ROLE_VIEWER, "/tenants", api_tenants, ONE_ACCOUNT,
+     "account cluster sort tenant after" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/history", api_history, WHOLE_CLUSTER, "samples hour node sum"},
     {HTTP_GET, ROLE_VIEWER, "/problems", api_problems, WHOLE_CLUSTER, ""},
     {HTTP_GET, ROLE_VIEWER, "/incidents", api_incidents, ONE_ACCOUNT,

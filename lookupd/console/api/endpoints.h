@@ -16,6 +16,7 @@ api_function api_rebalance, api_rebalance_start, api_rebalance_stop;
 api_function api_routes, api_leafnodes;
 api_function api_traffic;
 api_function api_queues;
+api_function api_tenants;
 api_function api_history;
 api_function api_problems;
 api_function api_incidents;

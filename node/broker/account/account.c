@@ -5,6 +5,7 @@
 #include "lib/nats/subject_transform.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/account/tenant_table.h"
 #include "node/broker/api/intake.h"
 #include "node/config/imports.h"
 #include "node/config/key_rules.h"
@@ -36,6 +37,7 @@ void account_fini(struct account *account)
     local_interest_fini(&account->local_interest);
     interest_fini(&account->interest);
     table_fini(&account->unannounced);
+    tenant_table_free(account->tenants);
     free(account->member_log);
     free(atomic_load(&account->warnings));
     free(account->name);

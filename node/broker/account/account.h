@@ -44,6 +44,8 @@ struct accounts;
 struct key_rules;
 struct last_value_option;
 struct permission_list;
+struct tenant_rules;
+struct tenant_table;
 
 /* Where interest comes from. It decides who learns of it. */
 struct interest_source {
@@ -169,6 +171,8 @@ struct account {
     _Atomic(const struct mappings *) unrouted;   /* for their messages without subscribers */
     _Atomic(struct rate_limit *) rate_limit;     /* shared by all its clients */
     _Atomic(const struct key_rules *) key_rules; /* of its queue groups */
+    _Atomic(const struct tenant_rules *) tenant_rules;
+    struct tenant_table *tenants; /* exists before the first <tenant_rules>, and stays */
     /* Its last_value rules, if any of them keeps a history. */
     _Atomic(const struct last_value_option *) history_rules;
     /* How many service imports lead from here to the nearest other account with such rules; 0: no chain does. */

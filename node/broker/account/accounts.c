@@ -4,6 +4,7 @@
 #include "lib/nats/subject.h"
 #include "node/auth/auth.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/account/tenant_table.h"
 #include "node/config/imports.h"
 
 #include <assert.h>
@@ -270,10 +271,14 @@ bool account_configure(struct account *account, const struct auth_account *confi
     atomic_store(&account->history_rules, history_rules_of(configured));
     atomic_store(&account->unrouted, configured->unrouted);
     atomic_store(&account->rate_limit, configured->rate_limit);
+    if (configured->tenant_rules != nullptr && account->tenants == nullptr)
+        account->tenants = tenant_table_new();
+    account->tenant_rules = account->tenants == nullptr ? nullptr : configured->tenant_rules;
     account->configured = configured;
-    return store_callbacks == NULL || account->all == NULL ||
-           store_callbacks->configure(account->all->store_state, &account->all->store_settings,
-                                      account, configured, has_clients);
+    return (store_callbacks == NULL || account->all == NULL ||
+            store_callbacks->configure(account->all->store_state, &account->all->store_settings,
+                                       account, configured, has_clients)) &&
+           account->tenant_rules == configured->tenant_rules;
 }
 
 /* If the stream imports of an account have changed, the chains of imports through it have changed, too. So this sets

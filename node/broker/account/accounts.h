@@ -63,6 +63,7 @@ struct accounts {
     _Atomic uint64_t subscriptions; /* in all accounts, without the interest of other nodes */
     /* Accounts whose interest has changed since other nodes were last told, linked by <next_changed>. */
     _Atomic(struct account *) changed;
+    _Atomic uint64_t tenant_bytes; /* in the usage records of all accounts */
     struct store_settings store_settings;
     void *store_state;       /* of the module with the store */
     struct peer *store_peer; /* owns the subscriptions of account_set_stored() */

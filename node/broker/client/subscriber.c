@@ -3,6 +3,7 @@
 #include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "lib/nats/headers.h"
+#include "node/broker/account/tenant_table.h"
 #include "node/broker/client/client.h"
 #include "node/broker/shard/lost.h"
 
@@ -77,6 +78,7 @@ static bool send_batch_of_one(struct subscription *sub, const struct outgoing *m
         lost_count_one(p, LOSS_TOO_LARGE, client_of(p)->account, message->subject);
         return true;
     }
+    tenant_table_count_delivery(client_of(p)->account, message->subject);
     return batch_render(batch, &form, &one, &to) &&
            subscriber_append(sub, &message->subject, batch, &one);
 }

@@ -2,6 +2,7 @@
 
 #include "lib/base/list.h"
 #include "node/broker/account/subscription.h"
+#include "node/broker/account/tenant_table.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/subscriber.h"
 #include "node/broker/client/waiting_queue.h"
@@ -254,6 +255,7 @@ static bool send_entry(struct client *c, struct waiting_queue *q, struct waiting
             peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
         return false;
     }
+    tenant_table_count_delivery(c->account, subject);
     waiting_set_shared(q, e, NULL);
     e->len = 0;
     q->message_count--;

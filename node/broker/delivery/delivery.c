@@ -11,6 +11,7 @@
 #include "node/broker/delivery/service_import.h"
 #include "node/broker/delivery/service_reply.h"
 #include "node/broker/delivery/subject_mapping.h"
+#include "node/broker/delivery/tenant_counts.h"
 #include "node/broker/delivery/unrouted.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/broker.h"
@@ -478,6 +479,8 @@ static uint32_t publish_at_once(struct shard *shard, const struct source *from,
         if (reached == 0 && d->current.plan->has_too_many_wildcards && decision != nullptr)
             decision->unreached = LOSS_TOO_MANY_WILDCARDS;
         end_batch(d);
+    } else if (tenant_counts_apply(d)) {
+        tenant_counts_note_unreceived(d, event);
     }
     d->current.plan = NULL;
     if (block != NULL)
@@ -575,6 +578,8 @@ publish_without_batch(struct client *c, const struct event *event, struct block 
         delivery_publish_singly(c, event, input_block, 0);
         return !d->shard->step.is_over && !peer_is_waiting(&c->peer);
     }
+    if (tenant_counts_apply(d))
+        tenant_counts_note_unreceived(d, event);
     d->results.had_no_subscribers = true;
     if (c->connect.no_responders && event->reply.len > 0) {
         d->current.plan = NULL;
@@ -631,6 +636,8 @@ begin_routed_batch(const struct source *from, const struct event *m, struct bloc
         return true;
     if (!shard->delivery->current.plan->is_empty || from->queues.len > 0)
         publish_normalized(shard, m);
+    else if (tenant_counts_apply(shard->delivery))
+        tenant_counts_note_unreceived(shard->delivery, m);
     tracing_note_others(shard, from, m->subject);
     return false;
 }
@@ -800,6 +807,8 @@ void delivery_publish_routed(struct peer *peer, struct account *account, enum so
         !begin_routed(peer, account, kind, event, input_block))
         return;
     if (d->current.plan->is_empty && d->source.queues.len == 0) {
+        if (tenant_counts_apply(d))
+            tenant_counts_note_unreceived(d, m);
         if (d->current.plan->is_js_blocked)
             delivery_note_unreached(d->shard, &d->source, m->subject, LOSS_JETSTREAM_DOMAIN);
         return;

@@ -120,6 +120,7 @@ struct delivery_scratch {
     uint32_t target_cap;
     char *names;                        /* DELIVERY_QUEUES_MAX bytes; NULL until needed */
     struct verdict verdicts[BATCH_MAX]; /* by message, for those of delivery_ignore_message() */
+    struct tenant_usage *tenants[BATCH_MAX]; /* by message of a mixed batch: see tenant_counts.c */
     struct block *cleaned; /* the tails that storable_store_batch() has written last; or NULL */
 };
 

@@ -239,6 +239,7 @@ struct plan {
     uint32_t subscriber_count; /* plain subscriptions of the account on all shards */
     uint32_t importer_count;   /* those of clients of other accounts */
     struct node_subscription *node_subscription; /* on this shard; it sets <crosses_accounts> */
+    struct tenant_usage *tenant; /* of the subject, once tenant_counts.c has looked it up */
 };
 
 /* A subscription that matches the subject, while a plan is being built. For a subscription on another shard,

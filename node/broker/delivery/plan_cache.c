@@ -40,6 +40,7 @@ static bool plan_set_subject(struct plan *p, struct account *account, struct byt
     p->subject_len = (uint32_t)subject.len;
     p->left_accounts_len = (uint32_t)left_accounts.len;
     p->hash = hash;
+    p->tenant = nullptr;
     p->account = account;
     return true;
 }

@@ -6,6 +6,7 @@
 #include "node/broker/delivery/forward.h"
 #include "node/broker/delivery/plan.h"
 #include "node/broker/delivery/queue_reroute.h"
+#include "node/broker/delivery/tenant_counts.h"
 #include "node/broker/login/end_user_limits.h"
 #include "node/broker/shard/shard.h"
 #include "node/broker/shard/shard_messages.h"
@@ -13,7 +14,8 @@
 #include <assert.h>
 
 /* Delivers to the plain subscriptions on this shard. Returns the number of receivers. */
-static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
+[[gnu::always_inline]] static inline uint32_t deliver_plain(struct shard *shard,
+                                                            const struct plan *p)
 {
     uint32_t reached = 0;
 
@@ -31,6 +33,12 @@ static uint32_t deliver_plain(struct shard *shard, const struct plan *p)
     if (p->unbatched_count > 0)
         reached += deliver_unbatched(shard, NULL);
     return reached;
+}
+
+/* A copy, so that deliver_plain() stays inlined for other accounts. */
+static uint32_t deliver_plain_for_tenants(struct shard *shard, const struct plan *p)
+{
+    return deliver_plain(shard, p);
 }
 
 /* Sends the batch to the other shards with plain subscriptions. Returns their number. */
@@ -184,7 +192,9 @@ uint32_t deliver_batch(struct shard *shard)
     d->scratch.assignment_count = 0;
     /* Every plain subscription gets the batch: those on this shard directly, and the others through their shards. */
     shard->is_fanout = p->member_count > 1;
-    if ((rule->plain & TO_HERE) != 0)
+    if (tenant_counts_apply(d))
+        tally.reached = tenant_counts_deliver(shard, deliver_plain_for_tenants);
+    else if ((rule->plain & TO_HERE) != 0)
         tally.reached = deliver_plain(shard, p);
     shard->is_fanout = false;
     if (d->batch.count == 0) /* the store has ignored all messages */

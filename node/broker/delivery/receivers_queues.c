@@ -12,6 +12,7 @@
 #include "node/broker/delivery/queue_member.h"
 #include "node/broker/delivery/queue_reroute.h"
 #include "node/broker/delivery/receivers.h"
+#include "node/broker/delivery/tenant_counts.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/leafnode/leaf.h"
 #include "node/broker/shard/shard.h"
@@ -66,6 +67,8 @@ static void deliver_to_queue_member(struct shard *shard, const struct plan_queue
         deliver_to_subscriber(shard, member->sub, &chain, false);
     else
         deliver_traced(shard, member->sub, member->name, &chain);
+    if (tenant_counts_apply(d))
+        tenant_counts_note_chain(d, &chain);
     if (member->sub->peer->liveness <= LIVENESS_IDLE)
         silent_member_watch(member->sub->peer);
     batch_drop_pieces(&d->batch);

@@ -33,6 +33,7 @@ struct auth_sources {
     const struct conf_value *unrouted;             /* the same */
     const struct conf_value *last_value;           /* the same */
     const struct conf_value *queue_groups;         /* the same */
+    const struct conf_value *tenants;              /* the same */
     struct module_option of_modules[FEATURES_MAX]; /* by slot */
     const struct conf_value *of_nodes;             /* permissions of routes: import and export */
     const struct conf_value *jetstream;

@@ -541,6 +541,7 @@ static const struct block_key account_keys[] = {
     {"slow_subscribers", slow_rules_read,
      BLOCK_FIELD(account_block, defaults.slow_rules.of[SLOW_OF_ACCOUNT])},
     {.names = "queue_groups"},
+    {"tenants", tenant_rules_read, BLOCK_FIELD(account_block, account.tenant_rules)},
     {"confirm_subscriptions", auth_read_confirms, BLOCK_FIELD(account_block, defaults.confirms)},
     {"jetstream", read_use_of_jetstream, BLOCK_FIELD(account_block, account)},
     {"nkey", .is_hidden = true},
@@ -627,7 +628,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
 {
     bool is_needed = sources->mappings != NULL || sources->unrouted != NULL ||
                      sources->queue_groups != NULL || sources->last_value != NULL ||
-                     limits != NULL || tokens_are_revocable(r->auth, AUTH_GLOBAL_ACCOUNT);
+                     sources->tenants != nullptr || limits != NULL ||
+                     tokens_are_revocable(r->auth, AUTH_GLOBAL_ACCOUNT);
     struct auth_account *account;
 
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++)
@@ -643,6 +645,8 @@ void auth_read_global(struct auth_reading *r, const struct auth_sources *sources
         last_value_read(r, sources->last_value, &account->last_value);
     if (sources->queue_groups != NULL)
         key_rules_read(r, sources->queue_groups, &account->key_rules);
+    if (sources->tenants != nullptr)
+        tenant_rules_read(r, sources->tenants, &account->tenant_rules);
     if (limits != NULL)
         read_limits(r, limits, account);
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++) {

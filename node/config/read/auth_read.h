@@ -162,6 +162,9 @@ struct token_keys *token_keys_read(struct auth_reading *r, const struct conf_val
 /* Reads queue_groups, a list of rules or a single one, and reports errors. Replaces *out by rules that r->auth owns. */
 void key_rules_read(struct auth_reading *r, const struct conf_value *list, struct key_rules **out);
 
+/* Reads tenants into a const struct tenant_rules *, which r->auth owns. An empty list is NULL. */
+block_read_fn tenant_rules_read;
+
 /* Reads slow_subscribers into a const struct slow_rule_list *, which r->auth owns. An empty list is NULL. */
 block_read_fn slow_rules_read;
 

@@ -77,6 +77,7 @@ static const struct system_endpoint {
     {"INFO", TO_ACCOUNT, account_info_write},
     {"STATZ", TO_ACCOUNT, accstatz_write},
     {"TRAFFICZ", TO_ALL | TO_THIS | TO_ACCOUNT, trafficz_write},
+    {"TENANTZ", TO_ALL | TO_THIS, tenantz_write},
 };
 
 static const struct system_endpoint *find_endpoint(struct bytes name)

@@ -381,6 +381,7 @@ void settings_derive(struct reading *r, struct options *o)
                                    .unrouted = o->unrouted,
                                    .last_value = o->last_value,
                                    .queue_groups = o->queue_groups,
+                                   .tenants = o->tenants,
                                    .jetstream = o->jetstream,
                                    .default_js_domain = o->default_js_domain,
                                    .slow_subscribers = o->slow_subscribers,

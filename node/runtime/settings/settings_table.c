@@ -270,6 +270,11 @@ static const struct option options_table[] = {
      .help = "Queue groups of the account $G that assign messages to members by key: a list of "
              "blocks with subject, group, and one of key_token, key_header and single_active. See "
              "[the guide](../guides/work-queues.md#partitioning-by-key)"},
+    {"tenants", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(tenants),
+     .default_label = "none", .is_reloadable = true,
+     .help = "Subjects of the account $G in which the token {{tenant}} names a tenant. Tenants "
+             "share the store and work queues fairly, and their usage is counted. See "
+             "[the reference](tenants.md)"},
     {"slow_subscribers", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(slow_subscribers),
      .default_label = "they are disconnected", .is_reloadable = true,
      .help = "Slow consumer policies: keep the latest message of each subject, or drop the oldest. "

@@ -88,6 +88,7 @@ static void check_global_account(struct reading *r, const struct options *o,
     refuse_global(r, sources->unrouted);
     refuse_global(r, sources->last_value);
     refuse_global(r, sources->queue_groups);
+    refuse_global(r, sources->tenants);
     for (unsigned slot = 0; slot < FEATURES_MAX; slot++)
         refuse_global(r, sources->of_modules[slot].global);
 }
@@ -105,8 +106,9 @@ static void check_account(struct reading *r, const struct options *o,
 {
     for (const struct conf_value *member = block->first; member != nullptr; member = member->next) {
         if (has_effect(member) &&
-            text_has_word_nocase("mappings maps unrouted last_value queue_groups work_queues",
-                                 member->key) &&
+            text_has_word_nocase(
+                "mappings maps unrouted last_value queue_groups work_queues tenants",
+                member->key) &&
             !has_entrance(o, block)) {
             reading_report(r, true, member->key_place,
                            "%s: no client can enter the account %s; give it users or tokens, or "

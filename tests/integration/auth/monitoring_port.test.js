@@ -10,7 +10,9 @@ const { connect } = require("nats");
 const { TIMEOUT_MS, programs, startServer } = require("../../support/harness");
 
 const LOGIN = "authorization { user: ann, password: secret, timeout: 45 }";
-const NAMING = "connz subsz?subs=1 subscriptionsz?test=a routez?subs=1 leafz accountz trafficz queuez".split(" ");
+const NAMING = "connz subsz?subs=1 subscriptionsz?test=a routez?subs=1 leafz accountz trafficz queuez tenantz".split(
+    " ",
+);
 const OTHERS = "healthz livez readyz startupz metrics varz subsz routez accstatz jsz".split(" ");
 
 const start = (t, config) => startServer({ config, args: ["-a", "0.0.0.0"], stopAfter: t });

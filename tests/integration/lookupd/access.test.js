@@ -43,7 +43,7 @@ it(
         const daemon = await cluster.daemon({ http: `public_discovery: true, ${USERS}` });
         for (const path of ["/services", "/v1/catalog/services", "/metrics"])
             assert.doesNotMatch(`${await fetch(daemon.url + path).then((r) => r.status)}`, /^4/, path);
-        for (const path of ["/clients", "/subjects", "/queues", "/problems"])
+        for (const path of ["/clients", "/subjects", "/queues", "/tenants", "/problems"])
             assert.equal(await ask(daemon, path), "401 LOGIN_REQUIRED", path);
     }),
 );

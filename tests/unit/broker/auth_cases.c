@@ -87,6 +87,7 @@ void configure(const char *text)
             .of_modules = {{"work_queues", work_queue_read,
                             conf_find(conf_root(current.conf), "work_queues")}},
             .queue_groups = conf_find(conf_root(current.conf), "queue_groups"),
+            .tenants = conf_find(conf_root(current.conf), "tenants"),
             .slow_subscribers = conf_find(conf_root(current.conf), "slow_subscribers"),
             .authority = operator_module.authority,
             .authority_options =

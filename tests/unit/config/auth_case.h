@@ -70,6 +70,7 @@ static inline struct auth *build_auth(const char *text)
             .mappings = conf_find(conf_root(conf), "mappings"),
             .last_value = conf_find(conf_root(conf), "last_value"),
             .queue_groups = conf_find(conf_root(conf), "queue_groups"),
+            .tenants = conf_find(conf_root(conf), "tenants"),
             .of_modules = {{"work_queues", work_queue_read,
                             conf_find(conf_root(conf), "work_queues")}},
             .jetstream = conf_find(conf_root(conf), "jetstream"),

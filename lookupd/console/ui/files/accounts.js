@@ -17,6 +17,7 @@ const SEARCHED_MIN = 50; // accounts
 const COUNTS = {
     subjects: (account) => account.subjects - account.internal_subjects,
     services: (account) => account.service_instances,
+    tenants: (account) => account.subjects - account.internal_subjects,
 };
 
 const watch = watchedEvery(POLL_MS, { isSmooth: true });

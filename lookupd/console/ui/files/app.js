@@ -16,9 +16,10 @@ import * as queues from "./queues.js";
 import * as services from "./services.js";
 import { connectionState, userMenu } from "./session.js";
 import * as subjects from "./subjects.js";
+import * as tenants from "./tenants.js";
 
-const views = { overview, nodes, clients, subjects, services, queues, events };
-const isOffered = (view) => !isLimited() || ["clients", "subjects", "services", "queues"].includes(view);
+const views = { overview, nodes, clients, subjects, services, queues, tenants, events };
+const isOffered = (view) => !isLimited() || ["clients", "subjects", "services", "queues", "tenants"].includes(view);
 const NOTICE_MS = 15_000;
 
 // --- the address
@@ -168,7 +169,7 @@ function content() {
         return [
             h("h1", {}, views[route.view].title),
             note(
-                "This view shows all accounts, and your user is limited to some. Open Clients, Subjects, Services or Queues.",
+                "This view shows all accounts, and your user is limited to some. Open Clients, Subjects, Services, Queues or Tenants.",
             ),
         ];
     if (cluster.info === null)

@@ -455,4 +455,5 @@ void operator_share_rules(const struct auth *auth, struct auth_account *account)
     account->shared_last_value = &global->last_value;
     memcpy(account->of_modules, global->of_modules, sizeof account->of_modules);
     account->key_rules = global->key_rules;
+    account->tenant_rules = global->tenant_rules;
 }

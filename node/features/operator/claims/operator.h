@@ -89,8 +89,8 @@ static inline bool operator_admits_account(const struct auth *auth, const char *
            auth_is_system_account(auth, key);
 }
 
-/* Gives <account> the last_value, work_queues and queue_groups of the configuration's top level, unless it is the
- * system account. It then points into <auth>: call this again after a reload, and do not free these three. */
+/* Gives <account> the last_value, work_queues, queue_groups and tenants of the configuration's top level, unless it
+ * is the system account. It then points into <auth>: call this again after a reload, and do not free these four. */
 void operator_share_rules(const struct auth *auth, struct auth_account *account);
 
 /* Returns the name of an option that differs between two configurations and needs a restart, or NULL. */
