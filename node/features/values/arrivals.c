@@ -404,7 +404,7 @@ bool arrivals_can_check_retry(struct client *client, const struct event *message
     rule = store_open_subject(store, message->subject, false);
     can_check = rule != nullptr && store->pinned != nullptr &&
                 (message_id_find(store, store->pinned, digest) != nullptr ||
-                 message_ids_are_complete(store, rule, end_user, age_ns));
+                 message_ids_are_complete(store, store->pinned, end_user, age_ns));
     store_write_end(store, view.shard);
     return can_check;
 }

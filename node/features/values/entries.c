@@ -14,15 +14,6 @@
 
 /* --- orders ----------------------------------------------------------------------------------- */
 
-int entry_key_compare(struct entry_key a, struct entry_key b)
-{
-    if (a.time_ns != b.time_ns)
-        return a.time_ns < b.time_ns ? -1 : 1;
-    if (a.sequence_id != b.sequence_id)
-        return a.sequence_id < b.sequence_id ? -1 : 1;
-    return a.subject < b.subject ? -1 : a.subject > b.subject;
-}
-
 struct tree_key {
     struct entry_key key;
     enum order order;
@@ -219,6 +210,8 @@ struct subject *subject_add(struct store *store, struct bytes name, struct rule 
     s->len = (uint16_t)name.len;
     memcpy(s->name, name.data, name.len);
     tree_add(&store->subjects, &s->node, subject_compare, &name);
+    if (store->tenant_rules_digest != 0)
+        shares_join_tenant(store, s);
     return s;
 }
 
@@ -231,66 +224,11 @@ void subject_release(struct store *store, struct subject *s)
         return;
     table_remove(&store->by_name, bytes_hash(name), s);
     tree_remove(&store->subjects, subject_compare, &name);
+    shares_leave_tenant(store, s);
     free(s);
 }
 
-/* --- sets and shares -------------------------------------------------------------------------- */
-
-struct entry_set *entry_set_of(const struct entry *e)
-{
-    return &e->subject->rule->sets[e->is_history || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
-}
-
-/* The memory of a subject is counted with its value. So an entry must be taken out of the sums before it stops being
- * the value. */
-uint64_t entry_bytes(const struct entry *e)
-{
-    return (uint64_t)ENTRY_BYTES + e->size +
-           (e->subject->value == e ? (uint64_t)SUBJECT_BYTES + e->subject->len : 0);
-}
-
-static bool is_share_of(const void *item, const void *end_user)
-{
-    return ((const struct share *)item)->end_user == *(const uint64_t *)end_user;
-}
-
-struct entry_set *share_find(const struct table *shares, uint64_t end_user)
-{
-    return end_user == 0 ? NULL
-                         : table_find(shares, bytes_hash_number(end_user), is_share_of, &end_user);
-}
-
-struct entry_set *share_get(struct table *shares, uint64_t end_user)
-{
-    struct share *share = (struct share *)share_find(shares, end_user);
-
-    if (share != NULL || end_user == 0)
-        return (struct entry_set *)share;
-    share = calloc(1, sizeof *share);
-    if (share == NULL || !table_add(shares, bytes_hash_number(end_user), share)) {
-        free(share);
-        return NULL;
-    }
-    share->end_user = end_user;
-    return &share->set;
-}
-
-void share_release(struct table *shares, struct entry_set *share)
-{
-    if (share->used.bytes > 0)
-        return;
-    table_remove(shares, bytes_hash_number(((struct share *)share)->end_user), share);
-    free(share);
-}
-
-void shares_free(struct table *shares)
-{
-    void *share;
-
-    for (uint32_t at = 0; (share = table_next(shares, &at)) != NULL;)
-        free(share);
-    table_fini(shares);
-}
+/* --- sets ------------------------------------------------------------------------------------- */
 
 static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
 {
@@ -302,13 +240,15 @@ static void add_amount(struct amount *sum, uint64_t count, uint64_t bytes)
 static void count_entry(struct store *store, const struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct entry_set *share = share_find(&rule->shares, e->end_user);
+    struct entry_set *share = e->end_user == 0 ? nullptr : share_find(&rule->shares, e->end_user);
     uint64_t one = (uint64_t)(int64_t)sign;
     uint64_t bytes = one * entry_bytes(e);
 
     add_amount(&entry_set_of(e)->used, one, bytes);
     if (share != NULL)
         add_amount(&share->used, e->is_id ? 0 : one, bytes);
+    if (e->subject->tenant_share != nullptr)
+        shares_count_entry(store, e, sign);
     if (!rule->is_retained && !rule->is_revocation)
         add_amount(&store->used, entry_set_of(e) == &rule->sets[MESSAGES] ? one : 0, bytes);
     store->figures.bytes += bytes;
@@ -318,16 +258,18 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
         *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
 }
 
-/* Adds <e> to the sums and trees of its rule and its share if <sign> is 1, and removes it if that is -1. */
+/* Adds <e> to the sums and trees of its rule and its shares if <sign> is 1, and removes it if that is -1. */
 static void index_entry(struct store *store, struct entry *e, int sign)
 {
     struct rule *rule = e->subject->rule;
-    struct entry_set *share = share_get(&rule->shares, e->end_user);
+    struct entry_set *share = e->end_user == 0 ? nullptr : share_get(&rule->shares, e->end_user);
 
     if (share == NULL)
         e->end_user = 0;
     count_entry(store, e, sign);
     link_entry(store, &entry_set_of(e)->entries, IN_RULE, e, sign);
+    if (e->subject->tenant_share != nullptr)
+        shares_link_entry(store, e, sign);
     if (share == NULL)
         return;
     link_entry(store, &share->entries, IN_SHARE, e, sign);
@@ -348,7 +290,9 @@ static void index_subject(struct store *store, struct subject *s, int sign)
 void subject_move(struct store *store, struct subject *s, struct rule *rule)
 {
     index_subject(store, s, -1);
+    shares_leave_tenant(store, s);
     s->rule = rule;
+    shares_join_tenant(store, s);
     index_subject(store, s, 1);
 }
 
@@ -419,6 +363,12 @@ void entries_free(struct store *store)
     struct subject *s;
     struct entry *e;
 
+    /* The trees of the tenants can only be emptied while all entries exist. */
+    for (uint32_t at = 0;
+         table_count(&store->tenants) > 0 && (s = table_next(&store->by_name, &at)) != nullptr;) {
+        index_subject(store, s, -1);
+        shares_leave_tenant(store, s);
+    }
     for (uint32_t at = 0; (s = table_next(&store->by_name, &at)) != NULL;) {
         if (s->value != NULL && !s->value->is_history)
             free(s->value);
@@ -439,6 +389,7 @@ void entries_free(struct store *store)
         free(s);
     }
     table_fini(&store->by_name);
+    free(store->spare_node);
 }
 
 /* --- tombstones ------------------------------------------------------------------------------- */

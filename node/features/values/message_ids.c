@@ -65,25 +65,28 @@ void message_id_add(struct store *store, const struct addition *a)
     entry_add(store, e, false);
 }
 
-/* One end user must not make the retries of the others fail, so a share has its own time. */
+/* One end user or tenant must not make the retries of the others fail, so a share has its own time. */
 void message_id_evict(struct store *store, struct entry *e, bool is_for_share)
 {
     struct rule *rule = e->subject->rule;
-    uint64_t *until_ns =
-        is_for_share ? &((struct share *)share_find(&rule->shares, e->end_user))->lacks_ids_until_ns
-                     : &rule->lacks_ids_until_ns;
+    struct share *share = is_for_share ? (struct share *)share_find(&rule->shares, e->end_user)
+                                       : (struct share *)e->subject->tenant_share;
+    uint64_t *until_ns = share != nullptr ? &share->lacks_ids_until_ns : &rule->lacks_ids_until_ns;
     uint64_t age_ns = min_of(entry_age_ns(e, store->now_ns), MESSAGE_ID_NS);
 
     *until_ns = max_of(*until_ns, store->now_ns + MESSAGE_ID_NS - age_ns);
     entry_remove(store, e);
 }
 
-bool message_ids_are_complete(const struct store *store, const struct rule *rule, uint64_t end_user,
+bool message_ids_are_complete(const struct store *store, const struct subject *s, uint64_t end_user,
                               uint64_t age_ns)
 {
+    const struct rule *rule = s->rule;
     const struct share *share = (const struct share *)share_find(&rule->shares, end_user);
     uint64_t until_ns =
         max_of(rule->lacks_ids_until_ns, share == nullptr ? 0 : share->lacks_ids_until_ns);
 
+    if (s->tenant_share != nullptr)
+        until_ns = max_of(until_ns, s->tenant_share->messages.lacks_ids_until_ns);
     return max_of(until_ns, store->now_ns) + age_ns < store->now_ns + MESSAGE_ID_NS;
 }

@@ -163,7 +163,9 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
     struct bytes patterns[RULES_MAX];
     uint64_t digest = store->rules_digest;
     bool has_retained = store->retains;
+    uint64_t tenants_digest = tenant_rules_digest(account_tenant_rules(store->account));
     uint32_t count = 0;
+    bool needs_review;
     bool is_complete;
 
     for (; count < option->rule_count; count++)
@@ -185,8 +187,10 @@ bool rules_apply(struct store *store, const struct last_value_option *option, bo
         store->all_revoked_ns = max_of(store->all_revoked_ns, store->sequences.clock_ns);
     is_complete = replace_rules(store, option, patterns, count);
     *has_changed = store->rules_digest != digest || store->retains != has_retained;
-    free(*has_changed ? store->reviewed : reviewed);
-    if (*has_changed)
+    needs_review = *has_changed || store->tenant_rules_digest != tenants_digest;
+    store->tenant_rules_digest = tenants_digest;
+    free(needs_review ? store->reviewed : reviewed);
+    if (needs_review)
         store->reviewed = reviewed;
     store->is_refetching |= *has_changed && store->sequences.count > 0;
     account_lock_write_end(&store->lock);
@@ -205,7 +209,7 @@ void rules_review(struct store *store, struct subject *s)
         while (s->ids != nullptr)
             entry_remove(store, entry_first(s->ids, IN_HISTORY));
     }
-    if (rule != s->rule)
+    if (shares_review(store, s) || rule != s->rule)
         subject_move(store, s, rule);
     if (rule == NULL)
         return;

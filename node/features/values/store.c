@@ -8,6 +8,8 @@
  *     store_find_limit() has asked that before the message got its stamp.
  *  3. It adds the message, and then evicts the oldest entries until the limits hold again (make_room()).
  *
+ * In an account with tenants, the tenant that uses most within the exceeded limit loses the entry (choose_fairly()).
+ *
  * Maintenance calls store_clean() for expiry, and for the evictions that step 3 has left over.
  *
  * Most entries are *ordinary*, and can be evicted at any limit. Three kinds are *protected*: presence values and
@@ -101,11 +103,8 @@ static void count_protected_bytes(struct store *store)
 {
     uint64_t bytes = 0;
 
-    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
-        bytes += rule->is_retained || rule->is_revocation || rule_has_presence(rule)
-                     ? rule->sets[MESSAGES].used.bytes
-                     : 0;
-    }
+    for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next)
+        bytes += rule_is_protected(rule) ? rule->sets[MESSAGES].used.bytes : 0;
     if (bytes != store->protected_bytes)
         store->node->protected_bytes += bytes - atomic_exchange(&store->protected_bytes, bytes);
 }
@@ -113,7 +112,7 @@ static void count_protected_bytes(struct store *store)
 void store_write_end(struct store *store, struct shard *shard)
 {
     /* If the store has shrunk, the difference wraps around, and the sums below still come out right. */
-    uint64_t growth = store->figures.bytes + store->tombstone_bytes - store->charged_bytes;
+    uint64_t growth = store_bytes(store) - store->charged_bytes;
     struct subject *pinned = store->pinned;
     bool must_wake = store->must_wake;
 
@@ -294,11 +293,6 @@ static void roll_up(struct store *store, const struct entry *added, bool is_late
 
 /* --- limits ----------------------------------------------------------------------------------- */
 
-static struct amount sum_of(struct amount a, struct amount b)
-{
-    return (struct amount){a.count + b.count, a.bytes + b.bytes};
-}
-
 /* Each returns the option that <used> exceeds, or LIMIT_NONE. */
 static enum limit exceeded_in_account(const struct store *store, struct amount used)
 {
@@ -327,6 +321,8 @@ static enum limit exceeded_in_share(const struct rule *rule, struct amount used)
  * does not fetch the evicted message from other nodes again. */
 static bool evict(struct store *store, struct entry *e, enum limit limit)
 {
+    struct tenant_share *share;
+
     if (e == NULL)
         return false;
     if (e->is_id) {
@@ -338,8 +334,13 @@ static bool evict(struct store *store, struct entry *e, enum limit limit)
     }
     log_ratelimited(LOG_WARN, "last_value.evicted", "account=\"%s\" subject=\"%.*s\" limit=%s",
                     store->name, BYTES_ARG(subject_name(e->subject)), limit_names[limit]);
-    if (limit != LIMIT_MAX_BYTES_PER_END_USER && entry_body(e).len > 0)
-        e->subject->rule->evicted_ns = max_of(e->subject->rule->evicted_ns, e->version_ns);
+    share = e->subject->tenant_share;
+    if (limit != LIMIT_MAX_BYTES_PER_END_USER && entry_body(e).len > 0) {
+        *(share != nullptr ? &share->evicted_ns : &e->subject->rule->evicted_ns) =
+            max_of(subject_evicted_ns(e->subject->rule, e->subject), e->version_ns);
+    }
+    if (share != nullptr)
+        tenant_usage_add(share->tenant->usage, TENANT_EVICTIONS, 1);
     store->figures.evicted++;
     store_end(store, e, VALUE_EVICTED);
     return true;
@@ -350,25 +351,37 @@ static bool evict(struct store *store, struct entry *e, enum limit limit)
 struct candidates {
     bool is_count_limit; /* the limit is a number of messages, to which deletions do not count */
     bool spares_retained;
+    bool is_of_tenant;                    /* the sets are those of its shares */
     uint64_t bytes[ENTRY_SETS];           /* the totals of all these rules */
     struct entry_set largest[ENTRY_SETS]; /* of the sets from which an entry may be evicted */
 };
 
 /* Revocations and presence values are never evicted, but the deletions of their rules can be. */
-static void add_candidate(struct candidates *c, const struct rule *rule)
+static void add_sets(struct candidates *c, const struct rule *rule,
+                     const struct entry_set sets[ENTRY_SETS])
 {
     bool is_spared =
         rule_has_presence(rule) || rule->is_revocation || (rule->is_retained && c->spares_retained);
 
     for (int i = 0; i < ENTRY_SETS; i++) {
-        struct amount used = rule->sets[i].used;
+        struct amount used = sets[i].used;
         struct amount most = c->largest[i].used;
         bool is_evictable = i == MESSAGES ? !is_spared : !c->is_count_limit;
 
         c->bytes[i] += used.bytes;
         if (is_evictable && (c->is_count_limit ? used.count > most.count : used.bytes > most.bytes))
-            c->largest[i] = rule->sets[i];
+            c->largest[i] = sets[i];
     }
+}
+
+static void add_candidate(struct candidates *c, const struct rule *rule)
+{
+    add_sets(c, rule, rule->sets);
+}
+
+static struct entry *oldest_candidate(const struct candidates *c, int set)
+{
+    return c->is_of_tenant ? shares_oldest(&c->largest[set]) : oldest_of(&c->largest[set], IN_RULE);
 }
 
 /* Returns the oldest entry of the largest set, or NULL if nothing can be evicted. It takes a deletion if deletions
@@ -380,8 +393,42 @@ static struct entry *choose_victim(const struct candidates *c)
 
     if (c->largest[DELETIONS].entries != NULL &&
         (exceeds_reserve || c->largest[MESSAGES].used.count <= 1))
-        return oldest_of(&c->largest[DELETIONS], IN_RULE);
-    return oldest_of(&c->largest[MESSAGES], IN_RULE);
+        return oldest_candidate(c, DELETIONS);
+    return oldest_candidate(c, MESSAGES);
+}
+
+static void add_share(struct candidates *c, const struct tenant_share *share)
+{
+    add_sets(c, share->rule, (struct entry_set[]){share->messages.set, share->deletions});
+}
+
+/* Returns the entry to evict for <limit>, in place of <usual>, which may be NULL. The tenant that uses most within the
+ * limit loses what a store with only its entries would lose. Entries of protected rules are compared within their rule,
+ * because they go only in the cases that have led to <usual>. */
+static struct entry *choose_fairly(struct store *store, struct entry *usual, enum limit limit)
+{
+    struct candidates c;
+    enum measure measure;
+    struct rule *rule;
+    struct entry *e;
+
+    if (usual == nullptr || usual->subject->tenant_share == nullptr)
+        return usual;
+    rule = usual->subject->rule;
+    measure = limit == LIMIT_MAX_MESSAGES || limit == LIMIT_MAX_LAST_VALUES ? BY_COUNT : BY_BYTES;
+    c = (struct candidates){.is_count_limit = measure == BY_COUNT, .is_of_tenant = true};
+    if (rule_is_protected(rule) || limit == LIMIT_MAX_MESSAGES || limit == LIMIT_MAX_BYTES) {
+        c.spares_retained = entry_body(usual).len == 0;
+        add_share(&c, shares_find_largest(rule, measure));
+    } else {
+        for (const struct tenant_share *share = shares_find_largest_tenant(store, measure)->shares;
+             share != nullptr; share = share->next) {
+            if (!rule_is_protected(share->rule))
+                add_share(&c, share);
+        }
+    }
+    e = choose_victim(&c);
+    return e != nullptr ? e : usual;
 }
 
 /* Returns the entry that this store would evict for the memory budget, or NULL. */
@@ -408,7 +455,7 @@ bool store_evict_for_memory(struct store *store)
                 "their memory. Raise max_memory or max_store_percent, or lower the limits of the "
                 "rules.");
         }
-        return evict(store, e, LIMIT_MAX_MEMORY);
+        return evict(store, choose_fairly(store, e, LIMIT_MAX_MEMORY), LIMIT_MAX_MEMORY);
     }
     tombstone_forget(store, tombstone_choose_victim(store));
     return true;
@@ -419,7 +466,7 @@ bool store_evict_for_memory(struct store *store)
 static bool must_evict_for_memory(const struct store *store)
 {
     uint64_t slack = values_memory(store->node, EVICTION_SLACK_PART);
-    uint64_t bytes = store->figures.bytes + store->tombstone_bytes;
+    uint64_t bytes = store_bytes(store);
 
     return bytes > slack + store_exempt_bytes(store) && bytes >= store->charged_bytes &&
            values_excess_bytes(store->node) > slack;
@@ -462,7 +509,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
         e = choose_victim(&own);
         /* A full rule for retained messages refuses new ones instead, so it evicts only deletions. */
         if (e != NULL && (!rule->is_retained || e->size == 0))
-            return evict(store, e, limit);
+            return evict(store, choose_fairly(store, e, limit), limit);
     }
 
     /* For the account's limits, any rule may lose an entry. Retained messages do not count towards these limits. */
@@ -481,7 +528,7 @@ static bool make_room(struct store *store, const struct rule *rule, uint64_t end
                                 "default limit. Set max_last_values or max_last_value_bytes, or "
                                 "limit its rules: see last_value.evicted in the log.");
         }
-        return evict(store, e, limit);
+        return evict(store, choose_fairly(store, e, limit), limit);
     }
     return false;
 }

@@ -30,6 +30,7 @@
 #include "lib/nats/subject.h"
 #include "node/broker/api/intake.h"
 #include "node/broker/api/store.h"
+#include "node/broker/api/tenants.h"
 #include "node/config/last_value_option.h"
 #include "node/features/values/sequences.h"
 
@@ -49,6 +50,14 @@ struct amount {
     uint64_t count;
     uint64_t bytes;
 };
+
+static inline struct amount sum_of(struct amount a, struct amount b)
+{
+    return (struct amount){a.count + b.count, a.bytes + b.bytes};
+}
+
+/* The part of an amount that a limit restricts. */
+enum measure { BY_BYTES, BY_COUNT, MEASURES };
 
 /* The trees in which an entry can be. All have the order of struct entry_key. */
 enum order { IN_RULE, IN_HISTORY, IN_SHARE, ORDERS };
@@ -105,9 +114,10 @@ struct subject {
     struct tree_node *history;
     struct tree_node *ids; /* by digest. They are in no history, so the tree uses that node */
     struct tombstone *tombstones;
-    struct held *held;            /* see presence.h */
-    uint64_t number;              /* the update number of <value> */
-    _Atomic uint64_t seen_shards; /* a bit for each shard that has delivered that update */
+    struct tenant_share *tenant_share; /* NULL without tenants, or for lack of memory */
+    struct held *held;                 /* see presence.h */
+    uint64_t number;                   /* the update number of <value> */
+    _Atomic uint64_t seen_shards;      /* a bit for each shard that has delivered that update */
     /* Under a versioned rule: all updates from this number on have entered at the shard <writer>. */
     uint64_t writer_since;
     uint32_t history_count;
@@ -131,7 +141,8 @@ struct entry_set {
 struct rule {
     struct rule *next; /* the first that matches applies; retired ones come last */
     struct entry_set sets[ENTRY_SETS];
-    struct table shares; /* an entry_set for each end user, limited by <share_max> */
+    struct table shares;             /* an entry_set for each end user, limited by <share_max> */
+    struct timers ranking[MEASURES]; /* of the tenants' shares: see shares.c */
     struct amount max;
     struct amount share_max;
     uint64_t max_age_ns;
@@ -154,6 +165,12 @@ struct rule {
 static inline bool rule_has_presence(const struct rule *rule)
 {
     return rule->grace_ns > 0;
+}
+
+/* Whether its messages are exempt from the ordinary eviction: see store.c. */
+static inline bool rule_is_protected(const struct rule *rule)
+{
+    return rule->is_retained || rule->is_revocation || rule_has_presence(rule);
 }
 
 enum value_end { VALUE_EXPIRED, VALUE_EVICTED, VALUE_CLIENT_GONE, VALUE_NODE_LOST };
@@ -233,6 +250,12 @@ struct store {
     _Atomic uint64_t search_bytes; /* see scan.h */
     /* It may lack revocations up to this time since 1970, so all users count as revoked then. */
     uint64_t all_revoked_ns;
+
+    struct table tenants;            /* by name: see shares.c */
+    struct timers ranking[MEASURES]; /* of these */
+    uint64_t tenant_bytes;           /* the memory of shares.c for them */
+    uint64_t tenant_rules_digest;
+    struct tenant_node *spare_node; /* an update frees one, and then needs one; or NULL */
 
     struct table by_name;
     struct tree_node *subjects;
@@ -331,6 +354,12 @@ struct values {
  *     NOTE_REVOKED    The store has a new revocation, so the shard calls revocation_apply(). */
 enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED, NOTE_REVOKED };
 
+/* Returns the memory that counts towards the node's budget. */
+static inline uint64_t store_bytes(const struct store *store)
+{
+    return store->figures.bytes + store->tombstone_bytes + store->tenant_bytes;
+}
+
 /* Returns NULL if <account> is NULL, or has never had rules. This function and the next two need no lock. */
 static inline struct store *store_of(const struct account *account)
 {
@@ -415,7 +444,14 @@ static inline struct entry_key entry_key_behind(uint64_t time_ns)
     return (struct entry_key){time_ns, UINT32_MAX, UINTPTR_MAX};
 }
 
-int entry_key_compare(struct entry_key a, struct entry_key b);
+static inline int entry_key_compare(struct entry_key a, struct entry_key b)
+{
+    if (a.time_ns != b.time_ns)
+        return a.time_ns < b.time_ns ? -1 : 1;
+    if (a.sequence_id != b.sequence_id)
+        return a.sequence_id < b.sequence_id ? -1 : 1;
+    return a.subject < b.subject ? -1 : a.subject > b.subject;
+}
 
 /* These lookups return NULL if they find nothing. "After" and "before" exclude the key itself. */
 struct entry *entry_first(struct tree_node *root, enum order order);
@@ -445,28 +481,22 @@ struct subject *subject_add(struct store *store, struct bytes name, struct rule 
 /* Frees <s> if nothing needs it any more: see struct subject. */
 void subject_release(struct store *store, struct subject *s);
 
-/* Moves <s> and its entries to another rule. */
+/* Moves <s> and its entries to a rule, and to its current tenant. */
 void subject_move(struct store *store, struct subject *s, struct rule *rule);
 
-/* Return the set of its rule that <e> belongs to, and the bytes with which it counts towards limits. */
-struct entry_set *entry_set_of(const struct entry *e);
-uint64_t entry_bytes(const struct entry *e);
+/* Returns the set of its rule that <e> belongs to. */
+static inline struct entry_set *entry_set_of(const struct entry *e)
+{
+    return &e->subject->rule->sets[e->is_history || entry_body(e).len > 0 ? MESSAGES : DELETIONS];
+}
 
-/* The part of a rule that one end user uses. */
-struct share {
-    struct entry_set set; /* first */
-    uint64_t end_user;
-    uint64_t notices_until_ns;   /* a leaky bucket: see admit_notice() in dispatch.c */
-    uint64_t lacks_ids_until_ns; /* as in struct rule */
-};
-
-/* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */
-struct entry_set *share_find(const struct table *shares, uint64_t end_user);
-struct entry_set *share_get(struct table *shares, uint64_t end_user);
-
-/* Free one share if it is unused, and all of them. */
-void share_release(struct table *shares, struct entry_set *share);
-void shares_free(struct table *shares);
+/* Returns the bytes with which <e> counts towards limits. The memory of a subject is counted with its value. So an
+ * entry must be taken out of the sums before it stops being the value. */
+static inline uint64_t entry_bytes(const struct entry *e)
+{
+    return (uint64_t)ENTRY_BYTES + e->size +
+           (e->subject->value == e ? (uint64_t)SUBJECT_BYTES + e->subject->len : 0);
+}
 
 /* Leaves the pinned subject <s> without a value. The entry is freed, unless it is also in the history. */
 void subject_drop_value(struct store *store, struct subject *s);
@@ -495,6 +525,74 @@ struct tombstone *tombstone_choose_victim(struct store *store);
 
 /* Frees all subjects, entries and tombstones. */
 void entries_free(struct store *store);
+
+/* --- end users and tenants: shares.c ---------------------------------------------------------- */
+
+/* The part of a rule that one end user uses, or the messages of one tenant. */
+struct share {
+    struct entry_set set; /* first */
+    uint64_t end_user;
+    uint64_t notices_until_ns;   /* a leaky bucket: see admit_notice() in dispatch.c */
+    uint64_t lacks_ids_until_ns; /* as in struct rule */
+};
+
+/* A tenant with subjects in the store. */
+struct tenant {
+    struct timer ranks[MEASURES]; /* first */
+    struct tenant_share *shares;
+    struct tenant_usage *usage;
+    uint8_t len;
+    char name[];
+};
+
+/* The part of a rule that one tenant uses. Read its trees with shares_oldest(). */
+struct tenant_share {
+    struct share messages;
+    struct entry_set deletions;
+    struct timer ranks[MEASURES];
+    struct tenant *tenant;
+    struct rule *rule;
+    struct tenant_share *next; /* of the tenant */
+    struct tenant_share **back;
+    uint64_t evicted_ns; /* as in struct rule */
+    uint64_t subject_count;
+};
+
+/* Both return the share of an end user, or NULL for end user 0. The second adds a missing one if memory allows. */
+struct entry_set *share_find(const struct table *shares, uint64_t end_user);
+struct entry_set *share_get(struct table *shares, uint64_t end_user);
+
+/* Free one share if it is unused, and all of them. */
+void share_release(struct table *shares, struct entry_set *share);
+void shares_free(struct table *shares);
+
+/* Set and clear the <tenant_share> of a subject whose entries are not counted at the moment. */
+void shares_join_tenant(struct store *store, struct subject *s);
+void shares_leave_tenant(struct store *store, struct subject *s);
+
+/* Call it for each subject after a reload. Returns whether the subject belongs to another tenant now. */
+bool shares_review(struct store *store, const struct subject *s);
+
+/* For an entry whose subject has a <tenant_share>: add it to the sums or the tree if <sign> is 1, and remove it if that
+ * is -1. */
+void shares_count_entry(struct store *store, const struct entry *e, int sign);
+void shares_link_entry(struct store *store, struct entry *e, int sign);
+
+/* Return the tenant's share that is largest in a rule, and the tenant that is largest in all unprotected rules. There
+ * must be one. */
+struct tenant_share *shares_find_largest(struct rule *rule, enum measure measure);
+struct tenant *shares_find_largest_tenant(struct store *store, enum measure measure);
+
+/* Returns the first entry in a set of a tenant's share, or NULL. */
+struct entry *shares_oldest(const struct entry_set *set);
+
+/* Returns the highest evicted version that concerns <s>, which may be NULL. Each tenant has its own, since
+ * the evictions of one say nothing about the older messages of another. */
+static inline uint64_t subject_evicted_ns(const struct rule *rule, const struct subject *s)
+{
+    return s != nullptr && s->tenant_share != nullptr ? s->tenant_share->evicted_ns
+                                                      : rule->evicted_ns;
+}
 
 /* --- changes and limits: store.c -------------------------------------------------------------- */
 
@@ -571,8 +669,8 @@ void message_id_add(struct store *store, const struct addition *addition);
 /* Removes an id before its time, for the quota of its end user or for a wider limit. */
 void message_id_evict(struct store *store, struct entry *e, bool is_for_share);
 
-/* Whether the rule still has each id of this end user, who may be 0, up to this age. */
-bool message_ids_are_complete(const struct store *store, const struct rule *rule, uint64_t end_user,
+/* Whether <s> still has each id of this end user, who may be 0, up to this age. */
+bool message_ids_are_complete(const struct store *store, const struct subject *s, uint64_t end_user,
                               uint64_t age_ns);
 
 /* --- rules: rules.c --------------------------------------------------------------------------- */

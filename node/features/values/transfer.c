@@ -357,7 +357,7 @@ static bool is_obsolete(const struct exchange *x, const struct rule *rule, const
     if (rule_has_presence(rule) && !presence_is_held(store->pinned) &&
         !shard_view(x->partner->home).is_joining)
         return true;
-    if (a->stamp.version_ns <= rule->evicted_ns &&
+    if (a->stamp.version_ns <= subject_evicted_ns(rule, store->pinned) &&
         (sequence == NULL ? !subject_has_value(store->pinned)
                           : a->stamp.time_ns <= sequence->complete_ns))
         return true;

@@ -178,7 +178,7 @@ static void limit_memory(struct values *node, struct shard *home)
             largest = store;
     }
     store_write(largest, home);
-    while (largest->figures.bytes + largest->tombstone_bytes + excess > largest->charged_bytes &&
+    while (store_bytes(largest) + excess > largest->charged_bytes &&
            store_evict_for_memory(largest) && !shard_count_work(home, STEP_VISITS_PER_OPERATION))
         continue;
     store_write_end(largest, home);
