@@ -8,6 +8,9 @@
  * a job that uses up the grant waits for its receipt (receipts.c), and by then the queue's state is known. So each node
  * can add at most max_pending to a queue that is nearly full, and each publisher one more job.
  *
+ * With tenants, a job is also refused while its tenant is full (fairness.c). The grants of all nodes together are then
+ * only a part of the room, so that a flood at several nodes cannot take it all.
+ *
  *     the client's shard                          home shard
  *     admission_decide()  ----- note ----->       admission_on_note()
  *                         <---- receipt ---       admission_grant(), after each serving */
@@ -15,6 +18,8 @@
 #include "lib/base/minmax.h"
 #include "lib/nats/subject.h"
 #include "node/features/work_queues/queue.h"
+
+constexpr uint64_t TENANT_GRANT_PART = 4;
 
 /* The <detail> of a note is the job's refusal, with these flags. Its <id> is the job's retry_key(), or 0. */
 enum {
@@ -34,6 +39,15 @@ static enum intake_receipt use_grant(struct work_queue *q, const struct intake_o
     if (atomic_fetch_add(&q->admitted_bytes, bytes) + bytes + SMALL_JOB_BYTES > q->granted_bytes)
         return RECEIPT_AWAITED;
     return offer->wants_receipt && q->is_owned_elsewhere ? RECEIPT_FOLLOWS : RECEIPT_NONE;
+}
+
+static enum loss find_refusal(const struct work_queue *q, struct bytes subject)
+{
+    enum loss refusal = q->refusal;
+
+    if (refusal == LOSS_NONE && q->fairness.full.count > 0 && fairness_is_full(q, subject))
+        return LOSS_WORK_QUEUE_FULL;
+    return refusal;
 }
 
 struct intake_answer admission_decide(struct shard *shard, const struct intake_offer *offer)
@@ -59,7 +73,7 @@ struct intake_answer admission_decide(struct shard *shard, const struct intake_o
     if (offer->is_retry && earlier == RETRY_UNKNOWN)
         answer.refusal = LOSS_UNCONFIRMED;
     else if (!offer->is_retry || earlier == RETRY_EXPECTED)
-        answer.refusal = q == nullptr ? LOSS_NONE : q->refusal;
+        answer.refusal = q == nullptr ? LOSS_NONE : find_refusal(q, offer->message.subject);
     answer.is_taken =
         answer.refusal == LOSS_NONE && (!offer->is_retry || earlier == RETRY_EXPECTED);
     answer.slows_publisher = q != nullptr && q->slows_publishers;
@@ -153,8 +167,18 @@ void admission_on_note(struct shard *home, const struct note *note)
 void admission_grant(struct work_queue *q)
 {
     uint64_t used = q->stats.bytes + (q->owner == nullptr ? 0 : q->owner->unconfirmed_bytes);
+    uint64_t room = q->bytes_max;
 
+    if (q->fairness.rules_digest != 0) {
+        uint64_t parts = TENANT_GRANT_PART;
+
+        for (const struct queue_node *node = q->nodes; node != nullptr; node = node->next)
+            parts += TENANT_GRANT_PART;
+        room -= min_of(room, q->owner == nullptr ? jobs_used_bytes(q) : q->owner->used_bytes);
+        room /= parts;
+        used = q->owner == nullptr ? 0 : used;
+    }
     /* Jobs can arrive that an earlier queue has admitted, before a reload. */
     q->arrived_bytes = min_of(q->arrived_bytes, atomic_load(&q->admitted_bytes));
-    q->granted_bytes = q->arrived_bytes + q->bytes_max - min_of(used, q->bytes_max);
+    q->granted_bytes = q->arrived_bytes + room - min_of(used, room);
 }

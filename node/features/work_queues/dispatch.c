@@ -35,6 +35,8 @@ static bool give_job(struct job_worker *w)
 
     if (job == NULL)
         return false;
+    if (job->tenant != nullptr)
+        job = fairness_choose_job(w, job);
     if (w->node != NULL)
         return queue_owner_send(q, w->node, w, job);
     job_unlink(q, job);

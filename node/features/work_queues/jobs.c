@@ -47,7 +47,12 @@ struct lost job_count_loss(struct work_queue *q, enum loss reason, struct bytes 
 {
     struct lost lost = {
         .reason = reason, .count = 1, .account = q->intake.account, .subject = subject};
+    const struct tenant_rules *rules = account_tenant_rules(lost.account);
 
+    if (rules != nullptr && reason == LOSS_WORK_QUEUE_FULL) {
+        tenant_usage_add(account_tenant_usage(lost.account, tenant_rules_name(rules, subject)),
+                         TENANT_REFUSED_JOBS, 1);
+    }
     q->stats.lost[reason]++;
     q->last_loss_ns = queue_now_ns(q);
     lost_count(q->intake.home, &lost);
@@ -63,7 +68,8 @@ static uint64_t read_ttl_ns(const struct event *e)
     return text.len > 0 && conf_parse_duration(text, &ns) && ns > 0 ? (uint64_t)ns : UINT64_MAX;
 }
 
-struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
+/* job_new() without a tenant. */
+static struct job *allocate_job(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
 {
     struct job *job = malloc(sizeof *job + e->subject.len + e->reply.len + e->payload.len);
 
@@ -84,10 +90,21 @@ struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrive
     return job;
 }
 
+struct job *job_new(struct work_queue *q, const struct event *e, uint64_t arrived_ns)
+{
+    struct job *job = allocate_job(q, e, arrived_ns);
+
+    if (job != nullptr && q->fairness.rules_digest != 0)
+        fairness_attach(q, job);
+    return job;
+}
+
 void job_free(struct work_queue *q, struct job *job)
 {
     if (job->trace != NULL && message_trace_unref(job->trace)) /* the node ends */
         message_trace_free(job->trace);
+    if (job->tenant != nullptr)
+        fairness_detach(q, job);
     q->owned_by->bytes -= bytes_of_job(job);
     free(job);
 }
@@ -111,8 +128,10 @@ struct job *job_copy(struct work_queue *q, const struct job *job, const struct e
 
     e.payload = content->payload;
     e.header_len = content->header_len;
-    copy = job_new(q, &e, job->arrived_ns);
+    copy = allocate_job(q, &e, job->arrived_ns);
     if (copy != NULL) {
+        if ((copy->tenant = job->tenant) != nullptr)
+            copy->tenant->job_count++;
         copy->refused = job->refused;
         copy->publisher = job->publisher;
         copy->flags = job->flags;
@@ -149,6 +168,8 @@ void job_insert(struct work_queue *q, struct job *job)
         QUEUE_ADD(&q->waiting, job);
     else
         insert_early(q, job);
+    if (job->tenant != nullptr)
+        fairness_insert(q, job);
     q->awaited_count += job->sender.id != 0;
     q->stats.depth++;
     q->stats.bytes += bytes_of_job(job);
@@ -166,6 +187,8 @@ void job_unlink(struct work_queue *q, struct job *job)
     if (q->reviewed == job)
         q->reviewed = job->newer;
     QUEUE_REMOVE(&q->waiting, job);
+    if (job->tenant != nullptr)
+        fairness_unlink(q, job);
     q->awaited_count -= job->sender.id != 0;
     q->stats.depth--;
     q->stats.bytes -= bytes_of_job(job);
@@ -296,7 +319,7 @@ bool jobs_take(struct intake *intake, const struct event *e, struct message_trac
 
 bool jobs_are_at_limit(const struct work_queue *q)
 {
-    return q->stats.depth > 0 && q->stats.bytes + SMALL_JOB_BYTES > q->bytes_max;
+    return q->stats.depth > 0 && jobs_free_bytes(q) < SMALL_JOB_BYTES;
 }
 
 void jobs_limit(struct work_queue *q)
@@ -308,12 +331,14 @@ void jobs_limit(struct work_queue *q)
         q->bytes_max = min_of(q->bytes_max, max_of(q->kept_bytes, FULL_NODE_BYTES));
         queue_wake_at(q, queue_now_ns(q) + REVIEW_NS); /* to accept jobs again */
     }
-    while ((job = q->waiting.newest) != NULL && q->stats.bytes > q->bytes_max &&
+    if (q->fairness.changed != nullptr || q->fairness.full_by_bytes.count > 0)
+        fairness_limit(q);
+    while ((job = q->waiting.newest) != NULL && jobs_used_bytes(q) > q->bytes_max &&
            (job->flags & JOB_CONFIRMED) == 0) {
         job_unlink(q, job);
         job_lose(q, job, LOSS_WORK_QUEUE_FULL);
     }
-    q->kept_bytes = q->stats.bytes;
+    q->kept_bytes = jobs_used_bytes(q);
 }
 
 void jobs_confirm(struct work_queue *q)
@@ -370,6 +395,7 @@ void jobs_review(struct work_queue *q)
         } else {
             job_unlink(q, job);
             job_lose(q, job, loss);
+            queue_mark_dirty(q); /* its tenant may have room again */
         }
     }
     if (q->waiting.oldest != NULL)

@@ -9,6 +9,7 @@
 #include "lib/base/random.h"
 #include "lib/base/table.h"
 #include "lib/nats/message_trace.h"
+#include "node/broker/api/tenants.h"
 #include "node/features/work_queues/work_queues.h"
 
 /* The flags of a job. They cross routes. */
@@ -36,13 +37,22 @@ struct job {
     struct job_worker *worker;   /* NULL unless the job is in flight */
     /* When the job reached the first node that has the rule. The queue is sorted by this time. */
     uint64_t arrived_ns;
-    uint64_t sent_ns;       /* when the job was given to its worker */
-    uint64_t ttl_ns;        /* the time to live, from JOB_TTL_HEADER; UINT64_MAX: none */
-    uint64_t unwanted_ns;   /* since when its inbox has no subscriber; 0: it has one */
-    uint64_t worker_id;     /* arriving: the worker that the owner has chosen */
-    uint64_t digest;        /* in flight: the hash of its reply subject */
-    struct job *next_alike; /* in flight: a ring of the jobs with this digest */
-    struct job *previous_alike;
+    uint64_t sent_ns;     /* when the job was given to its worker */
+    uint64_t ttl_ns;      /* the time to live, from JOB_TTL_HEADER; UINT64_MAX: none */
+    uint64_t unwanted_ns; /* since when its inbox has no subscriber; 0: it has one */
+    uint64_t worker_id;   /* arriving: the worker that the owner has chosen */
+    uint64_t digest;      /* in flight: the hash of its reply subject */
+    union {
+        struct { /* in flight: a ring of the jobs with this digest */
+            struct job *next_alike;
+            struct job *previous_alike;
+        };
+        struct { /* waiting: the list of its tenant */
+            struct job *earlier_of_tenant;
+            struct job *later_of_tenant;
+        };
+    };
+    struct queue_tenant *tenant; /* NULL without tenants, or for lack of memory */
     struct job_sender sender;
     /* The remote workers that may not take this job or cannot reply, as a set of their <bit> numbers. */
     uint64_t refused;
@@ -70,6 +80,38 @@ struct receipt_list {
 struct job_list {
     struct job *oldest;
     struct job *newest;
+};
+
+/* A tenant that has jobs in a queue, or is full. fairness.c explains the terms. */
+struct queue_tenant {
+    struct timer full;  /* first; set while it is full, with <bytes> in place of a time */
+    struct job *oldest; /* of its waiting jobs; without any, it is not in the line */
+    struct job *newest;
+    struct job *inserted;   /* as in struct work_queue */
+    struct timer place;     /* in the line: see take_place() */
+    uint64_t in_flight;     /* at the owner, also at other nodes */
+    uint64_t job_count;     /* that point to it */
+    uint64_t bytes;         /* of its waiting jobs */
+    uint64_t excess_bytes;  /* of these, beyond half of max_pending */
+    uint64_t checked_bytes; /* at the last fairness_limit() */
+    struct tenant_usage *usage;
+    struct queue_tenant *next_changed;
+    uint32_t hash;
+    bool is_changed;
+    uint8_t len;
+    char name[];
+};
+
+/* The tenants of a queue. */
+struct fairness {
+    uint64_t rules_digest; /* 0: the account has no tenants */
+    struct table tenants;  /* by name */
+    struct table full;     /* locked */
+    struct timers full_by_bytes;
+    struct queue_tenant *changed;
+    struct timers line;
+    uint64_t last_turn;
+    uint64_t excess_bytes; /* of all tenants */
 };
 
 /* A client with workers in the account's queues. */
@@ -118,6 +160,11 @@ struct job_worker {
     /* Of a remote worker: its credit, as a running total. Its room is <total> minus <taken>. */
     uint64_t total;
     unsigned bit; /* of a remote worker: its bit in job.refused */
+    struct {      /* of a remote worker, with tenants: see fairness.c */
+        struct remote_job *oldest;
+        struct remote_job *newest;
+        uint64_t count;
+    } remote_jobs;
 
     uint64_t cid;
     uint64_t tag; /* queue_owner_client_tag() of its client, from worker_enlist() on */
@@ -157,6 +204,7 @@ struct queue_node {
     uint64_t unconfirmed; /* jobs sent to that node, which it has not yet acknowledged with GOT */
     uint64_t unconfirmed_bytes; /* of these; an estimate if they differ in size */
     uint64_t got;        /* jobs received from that node, which we have not yet acknowledged */
+    uint64_t used_bytes; /* of the queue there, from its last GOT line; 0 without tenants */
     uint64_t report_ns;  /* when to send GOT for these */
     uint64_t peers;      /* from its last PEERS line */
     uint64_t told_peers; /* what it knows of ours */
@@ -178,6 +226,7 @@ struct work_queue {
     uint64_t last_loss_ns;
     uint64_t doubt_until_ns; /* until then, stats.perhaps_lost is a problem */
 
+    struct fairness fairness;
     struct job_list waiting;
     struct job_list arriving;       /* from other nodes: see queue_owner_hand_over() */
     uint64_t inbox_fence;           /* that the oldest of these waits for; 0: none */
@@ -408,6 +457,17 @@ void jobs_limit(struct work_queue *q);
 /* Answers the senders of the waiting jobs. Call it at the owner, after jobs_limit(). */
 void jobs_confirm(struct work_queue *q);
 
+/* Returns the bytes of the waiting jobs that count towards the queue's limit. */
+static inline uint64_t jobs_used_bytes(const struct work_queue *q)
+{
+    return q->stats.bytes - q->fairness.excess_bytes;
+}
+
+static inline uint64_t jobs_free_bytes(const struct work_queue *q)
+{
+    return q->bytes_max > jobs_used_bytes(q) ? q->bytes_max - jobs_used_bytes(q) : 0;
+}
+
 /* Whether no further job fits into the limit of the last jobs_limit(). */
 bool jobs_are_at_limit(const struct work_queue *q);
 
@@ -421,6 +481,50 @@ void admission_on_note(struct shard *home, const struct note *note);
 
 /* Tells the shards how much they may still accept. Call it after <refusal> is set. */
 void admission_grant(struct work_queue *q);
+
+/* --- fairness.c ------------------------------------------------------------------------------- */
+
+/* Sets the tenant of a new job, which may stay NULL. The next three are only for jobs that have one. */
+void fairness_attach(struct work_queue *q, struct job *job);
+void fairness_detach(struct work_queue *q, struct job *job);
+
+/* The job begins to wait, or stops. */
+void fairness_insert(struct work_queue *q, struct job *job);
+void fairness_unlink(struct work_queue *q, struct job *job);
+
+/* Returns the job whose turn it is at the worker. <oldest> is the oldest job that it accepts, and has a tenant. */
+struct job *fairness_choose_job(const struct job_worker *w, struct job *oldest);
+
+/* Counts a job in flight at this node if <sign> is 1. The second function takes it back, and tells the owner. */
+void fairness_count_flight(struct work_queue *q, struct queue_tenant *t, int sign);
+void fairness_end_flight(const struct job *job);
+
+/* At the owner: a remote worker gets a job; it has at most <count> jobs now. */
+void fairness_add_remote_job(struct job_worker *w, struct queue_tenant *t);
+void fairness_trim_remote_jobs(struct job_worker *w, uint64_t count);
+
+/* Tells a new owner of the jobs that a worker of this node has in flight. */
+void fairness_tell_flights(const struct job_worker *w);
+
+/* Gives the waiting jobs their new tenants, if a reload has changed the option. */
+void fairness_follow_rules(struct work_queue *q);
+
+/* The part of jobs_limit() for each tenant that has changed. It also frees the unused tenants. */
+void fairness_limit(struct work_queue *q);
+
+/* Whether the tenant of <subject> is full. Any shard, while the account is locked. */
+bool fairness_is_full(const struct work_queue *q, struct bytes subject);
+
+/* No tenant is full any more. Call it before the owner changes. */
+void fairness_forget_full(struct work_queue *q);
+
+/* Handle the lines FULL, RUNS and ENDED. <words> has the name. */
+void fairness_on_full(struct work_queue *q, bool is_full, struct bytes words);
+void fairness_on_runs(struct job_worker *w, struct bytes words);
+void fairness_on_ended(struct job_worker *w, struct bytes words);
+
+/* After all jobs and workers are gone. */
+void fairness_free(struct work_queue *q);
 
 /* --- retries.c -------------------------------------------------------------------------------- */
 
@@ -577,6 +681,10 @@ void queue_owner_hand_over(struct work_queue *q);
 
 /* Sends AWAIT with the receipt number <id>. False if the node would not answer. */
 bool queue_owner_send_await(const struct work_queue *q, const struct queue_node *to, uint64_t id);
+
+/* Sends one of the lines of fairness.c. */
+void queue_owner_send_tenant(const struct work_queue *q, const struct queue_node *to,
+                             const char *verb, uint64_t number, struct bytes name);
 
 /* Tells the owner the credit of a worker of this node, or that the worker has left. */
 void queue_owner_tell_credit(struct job_worker *w);

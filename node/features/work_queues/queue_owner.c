@@ -10,10 +10,11 @@
  *     PEERS count       it has routes to so many nodes with the rule
  *     CREDIT id total   the owner may send so many jobs in all to this worker
  *     LEFT id           this worker has left
- *     GOT count         so many more jobs have arrived, and the last NODE line includes them: see admission.c
+ *     GOT count bytes   so many more jobs have arrived, and the last NODE line includes them: see admission.c
  *     TAKEN receipt     the owner has a job whose publisher waits: see receipts.c
  *     AWAIT receipt     answer with TAKEN when the receipts that are open now have ended
  *     RETRY key ms      see retries.c
+ *     FULL, RUNS, ENDED see fairness.c
  *
  * The ranks are, from lowest to highest: stopping, draining, unready (joining, or lacking a route), and ready.
  *
@@ -79,7 +80,8 @@ enum {
     NODE_IS_FULL = 8,
     NODE_SEEKS_OWNER = 16,
     NODE_ANSWERS_AWAIT = 32,
-    NODE_FLAGS = 64
+    NODE_HAS_TENANTS = 64,
+    NODE_FLAGS = 128
 };
 
 /* --- sending ---------------------------------------------------------------------------------- */
@@ -96,10 +98,10 @@ static void put_number(struct buffer *line, uint64_t number)
     buffer_put_u64(line, number);
 }
 
-/* Sends "account subject group verb a b", and for a worker <w> " cid late pattern". A worker is late if its last job
- * has timed out and may still run. <link> may be NULL. */
-static void send_line(const struct work_queue *q, struct link *link, const char *verb,
-                      const uint64_t numbers[2], const struct job_worker *w)
+/* Sends "account subject group verb a b", for a worker <w> " cid late", and then <rest>. A worker is late if its last
+ * job has timed out and may still run. <link> may be NULL. */
+static void send_words(const struct work_queue *q, struct link *link, const char *verb,
+                       const uint64_t numbers[2], const struct job_worker *w, struct bytes rest)
 {
     char text[AUTH_ACCOUNT_NAME_MAX + 2 * WORK_QUEUE_NAME_MAX + 128];
     struct buffer line = buffer_over(text, sizeof text);
@@ -112,10 +114,24 @@ static void send_line(const struct work_queue *q, struct link *link, const char 
     put_number(&line, numbers[1]);
     if (w != NULL) {
         put_number(&line, w->cid);
-        buffer_put_str(&line, w->is_late ? " 1 " : " 0 ");
+        put_number(&line, w->is_late);
     }
+    buffer_put_str(&line, rest.len > 0 ? " " : "");
     buffer_put(&line, bytes_of("", 1)); /* the NUL */
-    link_send_line(link, work_queues_slot, text, w == NULL ? bytes_of("", 0) : w->pattern);
+    link_send_line(link, work_queues_slot, text, rest);
+}
+
+/* The line about a worker ends with its pattern. */
+static void send_line(const struct work_queue *q, struct link *link, const char *verb,
+                      const uint64_t numbers[2], const struct job_worker *w)
+{
+    send_words(q, link, verb, numbers, w, w == NULL ? bytes_of("", 0) : w->pattern);
+}
+
+void queue_owner_send_tenant(const struct work_queue *q, const struct queue_node *to,
+                             const char *verb, uint64_t number, struct bytes name)
+{
+    send_words(q, link_to(q, to), verb, (uint64_t[]){number, 0}, nullptr, name);
 }
 
 static void send_state(const struct work_queue *q, struct link *link)
@@ -137,14 +153,17 @@ bool queue_owner_send_await(const struct work_queue *q, const struct queue_node 
 void queue_owner_tell_credit(struct job_worker *w)
 {
     struct work_queue *q = w->queue;
+    bool is_new = w->id == 0;
 
-    if (w->id == 0) {
+    if (is_new) {
         if (!table_add(&q->by_id, queue_hash(q->owned_by->last_id + 1, 0), w))
             return;
         w->id = ++q->owned_by->last_id;
         w->taken = 0;
     }
     send_line(q, link_to(q, q->owner), "CREDIT", (uint64_t[]){w->id, w->taken + worker_room(w)}, w);
+    if (is_new)
+        fairness_tell_flights(w);
 }
 
 void queue_owner_forget(struct job_worker *w)
@@ -206,6 +225,8 @@ bool queue_owner_send(struct work_queue *q, struct queue_node *to, struct job_wo
         job_confirm(q, job, LOSS_NONE);
     if (w != NULL)
         w->taken++;
+    if (w != nullptr && job->tenant != nullptr)
+        fairness_add_remote_job(w, job->tenant);
     job_end_trace(q, job, LOSS_NONE,
                   w == NULL ? "has sent the job to its owner, "
                             : "has sent the job to a worker at ",
@@ -224,7 +245,9 @@ static void report_jobs(struct work_queue *q, struct queue_node *from)
         queue_wake_at(q, from->report_ns);
         return;
     }
-    send_line(q, link_to(q, from), "GOT", (uint64_t[]){from->got, 0}, NULL);
+    send_line(q, link_to(q, from), "GOT",
+              (uint64_t[]){from->got, q->fairness.rules_digest == 0 ? 0 : jobs_used_bytes(q)},
+              NULL);
     from->got = 0;
 }
 
@@ -304,6 +327,7 @@ static void set_owner(struct work_queue *q, struct queue_node *owner)
     for (struct job *job = q->waiting.oldest; job != NULL && q->owner == NULL; job = job->newer)
         job->flags |= JOB_CONFIRMED;
     forget_refusals(q);
+    fairness_forget_full(q);
     q->owner = owner;
     q->is_owned_elsewhere = owner != NULL;
 }
@@ -441,13 +465,27 @@ static bool must_announce(struct work_queue *q, uint64_t rank, bool announces)
     return now_ns < q->withdraw_ns;
 }
 
+/* A node without tenants ignores FULL, so only the limit of the whole queue stops a flood there. */
+static bool is_overrun(const struct work_queue *q)
+{
+    const struct queue_node *node = q->nodes;
+
+    if (q->fairness.excess_bytes == 0 || q->stats.bytes + SMALL_JOB_BYTES <= q->bytes_max)
+        return false;
+    while (node != nullptr && (node->flags & NODE_HAS_TENANTS) != 0)
+        node = node->next;
+    return node != nullptr;
+}
+
 void queue_owner_set_pressure(struct work_queue *q)
 {
     uint64_t of_owner = q->owner == NULL ? 0 : q->owner->flags;
-    /* Backpressure only helps while the queue advances, which means that a job has recently left it. */
-    bool slows = q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
+    /* Backpressure only helps while the queue advances, which means that a job has recently left it. With
+     * tenants it would hurt the wrong ones, since a connection can carry the jobs of all. */
+    bool slows = q->fairness.rules_digest == 0 &&
+                 q->stats.bytes > (uint64_t)q->rule.max_pending / 2 &&
                  queue_now_ns(q) < q->advancing_until_ns;
-    bool is_full = jobs_are_at_limit(q) || (of_owner & NODE_IS_FULL) != 0;
+    bool is_full = jobs_are_at_limit(q) || is_overrun(q) || (of_owner & NODE_IS_FULL) != 0;
     int pressure = q->owner != NULL ? 0 : (slows ? NODE_SLOWS : 0) + (is_full ? NODE_IS_FULL : 0);
 
     if (slows)
@@ -515,7 +553,8 @@ void queue_owner_update(struct work_queue *q)
     if (!q->is_removed && is_shared(q)) {
         state = rank * NODE_FLAGS + NODE_ANSWERS_AWAIT + (q->announces ? NODE_ANNOUNCES : 0) +
                 (q->workers != NULL ? NODE_HAS_WORKERS : 0) + q->pressure +
-                (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0);
+                (queue_owner_is_sought(q) ? NODE_SEEKS_OWNER : 0) +
+                (q->fairness.rules_digest != 0 ? NODE_HAS_TENANTS : 0);
     }
     if (state == q->told)
         return;
@@ -637,11 +676,14 @@ static enum status on_credit(struct work_queue *q, struct queue_node *node,
     w->is_late = late != 0;
     w->total = numbers[1];
     worker_wake(w);
+    if (w->remote_jobs.count > 0)
+        fairness_trim_remote_jobs(w, w->load - w->is_late);
     return STATUS_OK;
 }
 
-static void on_got(struct queue_node *node, uint64_t count)
+static void on_got(struct queue_node *node, uint64_t count, uint64_t used_bytes)
 {
+    node->used_bytes = used_bytes;
     if (count >= node->unconfirmed) {
         node->unconfirmed = node->unconfirmed_bytes = 0;
         return;
@@ -707,9 +749,15 @@ enum status queue_owner_on_line(struct link *link, struct bytes words)
     if (bytes_equal_str(verb, "GONE"))
         drop_node(q, at);
     else if (bytes_equal_str(verb, "GOT"))
-        on_got(*at, numbers[0]);
+        on_got(*at, numbers[0], numbers[1]);
     else if (bytes_equal_str(verb, "LEFT") && (w = find_worker(q, *at, numbers[0])) != NULL)
         worker_dismiss(w);
+    else if (bytes_equal_str(verb, "FULL") && *at == q->owner)
+        fairness_on_full(q, numbers[0] != 0, words);
+    else if (bytes_equal_str(verb, "RUNS") && (w = find_worker(q, *at, numbers[0])) != nullptr)
+        fairness_on_runs(w, words);
+    else if (bytes_equal_str(verb, "ENDED") && (w = find_worker(q, *at, numbers[0])) != nullptr)
+        fairness_on_ended(w, words);
     return STATUS_OK;
 }
 

@@ -91,6 +91,7 @@ static void free_queue(struct work_queue *q)
     free_jobs(q, &q->waiting);
     free_jobs(q, &q->arriving);
     free_jobs(q, &q->failed);
+    fairness_free(q);
     receipts_free(&q->duplicates);
     for (struct queue_node *node = q->nodes, *next; node != NULL; node = next) {
         next = node->next;
@@ -375,6 +376,7 @@ static void serve_queue(struct work_queue *q)
     }
     atomic_store(&q->is_dirty, false);
     q->due_ns = UINT64_MAX;
+    fairness_follow_rules(q);
     workers_take_changes(q);
     queue_owner_update(q);
     queue_owner_hand_over(q);

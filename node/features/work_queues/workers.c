@@ -148,6 +148,7 @@ void worker_dismiss(struct job_worker *w)
         w->queue->stats.workers -= w->node == NULL;
     }
     w->back = NULL;
+    fairness_trim_remote_jobs(w, 0);
     queue_owner_forget(w);
     free_if_unused(w);
 }
@@ -519,6 +520,8 @@ static void begin_flight(struct job_worker *w, struct job *job, struct event e,
     job->worker = w;
     job->sent_ns = queue_now_ns(q);
     QUEUE_ADD(&q->flying, job);
+    if (job->tenant != nullptr)
+        fairness_count_flight(q, job->tenant, 1);
     w->in_flight++;
     w->client->in_flight++;
     worker_update_load(w);
@@ -579,6 +582,8 @@ void worker_end_flight(struct job *job)
 
     unwatch_reply(q->owned_by, job);
     QUEUE_REMOVE(&q->flying, job);
+    if (job->tenant != nullptr)
+        fairness_end_flight(job);
     if (job->is_abandoned)
         q->stats.abandoned--;
     else
