@@ -16,6 +16,7 @@ const USERS = {
 // A large message exceeds a tight store or queue, and an oversized one exceeds max_payload.
 const SIZES = { small: 0, medium: 900, large: 6000, oversized: 40_000 };
 const TIGHT_BYTES = "4kb";
+const TIGHT_STORE_BYTES = 4096;
 const WHOLE_HISTORY = 10_000; // more than a scenario publishes
 const ANSWER_RULE = { subject: "answer.>", history: WHOLE_HISTORY };
 const COPY_PREFIX = "copy."; // of the streams that the account B imports
@@ -57,7 +58,7 @@ const queueRules = ({ name, queues }) =>
 const list = (rules) => JSON.stringify(rules).replaceAll(`"${TIGHT_BYTES}"`, TIGHT_BYTES);
 
 // Returns the accounts and users of the node with the name <node>.
-function accountsOf({ channels, bareNode, hasLanes }, node, epoch) {
+function accountsOf({ channels, bareNode, hasLanes, hasTenants }, node, epoch) {
     const stored = channels.filter(({ store }) => store && node !== bareNode);
     const services = channels.filter(({ sharedAs }) => sharedAs === "service").map(({ name }) => `${name}.>`);
     const streams = channels.filter(({ sharedAs }) => sharedAs === "stream").map(({ name }) => `${name}.>`);
@@ -90,6 +91,7 @@ accounts {
             "split.*.*": [ { destination: "$1.$2.a", weight: 50% }, { destination: "$1.$2.b", weight: 50% } ]
         }
         exports: ${list(exported)}
+        tenants: ${list(hasTenants ? channels.map(({ name }) => `${name}.{{tenant}}.*`) : [])}
         last_value: ${list([...stored.map(storeRule), ...(node === bareNode ? [] : [ANSWER_RULE])])}
         work_queues: ${list(node === "leaf" ? [] : channels.flatMap(queueRules))}
     }
@@ -97,4 +99,14 @@ accounts {
 }`;
 }
 
-module.exports = { COPY_PREFIX, PATHS, SIZES, USERS, WHOLE_HISTORY, accountsOf, deniedKey, maxInFlight };
+module.exports = {
+    COPY_PREFIX,
+    PATHS,
+    SIZES,
+    TIGHT_STORE_BYTES,
+    USERS,
+    WHOLE_HISTORY,
+    accountsOf,
+    deniedKey,
+    maxInFlight,
+};

@@ -149,6 +149,13 @@ class Deployment {
         return pages.flatMap((page) => page.queues);
     }
 
+    // Returns each node's rows of /tenantz, with the name of that <node>.
+    async usage() {
+        const rowsAt = async (node) =>
+            (await this.servers.get(node).page("tenantz?acc=A&limit=1000")).tenants.map((row) => ({ ...row, node }));
+        return (await Promise.all(this.scenario.nodes.map(rowsAt))).flat();
+    }
+
     // Returns the lost messages of all running nodes, by reason.
     async losses() {
         const losses = new Map();

@@ -45,7 +45,7 @@ class Experiment {
     // the experiment ignores all other findings, and does not wait for them.
     constructor(scenario, { patienceMs = TIMEOUT_MS, runsAllRounds = false, onlyKind } = {}) {
         Object.assign(this, { scenario, patienceMs, runsAllRounds, onlyKind });
-        // A round is { index, fault, isSlow }. <audits> and <losses> are the state after the latest one.
+        // A round is { index, fault, isSlow }. <audits> and the members after it are the state after the latest one.
         this.record = {
             scenario,
             rounds: [],
@@ -56,6 +56,8 @@ class Experiment {
             answers: [],
             audits: [],
             losses: new Map(),
+            usage: [],
+            queues: [],
         };
         this.deployment = new Deployment(scenario);
         this.publishing = new Publishing(this);
@@ -150,6 +152,7 @@ class Experiment {
             stored.flatMap((channel) => nodes.map((node) => reading.read(channel, node))),
         );
         record.losses = await deployment.losses();
+        [record.usage, record.queues] = await Promise.all([deployment.usage(), deployment.queues()]);
     }
 
     #newFindings(list) {

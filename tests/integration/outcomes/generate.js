@@ -4,6 +4,7 @@
 //     nodes        the names of the cluster's nodes. With <hasLeaf>, there is also the node "leaf"
 //     bareNode     a node without last_value rules, if any
 //     hasLanes     the shards of the nodes have lanes. No channel has a store then, because that would rule them out
+//     hasTenants   the key of each message names a tenant
 //     channels     { name, store, queues, sharedAs }: the features that meet on the subjects NAME.>
 //     publishers   { name, protocol, user, node }
 //     readers      the same, with a <role> and a <channel>
@@ -64,6 +65,7 @@ class Generator {
             hasLanes,
             shards: hasLanes ? 4 : this.pick([1, 4]),
             delayMs: this.pick([0, 0, 1, 5]),
+            hasTenants: seed % 2 === 1 || seed % 24 === 0,
         };
         this.ruledNodes = nodes.filter((node) => node !== bareNode);
         this.isRollingRestart = this.ruledNodes.length > 1 && this.chance(0.12);

@@ -30,6 +30,7 @@ function countTraffic({ scenario, record, deployment }) {
         ...(scenario.hasLanes ? [["lanes", deployment.openedLanes, 2]] : ofStores),
         ["traces", traces, 1],
         ["answers", record.answers, 1],
+        ["tenants", record.usage, record.scenario.hasTenants ? 4 : 0],
         ...Object.keys(PUBLISHERS).map((name) => [
             `from ${name}`,
             confirmed.filter(({ publisher }) => publisher.protocol === name),

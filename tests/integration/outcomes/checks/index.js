@@ -2,9 +2,17 @@
 // checks: all checks, by the time at which they apply. A check is a generator function that takes the record, and
 // yields findings.
 
-const MODULES = ["verdicts", "subscribers", "histories", "jobs", "stores", "traces", "losses", "answers"].map((name) =>
-    require(`./${name}.js`),
-);
+const MODULES = [
+    "verdicts",
+    "subscribers",
+    "histories",
+    "jobs",
+    "stores",
+    "traces",
+    "losses",
+    "answers",
+    "tenants",
+].map((name) => require(`./${name}.js`));
 
 const collect = (name) => MODULES.flatMap((module) => module[name] ?? []);
 

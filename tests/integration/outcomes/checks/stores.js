@@ -158,6 +158,9 @@ function* presenceFollowsConnections(record) {
 }
 
 module.exports = {
+    dueAt,
+    placeOf,
+    valuesOf,
     ofState: [auditsHaveConfirmedMessages, nodesAgree, countsMatchValues, presenceFollowsConnections],
     invariants: [readsHaveConfirmedMessages, pagesAreInOrderAndDoNotOverlap],
 };
