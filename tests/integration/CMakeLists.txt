@@ -211,6 +211,9 @@ foreach(path upgrade/configurations upgrade/files upgrade/rolling)
     natter_test_unsanitized(${path} LABELS slow WRAPPER ${here}/upgrade/with_older)
 endforeach()
 
+natter_test_unsanitized(tenants/flood)
+natter_test_unsanitized(tenants/flood VARIANT upgrade LABELS slow WRAPPER ${here}/upgrade/with_older)
+
 # --- Memory. A sanitizer needs memory of its own, and replaces the allocator that the node queries.
 
 natter_test_run(memory/bursts LABELS slow ARGS --jobs 1)

@@ -23,6 +23,7 @@ const DEFAULTS = {
     text: "x", // is repeated in the payload
     size: 128,
     warmRounds: 3,
+    overheadMax: undefined, // limits its instructions to those of its first peer, and this fraction more
     rounds: undefined, // by default, as many as fit into the time
 };
 
@@ -389,6 +390,38 @@ add("publish/mqtt/qos-1", sharedTopic, {
     operation: (i, payload) => mqtt.publish("bench/a", payload, { qos: 1, id: 1 + (i % 1000) }),
 });
 add("deliver/nats/conflation", thousandSubjects, { config: "slow_subscribers: [ { keep: latest } ]" }, PLAIN);
+
+// --- tenants
+
+const TENANT_LOADS = {
+    deliver: {},
+    "deliver-runs": { run: 100 },
+    "no-subscriber": { readers: 0 },
+    "queue-group": { queue: "q", readers: 10 },
+    "write-value": { config: 'last_value: "bench.*"' },
+    evict: { config: 'last_value: { subject: "bench.*", history: 100000, max_bytes: 30mb }', size: 4096, warmUp: 8000 },
+    job: {
+        ...requests,
+        queue: "q",
+        readers: 10,
+        config: 'work_queues: [ { subject: "bench.*", group: q, max_wait: 1m, max_in_flight: 10 } ]',
+    },
+};
+for (const [name, { config = "", warmUp = 0, run = 1, ...load }] of Object.entries(TENANT_LOADS)) {
+    for (const count of name === "deliver" ? [1, 10, 100_000] : [10, 100_000]) {
+        const side = {
+            ...load,
+            subject: (i) => `bench.${Math.floor(i / run) % count}`,
+            round: 1000,
+            warmRounds: 3 + (count + warmUp) / 1000,
+        };
+        add(`tenants/${name}/${count}`, side, {
+            config: `${config}\ntenants: "bench.{{tenant}}"`,
+            peers: { "no tenants": { config } },
+            overheadMax: 0.15,
+        });
+    }
+}
 
 // --- stored messages
 
