@@ -29,6 +29,18 @@ struct tenant_rules {
     struct tenant_rule items[];
 };
 
+/* Whether <len> bytes are equal. Prefixes and names are mostly so short that a call of memcmp() would double the
+ * cost. */
+[[gnu::always_inline]] static inline bool tenant_texts_equal(const char *a, const char *b,
+                                                             size_t len)
+{
+    if (len < 4)
+        return len == 0 || (a[0] == b[0] && a[len / 2] == b[len / 2] && a[len - 1] == b[len - 1]);
+    if (len <= 8)
+        return memcmp(a, b, 4) == 0 && memcmp(a + len - 4, b + len - 4, 4) == 0;
+    return memcmp(a, b, len) == 0;
+}
+
 /* Returns the token at {{tenant}}, or an empty text if the rule does not match. */
 [[gnu::always_inline]] static inline struct bytes tenant_rule_match(const struct tenant_rule *rule,
                                                                     struct bytes subject)
@@ -38,7 +50,8 @@ struct tenant_rules {
     struct bytes name = none;
     const char *at;
 
-    if (!bytes_start_with(subject, rule->prefix))
+    if (subject.len < rule->prefix.len ||
+        !tenant_texts_equal(subject.data, rule->prefix.data, rule->prefix.len))
         return none;
     at = subject.data + rule->prefix.len;
     for (const char *pattern = rule->rest; *pattern != '\0'; pattern++) {

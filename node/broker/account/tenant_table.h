@@ -47,7 +47,8 @@ tenant_table_get(struct account *account, struct bytes name, enum tenant_source 
                 return account->tenants->overflow;
             usage = *at;
         }
-        if (usage->hash == hash && bytes_equal(bytes_of(usage->name, usage->len), name))
+        if (usage->hash == hash && usage->len == name.len &&
+            tenant_texts_equal(usage->name, name.data, name.len))
             return usage;
         at = &usage->children[path % 4];
     }

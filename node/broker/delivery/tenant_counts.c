@@ -66,7 +66,7 @@ static inline void count_published(struct tenant_usage *usage, uint64_t count, u
 
         /* A run of messages to one subject needs one lookup. The last byte of the name tells most others apart. */
         if (subject.len != previous.len || subject.data[telling_at] != previous.data[telling_at] ||
-            !bytes_equal(subject, previous)) {
+            !tenant_texts_equal(subject.data, previous.data, subject.len)) {
             struct bytes name = tenant_rules_name(c.rules, subject);
 
             usage = tenant_table_get(c.account, name, c.source);

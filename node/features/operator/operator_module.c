@@ -17,8 +17,7 @@ static const struct option options[] = {
      .help =
          "Trusted operator: its JWT, a file that contains it, or a list of these. Users must then "
          "authenticate with JWTs, and last_value, work_queues, queue_groups and tenants apply in "
-         "each "
-         "account. A reload refuses other keys. See [the guide](../guides/operator-mode.md)"},
+         "each account. A reload refuses other keys. See [the guide](../guides/operator-mode.md)"},
     {"trusted_keys", "trusted", NULL, NULL, 0, OPTION_TREE, FIELD(trusted_keys),
      .default_label = "none", .is_reloadable = true,
      .help =
