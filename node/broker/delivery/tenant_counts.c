@@ -57,7 +57,7 @@ static inline void count_published(struct tenant_usage *usage, uint64_t count, u
     struct bytes of_plan = plan_subject(d->current.plan);
     struct tenant_usage **next = d->scratch.tenants;
     struct tenant_usage *usage = nullptr;
-    struct bytes previous = {};
+    struct bytes previous = bytes_of("", SIZE_MAX); /* no subject has this length */
     size_t telling_at = 0;
 
     deliveries /= d->batch.count;

@@ -32,7 +32,7 @@ static bool translate_pattern(struct bytes text, char *pattern, char *plain)
 
 void tenant_rules_read(struct auth_reading *r, const struct conf_value *list, void *field)
 {
-    struct bytes earlier[TENANT_RULES_MAX];
+    struct bytes earlier[TENANT_RULES_MAX] = {};
     struct tenant_rules *rules =
         auth_allocate(r, sizeof *rules + TENANT_RULES_MAX * sizeof rules->items[0]);
 

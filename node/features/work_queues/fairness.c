@@ -237,8 +237,11 @@ static void end_remote_job(struct job_worker *w, struct remote_job *job)
 
 void fairness_trim_remote_jobs(struct job_worker *w, uint64_t count)
 {
-    while (w->remote_jobs.count > count)
-        end_remote_job(w, w->remote_jobs.oldest);
+    for (struct remote_job *job = w->remote_jobs.oldest, *next; w->remote_jobs.count > count;
+         job = next) {
+        next = job->newer;
+        end_remote_job(w, job);
+    }
 }
 
 void fairness_tell_flights(const struct job_worker *w)

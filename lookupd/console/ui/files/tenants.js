@@ -17,6 +17,9 @@ const POLL_MS = 5000; // each node reads all its tenants
 
 /** @typedef {{tenant: string, cluster: string} & Record<string, any>} Row */
 
+const NO_ANSWER = { answer: null, problem: null, warning: null };
+
+/** @type {(path: string) => {answer: Record<string, any> | null, problem: string | null, warning: unknown}} */
 const watch = watchedEvery(POLL_MS, { isSmooth: true });
 
 /** @param {string} sort */
@@ -71,10 +74,7 @@ export function view(route) {
     const account = accountOf(route);
     const sort = columns.find(({ key }) => key === parameter("sort"))?.key ?? "msgs";
     const query = { account, sort, tenant: searchText(), limit: `${LIMIT}`, offset: `${pageOffset()}` };
-    const { answer, problem, warning } =
-        account === null
-            ? { answer: null, problem: null, warning: null }
-            : watch(`tenants?${new URLSearchParams(query)}`);
+    const { answer, problem, warning } = account === null ? NO_ANSWER : watch(`tenants?${new URLSearchParams(query)}`);
     const rows = answer?.tenants ?? [];
     return [
         h(
