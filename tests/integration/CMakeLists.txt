@@ -122,7 +122,7 @@ natter_test_run(configs SHARDS auto
     COMMAND ${here}/configs/run $<TARGET_FILE:natter-node> ${CMAKE_SOURCE_DIR}/tests/unit/support/make_keys)
 
 natter_test_run(permissions LABELS same_in_asan COMMAND ${here}/permissions/run 1 3 5)
-natter_test_run(outcomes SHARDS auto LABELS same_in_asan COMMAND ${here}/outcomes/run 1-13 21 23 24)
+natter_test_run(outcomes SHARDS auto LABELS same_in_asan COMMAND ${here}/outcomes/run 1-13 21 23 24 101)
 
 if(NOT NATTER_SANITIZE)
     natter_add_test(integration/modules/builds LABELS integration slow TIMEOUT 1500

@@ -396,7 +396,7 @@ add("deliver/nats/conflation", thousandSubjects, { config: "slow_subscribers: [ 
 const TENANT_LOADS = {
     deliver: {},
     "deliver-runs": { run: 100 },
-    "no-subscriber": { readers: 0 },
+    "no-subscriber": { readers: 0, overheadMax: 0.4 }, // the same lookup, beside almost no other work
     "queue-group": { queue: "q", readers: 10 },
     "write-value": { config: 'last_value: "bench.*"' },
     evict: { config: 'last_value: { subject: "bench.*", history: 100000, max_bytes: 30mb }', size: 4096, warmUp: 8000 },
@@ -418,7 +418,7 @@ for (const [name, { config = "", warmUp = 0, run = 1, ...load }] of Object.entri
         add(`tenants/${name}/${count}`, side, {
             config: `${config}\ntenants: "bench.{{tenant}}"`,
             peers: { "no tenants": { config } },
-            overheadMax: 0.15,
+            overheadMax: load.overheadMax ?? 0.15,
         });
     }
 }
