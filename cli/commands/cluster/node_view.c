@@ -136,8 +136,8 @@ static void warn_of_loss(struct daemon *d, const json_t *node)
         unsigned long long count = json_read_number(counts, nouns[i][0]);
 
         if (count > 0) {
-            report_notice("stopping this node would lose %llu %s%s that no other node has; first "
-                          "start another node with the same rules",
+            report_notice("stopping this node would lose %llu %s%s that no node in service has; "
+                          "first undrain or start another node with the same rules",
                           count, nouns[i][1], REPORT_PLURAL(count));
         }
     }

@@ -164,7 +164,7 @@ static void check_state(struct problems *problems, const struct member *m)
                          ? ", but keeps its clients, because the other nodes have no room for them."
                          : ": no new clients are sent to it.",
                      m->condition.lost_on_stop > 0
-                         ? " Stopping it would lose jobs or stored messages that no other node has."
+                         ? " Stopping it would lose jobs or stored messages that no node in service has."
                          : "");
     }
     if (member_lacks_load(m)) {

@@ -284,14 +284,15 @@ static const char *find_problem(const struct shard *home)
     return NULL;
 }
 
-/* Whether another node stores the same subjects, is not still fetching them from this one, and does not stop. */
-static bool has_replica(const struct store *store)
+/* Whether another node stores the same subjects, is not still fetching them from this one, and stays. A drained node
+ * may be stopped at any time, so it counts only for the log of a node that is stopping now. */
+static bool has_replica(const struct values *node, const struct store *store)
 {
     for (const struct exchange *x = store->exchanges; x != nullptr; x = x->next) {
         const struct server_info *info =
             exchange_is_equal(x) ? link_view(x->partner->link).info : nullptr;
 
-        if (info != nullptr && !info->unready && !info->stopping)
+        if (info != nullptr && !info->unready && !info->stopping && (!info->ldm || node->is_stopping))
             return true;
     }
     return false;
@@ -305,7 +306,7 @@ static uint64_t count_lost_on_stop(const struct shard *home)
 
     for (struct store *store = node->stores; store != nullptr; store = store->next) {
         account_lock_read(&store->lock);
-        for (const struct rule *rule = has_replica(store) ? nullptr : store->rules; rule != nullptr;
+        for (const struct rule *rule = has_replica(node, store) ? nullptr : store->rules; rule != nullptr;
              rule = rule->next) {
             if (!rule_has_presence(rule) && !rule->is_revocation)
                 count += rule->sets[MESSAGES].used.count;

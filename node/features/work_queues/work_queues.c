@@ -581,10 +581,11 @@ static const char *find_problem(const struct shard *home)
     return count > 0 ? work->problem : NULL;
 }
 
+/* A drained node takes the jobs of one that stops, but may then be stopped too. */
 static bool has_successor(const struct work_queue *q)
 {
     for (const struct queue_node *node = q->nodes; node != nullptr; node = node->next) {
-        if (node->rank != RANK_STOPPING)
+        if (node->rank > RANK_DRAINING)
             return true;
     }
     return false;

@@ -89,7 +89,7 @@ test("a drained node is not safe to stop while only it has jobs or stored messag
     const page = await look("nodes");
     await page.sees("draining: stopping it would lose 2 jobs and 1 stored message", "tbody");
     await page.goTo("");
-    await page.sees("Stopping it would lose 2 jobs and 1 stored message that no other node has.", ".problems .warning");
+    await page.sees("Stopping it would lose 2 jobs and 1 stored message that no node in service has.", ".problems .warning");
     assert.match(stderr, /would lose 2 jobs[^]*would lose 1 stored message/);
     await until(async () => /Stopping it would lose/.test((await daemon.get("/problems")).body), "/problems warns");
 

@@ -75,7 +75,7 @@ const watchLosses = watched(
 const lossOf = (node) => watchLosses(idsOf(({ state }) => state === "draining")).answer?.get(node.id);
 
 const lossWarning = (loss) =>
-    `Stopping it would lose ${loss} that no other node has. First start another node with the same rules.`;
+    `Stopping it would lose ${loss} that no node in service has. First undrain or start another node with the same rules.`;
 
 export function drainState(node) {
     const leafs = leafNodesLeft(node);
