@@ -20,18 +20,11 @@ static void end_line(struct relay *relay)
     buffer_put_str(&relay->out, "}\n");
 }
 
-static void allow_messages(struct relay *relay, uint64_t count)
+static void report_hidden(struct relay *relay)
 {
-    relay->former_max = relay->received == 0 ? UINT64_MAX : relay->received_max;
-    relay->received_max = relay->received + count;
-    buffer_printf(&relay->to_node, "UNSUB %" PRIu64 " %" PRIu64 "\r\n", relay->sid,
-                  relay->received_max);
-}
-
-static void subscribe(struct relay *relay)
-{
-    relay->received = 0;
-    buffer_printf(&relay->to_node, "SUB %s %" PRIu64 "\r\n", relay->subject, ++relay->sid);
+    if (relay->hidden > 0)
+        buffer_printf(&relay->out, "{\"dropped\":%" PRIu64 "}\n", relay->hidden);
+    relay->hidden = 0;
 }
 
 void relay_init(struct relay *relay, struct bytes operations, const char *subject)
@@ -42,8 +35,7 @@ void relay_init(struct relay *relay, struct bytes operations, const char *subjec
     buffer_put(&relay->to_node, operations);
     if (bytes_is_word(pattern) && subject_check_subscription(pattern) == STATUS_OK) {
         snprintf(relay->subject, sizeof relay->subject, "%s", subject);
-        subscribe(relay);
-        allow_messages(relay, RELAY_FIRST_SECOND);
+        BUFFER_FORMAT(&relay->to_node, "SUB % 1\r\n", pattern);
     } else if (pattern.len > 0) {
         relay_fail(relay, "invalid subject");
     }
@@ -61,6 +53,7 @@ void relay_fail(struct relay *relay, const char *text)
     if (relay->phase == RELAY_IS_OVER)
         return;
     relay->phase = RELAY_IS_OVER;
+    report_hidden(relay);
     begin_line(relay, "closed", bytes_of_str(text));
     end_line(relay);
 }
@@ -112,16 +105,12 @@ static bool take_message(struct relay *relay, const struct nats_line *line, stru
     if (in.len < kept)
         return false;
     relay->skipped = len + 2; /* with CR LF */
-    relay->received++;
-    relay->bytes += len;
     if (relay->shown >= RELAY_SHOWN_PER_SEC || relay->is_behind) {
         relay->hidden++;
     } else {
         relay->shown++;
         show_operation(relay, line->text, bytes_of(in.data, kept));
     }
-    if (relay->hidden > 4 * RELAY_READ_PER_SEC) /* from a SUB in the body, which has no maximum */
-        relay_fail(relay, "too many messages");
     return true;
 }
 
@@ -140,6 +129,7 @@ static bool take_operation(struct relay *relay, struct bytes *in)
                                                         : "the node sent an invalid message");
         return false;
     }
+    relay->is_accepted |= line.kind == NATS_LINE_PONG;
     if (relay->phase == RELAY_NEW)
         take_info(relay, &line, rest.len == 0);
     else if (line.kind == NATS_LINE_PING)
@@ -156,6 +146,7 @@ size_t relay_input(struct relay *relay, struct bytes in)
 {
     size_t given = in.len;
 
+    relay->pings = 0;
     do {
         size_t len = relay->skipped < in.len ? relay->skipped : in.len;
 
@@ -168,35 +159,22 @@ size_t relay_input(struct relay *relay, struct bytes in)
 
 /* --- time ------------------------------------------------------------------------------------- */
 
-/* The node may also have reached the former maximum before it read the last UNSUB. */
-static void renew_quota(struct relay *relay)
-{
-    uint64_t average = relay->bytes / ((uint64_t)relay->shown + relay->hidden);
-    uint64_t fitting = average == 0 ? RELAY_READ_PER_SEC : RELAY_READ_BYTES_PER_SEC / average;
-    bool is_over = relay->received >= relay->received_max || relay->received == relay->former_max;
-
-    if (relay->hidden > 0)
-        buffer_printf(&relay->out, "{\"dropped\":%" PRIu32 "}\n", relay->hidden);
-    if (is_over) {
-        buffer_printf(&relay->to_node, "UNSUB %" PRIu64 "\r\n", relay->sid);
-        subscribe(relay);
-    }
-    allow_messages(relay, max_of(1, min_of(fitting, RELAY_READ_PER_SEC)));
-    relay->shown = relay->hidden = 0;
-    relay->bytes = 0;
-}
-
 void relay_next_second(struct relay *relay)
 {
+    if (relay->phase == RELAY_IS_OVER)
+        return;
     relay->seconds++;
-    if (relay->phase != RELAY_TALKS || relay->subject[0] == '\0') {
+    relay->shown = 0;
+    report_hidden(relay);
+    if (!relay->is_accepted || relay->subject[0] == '\0') {
         if (relay->seconds >= RELAY_ANSWER_SECONDS)
             relay_fail(relay, "the node did not answer in time");
-        return;
-    }
-    if (relay->shown + relay->hidden > 0)
-        renew_quota(relay);
-    buffer_put_str(&relay->out, "{}\n"); /* keeps proxies from closing the response */
-    if (relay->seconds >= RELAY_LISTEN_SECONDS)
+    } else if (relay->seconds >= RELAY_LISTEN_SECONDS) {
         relay_fail(relay, "the one-hour limit was reached");
+    } else if (relay->pings++ >= NATS_CLIENT_PINGS_MAX) {
+        relay_fail(relay, "the node has stopped responding");
+    } else {
+        /* The PONG also keeps proxies from closing the response. */
+        buffer_put_str(&relay->to_node, "PING\r\n");
+    }
 }

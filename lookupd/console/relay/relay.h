@@ -1,10 +1,11 @@
 /* relay: passes NATS operations of the web UI to a node's client port, and the node's operations back.
  *
  *     request body, SUB of a listener, PING --> to_node        to be sent when the phase is RELAY_TALKS
- *     node's text --> INFO, samples --> out                    lines of JSON; see docs/reference/lookupd-api.md
+ *     node's text --> INFO, messages --> out                   lines of JSON; see docs/reference/lookupd-api.md
  *
- * A listener never gets more messages from the node than the daemon can read. Each second, the node may send a limited
- * number (UNSUB with a maximum). The listener sees the first ones, and the number of the others.
+ * A listener has one ordinary subscription. It sees the first messages of each second, and the number of the others. If
+ * the daemon cannot read them all, the node disconnects it like any slow consumer. The relay sends a PING each second,
+ * so that the listener knows until when it has missed nothing.
  *
  * Ownership  Owns its buffers.
  * Threads    Any; one at a time. */
@@ -13,11 +14,8 @@
 
 #include "lib/nats/nats_client.h"
 
-#define RELAY_SHOWN_PER_SEC 100 /* messages that a listener sees */
-#define RELAY_READ_PER_SEC 500  /* messages that the node sends for one listener */
-#define RELAY_READ_BYTES_PER_SEC ((uint64_t)4 << 20) /* about; then there are fewer messages */
-#define RELAY_FIRST_SECOND 50             /* messages, before the size of messages is known */
-#define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that are shown */
+#define RELAY_SHOWN_PER_SEC 100           /* messages */
+#define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that a listener sees */
 #define RELAY_SUBJECT_SIZE 1024
 #define RELAY_LINE_MAX ((size_t)NATS_CLIENT_LINE_MAX)
 #define RELAY_INPUT_MAX (RELAY_LINE_MAX + RELAY_KEPT_MAX)
@@ -40,14 +38,11 @@ struct relay {
     bool is_behind; /* set by the runtime: the listener reads too slowly, so show nothing */
     char subject[RELAY_SUBJECT_SIZE]; /* of a listener; otherwise "" */
     uint32_t seconds;
-    size_t skipped;        /* bytes of a message that are still to be skipped */
-    uint64_t sid;          /* of the current subscription */
-    uint64_t received;     /* messages for it */
-    uint64_t received_max; /* then the node ends it */
-    uint64_t former_max;   /* the same, before the last UNSUB */
-    uint32_t shown;        /* in this second, as are the following */
-    uint32_t hidden;
-    uint64_t bytes;
+    size_t skipped;   /* bytes of a message that are still to be skipped */
+    bool is_accepted; /* the node has answered the first PING */
+    uint32_t pings;   /* sent since the node's last input */
+    uint32_t shown;   /* messages in this second */
+    uint64_t hidden;  /* messages that <out> has not reported yet */
 };
 
 /* <operations> begin with CONNECT, and the node checks them. The relay listens to <subject>, unless that is "". An

@@ -174,6 +174,34 @@ describe("listening", () => {
     );
 
     it(
+        "shows or counts each stored and each live message once",
+        withCluster(async (cluster) => {
+            const { daemon, node } = await daemonAndNode(cluster, 'last_value: [ "prices.>" ]');
+            const connection = await nats.connect({ servers: node.url });
+            for (let i = 0; i < 600; i++) connection.publish(`prices.${i}`, "old");
+            await connection.flush();
+            const { first, events, next, close } = await relay(daemon, { listen: "prices.>" });
+            const count = () =>
+                [first, ...events].reduce((sum, { base64, dropped }) => sum + (base64 ? 1 : (dropped ?? 0)), 0);
+            const pongs = () => events.filter(({ line }) => line === "PONG").length;
+            await until(() => count() >= 600 && pongs() >= 3, "the stored messages have arrived, and time has passed");
+            assert.equal(count(), 600);
+            for (let i = 0; i < 3000; i++) connection.publish("prices.live", "new");
+            await until(() => count() >= 3600, "the live messages have arrived");
+            assert.equal(count(), 3600);
+            await connection.close();
+
+            node.signal("SIGSTOP");
+            try {
+                assert.equal((await next("closed")).closed, "the node has stopped responding");
+            } finally {
+                node.signal("SIGCONT");
+            }
+            await close();
+        }),
+    );
+
+    it(
         "ends with an event when the node stops",
         withCluster(async (cluster) => {
             const { daemon, node } = await daemonAndNode(cluster, "max_payload: 1MB");

@@ -272,7 +272,6 @@ test("the answers of a full daemon are called incomplete, and not empty", async 
     });
     for (const [view, part] of [
         ["services", "#app"],
-        ["subjects/orders", ".subscribers"],
         ["services/pay", "#app"],
         ["subjects", "#app"],
     ]) {
@@ -280,10 +279,7 @@ test("the answers of a full daemon are called incomplete, and not empty", async 
         await page.sees(/This is incomplete/, part);
         await until(() =>
             page.evaluate(
-                () =>
-                    !/Nobody subscribes|There are no subscriptions|No service is running|is not running/.test(
-                        document.body.innerText,
-                    ),
+                () => !/There are no subscriptions|No service is running|is not running/.test(document.body.innerText),
             ),
         );
     }

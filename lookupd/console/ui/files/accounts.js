@@ -24,7 +24,7 @@ const watch = watchedEvery(POLL_MS, { isSmooth: true });
 
 function readAccounts() {
     const search = parameter("accounts").trim();
-    return watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, ...(search && { search }) })}`);
+    return watch(`accounts?${new URLSearchParams({ limit: LISTED_MAX, search })}`);
 }
 
 // The accounts with subscriptions. If there are too many: some of those that match the search.

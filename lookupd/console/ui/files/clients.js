@@ -247,7 +247,7 @@ function filterFields(filters, rows) {
             h(
                 "p",
                 { class: "muted" },
-                "Only those that receive ",
+                "Only those that subscribe to ",
                 linkTo("subjects", filters.subject, { account: filters.account }),
                 " · ",
                 h("a", { href: changed({ ...filters, subject: "" }) }, "Show all"),

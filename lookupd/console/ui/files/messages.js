@@ -6,7 +6,7 @@ import { addressOf } from "./address.js";
 import { ApiError, explain, get } from "./api.js";
 import { cluster, redraw } from "./cluster.js";
 import { h } from "./dom.js";
-import { lossText, plural, size, timeOfDay, whole } from "./format.js";
+import { duration, lossText, plural, size, timeOfDay, whole } from "./format.js";
 import { accountText, showAccount } from "./names.js";
 import { caution, confirm, errorLine, icon, note, once } from "./parts.js";
 import { connectOperation, publishOperation, relay } from "./relay.js";
@@ -52,47 +52,58 @@ function explainFailure(error) {
 }
 
 // The credentials decide about the account, and only the node knows how. Undefined if it does not answer.
-const readAccount = async ({ node, cid }) =>
-    (await get(`clients?${new URLSearchParams({ node, cid })}`).catch(() => null))?.clients[0]?.account;
+const readClient = async ({ node, cid }) =>
+    (await get(`clients?${new URLSearchParams({ node, cid })}`).catch(() => null))?.clients[0];
 
 // --- listening
 
 const RETRY_MS = 1000;
+const CLIENT_POLL_MS = 3000;
 
-// { subject, node, account, rows, count, dropped, error, gap, isOver, abort }. A row is a message, or a gap: the time
-// { from, to } without a connection.
+// { subject, scope, node, account, connections, rows, count, heardAt, error, gap, isOver, abort }. <scope> is that of
+// the view, and <account> that of the credentials. <count> includes the messages that the daemon has dropped. A row is
+// a message, or a gap: the time { from, to } without a connection.
 let listening = null;
+
+// Whether this client is, or was, the listener of this page.
+export const isListener = (node, cid) => listening?.connections.some((one) => one.node === node && one.cid === cid);
 
 function addRow(mine, row) {
     mine.rows = [row, ...mine.rows].slice(0, SHOWN_MAX);
 }
 
-async function findAccount(mine, client) {
-    mine.account ??= await readAccount(client);
-    if (mine.account === undefined && !mine.isOver) setTimeout(findAccount, 3000, mine, client);
+// Learns the account, and how many messages a slow_subscribers rule of the node has dropped.
+async function followConnection(mine, connection) {
+    const client = await readClient(connection);
+    mine.account = client?.account ?? mine.account;
+    connection.dropped = client?.dropped_msgs ?? connection.dropped;
+    if (!mine.isOver && connection === mine.connections.at(-1))
+        setTimeout(followConnection, CLIENT_POLL_MS, mine, connection);
     redraw();
 }
 
 // Throws when the connection ends.
 async function receive(mine, login) {
-    let client;
+    let connection;
     for await (const event of relay(login, { listen: mine.subject, signal: mine.abort.signal })) {
-        client ??= event;
-        if (event.line === "PONG") {
+        connection ??= { ...event, dropped: 0 };
+        if (event.line === "PONG" && connection !== mine.connections.at(-1)) {
             if (mine.gap) mine.gap.to = new Date();
-            Object.assign(mine, { node: client.node, gap: null, error: null });
-            findAccount(mine, client);
+            Object.assign(mine, { node: connection.node, gap: null, error: null });
+            mine.connections.push(connection);
+            followConnection(mine, connection);
         }
+        if (event.line === "PONG") mine.heardAt = new Date();
         if (event.message) addRow(mine, { ...event.message, number: ++mine.count });
-        mine.dropped += event.dropped ?? 0;
+        mine.count += event.dropped ?? 0;
         redraw();
     }
 }
 
 // Once it has been connected, it reconnects until the user stops it, or it is refused.
-async function listen(subject) {
+async function listen(subject, scope) {
     stopListening();
-    const mine = { subject, rows: [], count: 0, dropped: 0, error: null, gap: null, abort: new AbortController() };
+    const mine = { subject, scope, connections: [], rows: [], count: 0, gap: null, abort: new AbortController() };
     const login = connectOperation(credentials);
     listening = mine;
     redraw();
@@ -101,15 +112,14 @@ async function listen(subject) {
         if (mine.isOver) return;
         mine.error = explainFailure(error);
         mine.isOver = mine.node === undefined || isRefusal(error);
-        if (!mine.isOver && mine.gap === null) addRow(mine, (mine.gap = { from: new Date() }));
+        if (!mine.isOver && mine.gap === null) addRow(mine, (mine.gap = { from: mine.heardAt }));
         redraw();
         await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
 }
 
-// Stops, unless it listens to the subject <kept>.
-export function stopListening(kept) {
-    if (listening === null || listening.subject === kept) return;
+export function stopListening() {
+    if (listening === null) return;
     listening.abort.abort();
     listening.isOver = true;
 }
@@ -120,6 +130,14 @@ function payload(message) {
 }
 
 function messageRow(message) {
+    const ageMs = headerOf(message, "Nats-Last-Value-Age");
+    const facts = [
+        timeOfDay(message.at),
+        ageMs !== undefined && `stored ${duration(ageMs / 1000)} earlier`,
+        size(message.size),
+        message.isBinary && "binary, in hex",
+        message.reply && "expects a reply",
+    ];
     return h(
         "li",
         { key: message.number },
@@ -127,11 +145,7 @@ function messageRow(message) {
             "div",
             {},
             h("strong", {}, h("bdi", {}, message.subject)),
-            h(
-                "span",
-                { class: "muted" },
-                `${timeOfDay(message.at)} · ${size(message.size)}${message.reply ? " · expects a reply" : ""}`,
-            ),
+            h("span", { class: "muted" }, facts.filter(Boolean).join(" · ")),
         ),
         message.headers?.length > 0 &&
             h(
@@ -160,7 +174,7 @@ const otherAccount = (mine, account) =>
         h(
             "span",
             {},
-            "You are listening in the account ",
+            `You ${mine.isOver ? "were" : "are"} listening in the account `,
             h("a", { href: addressOf("subjects", mine.subject, { account: mine.account }) }, showAccount(mine.account)),
             ". To see the messages of ",
             showAccount(account),
@@ -168,8 +182,15 @@ const otherAccount = (mine, account) =>
         ),
     );
 
-function listenPanel(subject, account) {
-    const mine = listening?.subject === subject ? listening : null;
+function tally({ connections, rows, count, account }) {
+    const total = connections.reduce((sum, { dropped }) => sum + dropped, count);
+    const hidden = total - rows.filter((row) => !row.from).length;
+    const rest = hidden > 0 ? `. ${whole(hidden)} of them came too fast or too long ago to be shown.` : "";
+    return h("p", { class: "muted" }, `${plural(total, "message")}${inAccount(account)}${rest}`);
+}
+
+function listenPanel(subject, account, scope) {
+    const mine = listening?.scope === scope ? listening : null;
     const isOn = mine !== null && !mine.isOver;
     return h(
         "section",
@@ -180,23 +201,17 @@ function listenPanel(subject, account) {
             "Listen",
             h(
                 "button",
-                { type: "button", onclick: once(() => (isOn ? (stopListening(), redraw()) : listen(subject))) },
+                { type: "button", onclick: once(() => (isOn ? (stopListening(), redraw()) : listen(subject, scope))) },
                 isOn ? "Stop" : "Start",
             ),
         ),
         mine?.error && errorLine(isOn ? `${mine.error} Reconnecting…` : mine.error),
-        isOn && mine.account !== undefined && mine.account !== account && otherAccount(mine, account),
+        mine?.account !== undefined && mine.account !== account && otherAccount(mine, account),
         isOn &&
             mine.count === 0 &&
             !mine.gap &&
             note(mine.node ? `Waiting for messages at ${nameOf(mine.node)}…` : "Connecting to a node…"),
-        mine?.count > 0 &&
-            h(
-                "p",
-                { class: "muted" },
-                plural(mine.count, "message"),
-                mine.dropped > 0 && `, and at least ${whole(mine.dropped)} more that came too fast to show`,
-            ),
+        mine?.count > 0 && tally(mine),
         mine?.rows.length > 0 &&
             h(
                 "ol",
@@ -225,7 +240,7 @@ async function findTarget(login) {
     let client;
     for await (const event of relay(login)) {
         client ??= event;
-        if (event.line === "PONG") return await readAccount(client);
+        if (event.line === "PONG") return (await readClient(client))?.account;
     }
 }
 
@@ -339,10 +354,10 @@ function whyNotSend() {
     return readHeaders(draft.headers) === null ? "Write each header as “Name: value”, on its own line." : null;
 }
 
-function publishPanel(subject, account) {
-    if (draft.chosen !== subject) {
+function publishPanel(subject, account, scope) {
+    if (draft.chosen !== scope) {
         Object.assign(draft, {
-            chosen: subject,
+            chosen: scope,
             subject: hasWildcard(subject) ? subject.replace(/(^|\.)>$/, "$1") : subject,
         });
         result = null;
@@ -397,7 +412,7 @@ function publishPanel(subject, account) {
 }
 
 // Other accounts than the global one usually need a login.
-const credentialsPanel = (subject, account) =>
+const credentialsPanel = (subject, account, scope) =>
     h(
         "details",
         { class: "card credentials", open: needsLogin || account !== GLOBAL_ACCOUNT },
@@ -412,7 +427,7 @@ const credentialsPanel = (subject, account) =>
             {
                 onsubmit: (event) => event.preventDefault(),
                 onkeydown: (event) => {
-                    if (event.key === "Enter") listen(subject);
+                    if (event.key === "Enter") listen(subject, scope);
                 },
             },
             h(
@@ -448,8 +463,9 @@ const credentialsPanel = (subject, account) =>
         ),
     );
 
-export const messagePanels = (subject, account) => [
-    credentialsPanel(subject, account),
-    listenPanel(subject, account),
-    publishPanel(subject, account),
-];
+// What was received or sent belongs to the scope in which that happened. The list of messages grows, so it comes last.
+export function messagePanels(subject, account) {
+    const scope = `${account} ${subject}`;
+    if (listening?.scope !== scope) stopListening();
+    return [credentialsPanel, publishPanel, listenPanel].map((panel) => panel(subject, account, scope));
+}

@@ -17,6 +17,8 @@ import { icon } from "./parts.js";
 
 const KEPT_MS = 30_000; // an answer, while no view shows it
 
+const scopeOf = (key) => key?.replace(/(?<=^|[?&])(search|sort|offset)=[^&]*/g, "");
+
 const becomesVisible = () =>
     new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 
@@ -76,8 +78,8 @@ export function poll(read, show) {
 //     const watch = watched((path, round, last) => get(path), { pauseMs: () => 3000 });
 //     const { answer, problem, warning } = watch('clients?node=a');        // in view()
 //
-// <answer> is the last one for this key, or null. With <isSmooth>, that of the previous key stays until the next one
-// arrives, and reading begins a moment later, for keys that somebody types.
+// <answer> is the last one for this key, or null. With <isSmooth>, an answer stays until the next one arrives if only
+// the search, the order or the page changes. Reading then begins a moment later, because somebody may be typing.
 export function watched(read, { pauseMs, isSmooth = false }) {
     let state = { key: null, answer: null, problem: null };
     let isDrawn = false; // since the last answer
@@ -103,7 +105,11 @@ export function watched(read, { pauseMs, isSmooth = false }) {
     return (key) => {
         const wasAway = wake !== null;
         if (key !== state.key || (wasAway && Date.now() - drawnAt > KEPT_MS)) {
-            state = { key, answer: isSmooth && !wasAway ? state.answer : null, problem: null };
+            state = {
+                key,
+                answer: isSmooth && !wasAway && scopeOf(key) === scopeOf(state.key) ? state.answer : null,
+                problem: null,
+            };
             polling.start(state.answer === null ? 0 : 150);
         } else {
             wake?.();

@@ -209,6 +209,7 @@ export function view({ name, query }) {
                 : h("p", {}, h("a", { href: addressOf("subjects", name, { account }) }, "Show its workers")),
         ),
         name === "" &&
+            account === "" &&
             problemList(
                 "Problems",
                 allProblems()

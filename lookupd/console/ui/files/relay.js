@@ -23,6 +23,18 @@ export function publishOperation(subject, headers, payload, reply) {
     return `HPUB ${names} ${lengthOf(block)} ${lengthOf(block + payload)}\r\n${block}${payload}\r\n`;
 }
 
+// Null if the bytes are no UTF-8, or have control characters. A payload that is cut may end within a character.
+function textOf(bytes, isCut) {
+    try {
+        const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes, { stream: isCut });
+        return /[^\P{Cc}\t\r\n]/u.test(text) ? null : text;
+    } catch {
+        return null;
+    }
+}
+
+const hexOf = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+
 // The daemon cuts long messages, so <base64> may have fewer bytes than <line> says.
 function readMessage({ line, base64 = "" }) {
     const [operation, subject, , ...rest] = line.split(/ +/);
@@ -30,12 +42,14 @@ function readMessage({ line, base64 = "" }) {
     const headerLength = operation === "HMSG" ? Number(rest.pop()) : 0;
     const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
     const [version, ...fields] = new TextDecoder().decode(bytes.subarray(0, headerLength)).split("\r\n");
+    const text = textOf(bytes.subarray(headerLength), length > bytes.length);
     return {
         subject,
         reply: rest[0],
         status: version.split(" ")[1],
         headers: fields.map((field) => /^([^:]+):\s*(.*)$/s.exec(field)?.slice(1)).filter(Boolean),
-        payload: new TextDecoder().decode(bytes.subarray(headerLength)),
+        payload: text ?? hexOf(bytes.subarray(headerLength)),
+        isBinary: text === null,
         size: length - headerLength,
         truncated: length > bytes.length,
         at: new Date(),
@@ -43,8 +57,8 @@ function readMessage({ line, base64 = "" }) {
 }
 
 // Yields { node, cid } first, then { line: 'PONG' } when the node has accepted <operations>, { message } and
-// { dropped }. Throws when the connection ends, and at -ERR, whose text is then the error's <refusal>. Leaving the
-// loop disconnects.
+// { dropped }. A listener gets another PONG each second. Throws when the connection ends, and at -ERR, whose text is
+// then the error's <refusal>. Leaving the loop disconnects.
 export async function* relay(operations, { listen = "", signal } = {}) {
     const response = await open(`relay?${new URLSearchParams({ listen })}`, {
         method: "POST",

@@ -317,7 +317,7 @@ const OFFERS_MAX = 5;
 
 const typedSubject = () => (/^[^\s.]+(\.[^\s.]+)*$/.test(search) ? search : null);
 const accountsPath = (subject) => `accounts?${new URLSearchParams({ subject })}`;
-const watchAccounts = watchedEvery(POLL_MS, { isSmooth: true });
+const watchAccounts = watchedEvery(POLL_MS);
 
 // The accounts in which somebody receives it, the present one first.
 const receiving = (answer) =>
@@ -391,7 +391,7 @@ export function view(route) {
     const { name } = route;
     showSearch(searchText());
     showAccount(accountOf(route));
-    stopListening(name);
+    if (name === "") stopListening();
     reveal(name);
     const { count } = grown();
     const figures =

@@ -1,96 +1,73 @@
-// subscribers: who receives a subject: nodes, their matching subscriptions, and the clients that have them.
+// subscribers: the clients that subscribe to a subject, by node and subscription.
+//
+// It lists what the nodes say about their clients. The interest that they announce to each other would include stores
+// and work queues, and omit the workers of a queue that another node owns.
 
 import { addressOf } from "./address.js";
-import { get } from "./api.js";
+import { nodeOf } from "./client.js";
 import { missingNodes } from "./clients.js";
 import { h } from "./dom.js";
 import { compareNames, plural, whole } from "./format.js";
+import { isListener } from "./messages.js";
 import { showAccount } from "./names.js";
-import { cardLinks, caution, incompleteSubjects, isIncomplete, linkToClient, linkToNode, note } from "./parts.js";
-import { watched, watchedEvery } from "./poll.js";
+import { cardLinks, linkToClient, linkToNode, note } from "./parts.js";
+import { watchedEvery } from "./poll.js";
 
 const POLL_MS = 3000;
-const CLIENTS_POLL_MS = 5000;
 const CLIENTS_MAX = 200;
 const PATTERNS_MAX = 20; // of each node
 const NAMES_MAX = 8; // for each of them
 
-const lookUp = (path) =>
-    get(path).catch((problem) => {
-        if (problem.message === "SUBJECT_NOT_FOUND") return { nodes: [] };
-        throw problem;
-    });
+const watchClients = watchedEvery(POLL_MS);
+const watchAccounts = watchedEvery(POLL_MS);
 
-// The daemon knows the subscriptions of nodes. For the clients it has to ask the nodes, which may take longer.
-const watchNodes = watched(lookUp, { pauseMs: () => POLL_MS });
-const watchClients = watchedEvery(CLIENTS_POLL_MS);
-const watchAccounts = watchedEvery(CLIENTS_POLL_MS);
+// Pairs of a name and its items, in the order of the names.
+const grouped = (items, nameOf) => [...Map.groupBy(items, nameOf)].sort(([a], [b]) => compareNames(a, b));
 
-function names(clients, subject, queue) {
-    const found = clients
-        .filter((client) => client.subscriptions_list.some((one) => one.subject === subject && one.queue === queue))
-        .sort((a, b) => compareNames(a.name, b.name));
-    return (
-        found.length > 0 && [
-            ": ",
-            found
-                .slice(0, NAMES_MAX)
-                .map((client, i) => [
-                    i > 0 && ", ",
-                    linkToClient(client.node_id, client.cid, client.name || (client.type === "http" && client.user)),
-                ]),
-            found.length > NAMES_MAX && " and others",
-        ]
+function groupItem([queue, subscriptions]) {
+    const clients = [...new Set(subscriptions.map(({ client }) => client))].sort((a, b) =>
+        compareNames(a.name, b.name),
+    );
+    return h(
+        "li",
+        { key: queue },
+        queue === "" ? "subscribers: " : ["queue group ", h("bdi", {}, queue), ": "],
+        clients
+            .slice(0, NAMES_MAX)
+            .map((client, i) => [
+                i > 0 && ", ",
+                linkToClient(client.node_id, client.cid, client.name || (client.type === "http" && client.user)),
+            ]),
+        clients.length > NAMES_MAX && ` and ${whole(clients.length - NAMES_MAX)} more`,
     );
 }
 
-const subscribers = ({ subject, plain, queues }, clients) => [
-    plain && h("li", { key: "plain" }, "subscribers", names(clients, subject, "")),
-    queues.map(({ name, members }) =>
+function nodeItem([name, clients]) {
+    const all = clients.flatMap((client) => client.subscriptions_list.map((one) => ({ ...one, client })));
+    const patterns = grouped(all, ({ subject }) => subject);
+    const patternItem = ([pattern, subscriptions]) =>
         h(
-            "li",
-            { key: `queue ${name}` },
-            "queue group ",
-            h("bdi", {}, name),
-            members > 1 && `\u00a0×\u00a0${whole(members)}`,
-            names(clients, subject, name),
-        ),
-    ),
-];
-
-const nodeItem = (node, clients) =>
-    h(
+            "div",
+            { key: pattern },
+            h("dt", {}, h("bdi", {}, pattern)),
+            h("dd", {}, h("ul", {}, grouped(subscriptions, ({ queue }) => queue).map(groupItem))),
+        );
+    return h(
         "li",
-        { key: node.id },
-        h("h3", {}, linkToNode(node.id, node.name), node.zone && h("bdi", { class: "muted" }, node.zone)),
-        h(
-            "dl",
-            {},
-            node.interest
-                .slice(0, PATTERNS_MAX)
-                .map((item) =>
-                    h(
-                        "div",
-                        { key: item.subject },
-                        h("dt", {}, h("bdi", {}, item.subject)),
-                        h("dd", {}, h("ul", {}, subscribers(item, clients))),
-                    ),
-                ),
-        ),
-        node.interest_total > PATTERNS_MAX &&
-            h(
-                "p",
-                { class: "muted" },
-                `and ${plural(node.interest_total - PATTERNS_MAX, "more subject", "more subjects")}`,
-            ),
+        { key: name },
+        h("h3", {}, linkToNode(clients[0].node_id, name)),
+        h("dl", {}, patterns.slice(0, PATTERNS_MAX).map(patternItem)),
+        (patterns.length > PATTERNS_MAX || clients.some((client) => client.subscriptions_omitted)) &&
+            h("p", { class: "muted" }, "and more subjects"),
     );
+}
 
 function nobody(subject, account) {
     const others = (
         watchAccounts(`accounts?${new URLSearchParams({ subject, limit: 10 })}`).answer?.accounts ?? []
     ).filter(({ name }) => name !== account);
     return note(
-        "Nobody subscribes to this subject",
+        "No client subscribes to this subject",
         others.length === 0
             ? "."
             : [
@@ -105,11 +82,11 @@ function nobody(subject, account) {
 }
 
 export function subscribersCard(subject, account) {
-    const query = new URLSearchParams({ subject, account, limit: CLIENTS_MAX });
-    const { answer, problem, warning } = watchNodes(`lookup?${query}`);
-    const clients =
-        answer?.nodes.length > 0 ? watchClients(`clients?${query}&sort=connected`) : { answer: null, problem: null };
-    const byNode = Map.groupBy(clients.answer?.clients ?? [], (client) => client.node_id);
+    const { answer, problem, warning } = watchClients(
+        `clients?${new URLSearchParams({ subject, account, limit: CLIENTS_MAX, sort: "connected" })}`,
+    );
+    const clients = answer?.clients.filter((client) => !isListener(client.node_id, client.cid)) ?? [];
+    const unlisted = answer?.total - answer?.clients.length;
     return h(
         "div",
         { class: "card subscribers" },
@@ -117,24 +94,22 @@ export function subscribersCard(subject, account) {
             "h2",
             { class: "subject" },
             h("bdi", {}, subject),
-            clients.answer?.total > 0 &&
-                cardLinks([plural(clients.answer.total, "client"), addressOf("clients", "", { account, subject })]),
+            clients.length > 0 &&
+                cardLinks([
+                    plural(clients.length + unlisted, "client"),
+                    addressOf("clients", "", { account, subject }),
+                ]),
         ),
-        warning || clients.warning,
-        isIncomplete(answer) && incompleteSubjects(),
-        clients.answer !== null
-            ? missingNodes(clients.answer)
-            : clients.problem !== null && caution(`The names of the clients are missing. ${clients.problem}`),
-        answer === null
-            ? note(problem ?? "Querying the lookup daemon…")
-            : answer.nodes.length === 0
-              ? !isIncomplete(answer) && nobody(subject, account)
-              : h(
-                    "ul",
-                    { class: "interest", "aria-label": "Nodes with subscribers" },
-                    answer.nodes
-                        .toSorted((a, b) => compareNames(a.name, b.name))
-                        .map((node) => nodeItem(node, byNode.get(node.id) ?? [])),
-                ),
+        warning,
+        answer === null ? note(problem ?? "Querying the nodes…") : missingNodes(answer),
+        clients.length > 0
+            ? h(
+                  "ul",
+                  { class: "interest", "aria-label": "Nodes with subscribers" },
+                  grouped(clients, nodeOf).map(nodeItem),
+              )
+            : answer?.missing_nodes.length === 0 && nobody(subject, account),
+        unlisted > 0 &&
+            h("p", { class: "legend" }, `This omits the ${plural(unlisted, "client")} that connected last.`),
     );
 }

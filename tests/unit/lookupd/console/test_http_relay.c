@@ -55,7 +55,7 @@ static void listens(void)
 {
     begin("a.>");
     says(INFO "PONG\r\n");
-    expect_in(&relay.to_node, "}\r\nSUB a.> 1\r\nUNSUB 1 50\r\nPING\r\n");
+    expect_in(&relay.to_node, "}\r\nSUB a.> 1\r\nPING\r\n");
     expect_in(&relay.out, "PONG");
 }
 
@@ -91,14 +91,6 @@ Test(http_relay, invalid_subject_needs_no_node)
     expect_failure("invalid subject");
     begin("a..b");
     expect_failure("invalid subject");
-}
-
-Test(http_relay, flood_for_a_subscription_in_the_body_ends_it)
-{
-    begin("");
-    says(INFO);
-    sends_messages(5 * RELAY_READ_PER_SEC, 1);
-    expect_failure("too many messages");
 }
 
 Test(http_relay, waits_for_tls_if_either_side_requires_it)
@@ -160,8 +152,10 @@ Test(http_relay, silent_node_fails_it)
 Test(http_relay, listener_is_disconnected_after_an_hour)
 {
     listens();
-    for (int i = 0; i < RELAY_LISTEN_SECONDS; i++)
+    for (int i = 0; i < RELAY_LISTEN_SECONDS; i++) {
+        says("PONG\r\n");
         relay_next_second(&relay);
+    }
     expect_in(&relay.out, "{\"closed\":\"the one-hour limit was reached\"}\n");
 }
 
@@ -189,35 +183,26 @@ Test(http_relay, long_message_is_shown_in_part)
     cr_expect_lt(strlen(shown), RELAY_KEPT_MAX / 3 * 4 + 300);
 }
 
-Test(http_relay, node_may_send_a_limited_number_each_second)
+Test(http_relay, messages_beyond_the_limit_of_a_second_are_counted)
 {
     listens();
-    sends_messages(10, 1);
+    sends_messages(RELAY_SHOWN_PER_SEC, 1);
     relay_next_second(&relay);
-    expect_in(&relay.to_node, "UNSUB 1 510\r\n");
     cr_expect_null(strstr(take(&relay.out), "dropped"));
-    sends_messages(500, 1);
-    relay_next_second(&relay);
-    expect_in(&relay.out, "{\"dropped\":400}\n");
-    expect_in(&relay.to_node, "SUB a.> 2\r\nUNSUB 2 500\r\n");
+    sends_messages(RELAY_SHOWN_PER_SEC + 4000, 1);
+    relay_fail(&relay, "gone");
+    expect_in(&relay.out, "{\"dropped\":4000}\n{\"closed\"");
+    cr_expect_str_eq(take(&relay.to_node), "PING\r\n");
 }
 
-Test(http_relay, subscription_that_ended_before_its_maximum_was_raised_begins_again)
+Test(http_relay, listener_learns_that_its_node_is_silent)
 {
     listens();
-    sends_messages(10, 1);
+    for (uint32_t i = 0; i < NATS_CLIENT_PINGS_MAX; i++)
+        relay_next_second(&relay);
+    cr_expect_eq(relay.phase, RELAY_TALKS);
     relay_next_second(&relay);
-    sends_messages(RELAY_FIRST_SECOND - 10, 1);
-    relay_next_second(&relay);
-    expect_in(&relay.to_node, "UNSUB 1\r\nSUB a.> 2\r\n");
-}
-
-Test(http_relay, node_may_send_fewer_large_messages)
-{
-    listens();
-    sends_messages(1, 65536);
-    relay_next_second(&relay);
-    expect_in(&relay.to_node, "UNSUB 1 65\r\n");
+    expect_failure("stopped responding");
 }
 
 Test(http_relay, slow_listener_gets_only_the_number)
