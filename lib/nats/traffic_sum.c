@@ -9,17 +9,15 @@
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define NUMBER_MAX 1e15 /* so that sums cannot overflow */
 #define TEXT_MAX 300    /* bytes; nodes send shorter texts */
-#define KEY_SIZE (5 * TEXT_MAX)
+#define KEY_SIZE (6 * TEXT_MAX)
 
 static const struct list {
     const char *name;
     bool has_subject;
     bool has_sender;
 } lists[TRAFFIC_SUM_LISTS] = {
-    {"accounts", false, false},
-    {"subjects", true, false},
-    {"clients", false, true},
-    {"no_subscribers", true, true},
+    {"accounts", false, false},     {"subjects", true, false}, {"clients", false, true},
+    {"no_subscribers", true, true}, {"lost", true, true},
 };
 
 struct node {
@@ -96,6 +94,8 @@ static json_t *new_row(const struct list *list, const json_t *from, const struct
 
     if (list->has_subject)
         json_object_set_new(row, "subject", json_string(read_text(from, "subject")));
+    if (read_text(from, "reason")[0] != '\0')
+        json_object_set_new(row, "reason", json_string(read_text(from, "reason")));
     if (!list->has_sender)
         return row;
     json_object_set_new(row, "node", json_string(node->name));
@@ -114,9 +114,9 @@ static void add_row(json_t *rows, const struct list *list, const json_t *from,
     char key[KEY_SIZE];
     json_t *row;
 
-    snprintf(key, sizeof key, "%s %s %.*s %s %.0f", read_text(from, "account"),
+    snprintf(key, sizeof key, "%s %s %.*s %s %.0f %s", read_text(from, "account"),
              read_text(from, "subject"), TEXT_MAX, list->has_sender ? node->name : "",
-             list->has_sender ? node->id : "", read_number(from, "cid"));
+             list->has_sender ? node->id : "", read_number(from, "cid"), read_text(from, "reason"));
     row = json_object_get(rows, key);
     if (row == NULL) {
         row = new_row(list, from, node);

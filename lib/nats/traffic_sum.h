@@ -14,7 +14,7 @@
 #include <stddef.h>
 
 #define TRAFFIC_SUM_ROWS_MAX 1024
-#define TRAFFIC_SUM_LISTS 4
+#define TRAFFIC_SUM_LISTS 5
 
 /* Begins as zeros, except <is_by_bytes>. */
 struct traffic_sum {
@@ -35,8 +35,8 @@ static inline size_t traffic_sum_node_limit(size_t limit)
  * "". <answer> is {"server":{"id"},"data":REPORT}. */
 bool traffic_sum_add(struct traffic_sum *sum, const json_t *answer, const char *node);
 
-/* Returns {"seconds","disabled_nodes","accounts","subjects","clients","no_subscribers"} with at most <limit> rows in
- * each list, the busiest first. The caller frees it. NULL when out of memory. */
+/* Returns {"seconds","disabled_nodes","accounts","subjects","clients","no_subscribers","lost"} with at most <limit>
+ * rows in each list, the busiest first. The caller frees it. NULL when out of memory. */
 json_t *traffic_sum_result(const struct traffic_sum *sum, size_t limit);
 
 void traffic_sum_fini(struct traffic_sum *sum);

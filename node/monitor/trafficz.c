@@ -1,6 +1,6 @@
-/* /trafficz: the busiest accounts, subjects and clients, and messages without subscribers. Only in natter.
+/* /trafficz: the busiest accounts, subjects and clients, messages without subscribers, and losses. Only in natter.
  *
- * Each shard keeps these four lists, from samples of its messages (node/broker/shard/traffic.h). collect_list()
+ * Each shard keeps these lists, from samples of its messages (node/broker/shard/traffic.h). collect_list()
  * merges the rows of all shards, and put_list() writes the largest. The counts are estimates, and "msgs_margin" is
  * two standard deviations. The *window* is the time that they cover. */
 #include "lib/base/array.h"
@@ -16,10 +16,9 @@
 #define KEPT_MAX 4096 /* rows of a list, from the shards so far */
 
 static const char *const list_names[TRAFFIC_LISTS] = {
-    [TRAFFIC_ACCOUNTS] = "accounts",
-    [TRAFFIC_SUBJECTS] = "subjects",
-    [TRAFFIC_CLIENTS] = "clients",
-    [TRAFFIC_NO_SUBSCRIBERS] = "no_subscribers",
+    [TRAFFIC_ACCOUNTS] = "accounts", [TRAFFIC_SUBJECTS] = "subjects",
+    [TRAFFIC_CLIENTS] = "clients",   [TRAFFIC_NO_SUBSCRIBERS] = "no_subscribers",
+    [TRAFFIC_LOST] = "lost",
 };
 
 struct rows {
@@ -155,9 +154,12 @@ static void put_row(struct doc *doc, enum traffic_list list, const struct traffi
 {
     doc_open(doc, NULL, '{');
     doc_str(doc, "account", row->account->name);
-    if (list == TRAFFIC_SUBJECTS || list == TRAFFIC_NO_SUBSCRIBERS)
+    if (list == TRAFFIC_LOST)
+        doc_str(doc, "reason",
+                row->reason == LOSS_NONE ? "subscription_refused" : loss_name(row->reason));
+    if (list != TRAFFIC_ACCOUNTS && list != TRAFFIC_CLIENTS)
         put_subject(doc, row->subject);
-    if (list == TRAFFIC_CLIENTS || list == TRAFFIC_NO_SUBSCRIBERS) {
+    if (list != TRAFFIC_ACCOUNTS && list != TRAFFIC_SUBJECTS) {
         doc_number(doc, "cid", row->sender.cid);
         doc_str(doc, "kind", row->sender.is_leaf ? "Leafnode" : "Client");
         doc_str(doc, "name", row->sender.name);

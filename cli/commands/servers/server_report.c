@@ -6,7 +6,7 @@
 #include "cli/print/table.h"
 #include "cli/query/server_source.h"
 #include "lib/json/read.h"
-#include "lib/nats/loss.h"
+#include "lib/nats/loss_report.h"
 #include "lib/nats/subject.h"
 
 #include <assert.h>
@@ -58,8 +58,6 @@ struct report {
     size_t unlisted;  /* connections whose subscriptions do not fit into an answer */
 };
 
-#define PERHAPS_LOST "perhaps_lost"
-
 /* Whether <text> is NULL, or equals <value>. */
 static bool is_text(const json_t *value, const char *text)
 {
@@ -74,7 +72,7 @@ static void sort_rows(struct report *r)
 
     rows_sort(r->rows, r->key->path, r->options->is_reversed);
     for (size_t i = count; r->options->sort == NULL && i-- > 0;) {
-        if (is_text(json_object_get(json_array_get(r->rows, i), "reason"), PERHAPS_LOST)) {
+        if (is_text(json_object_get(json_array_get(r->rows, i), "reason"), LOSS_REPORT_PERHAPS)) {
             json_array_insert(last, 0, json_array_get(r->rows, i));
             json_array_remove(r->rows, i);
         }
@@ -683,36 +681,10 @@ static const struct rows_key lost_keys[] = {
     {"reason", "reason"},     {NULL, NULL},
 };
 
-/* A newer node may have reasons that this CLI cannot explain. */
-static void add_loss(json_t *rows, const json_t *answer, const json_t *account, const char *name,
-                     json_t *count)
-{
-    enum loss reason = loss_find(bytes_of_str(name));
-    const char *text = loss_text(reason);
-    const char *advice = loss_advice(reason);
-
-    if (json_integer_value(count) <= 0)
-        return;
-    if (strcmp(name, PERHAPS_LOST) == 0) {
-        text = "it was written to a connection that broke";
-        advice = "Some of these may have arrived. Find out why the connection broke.";
-    }
-    json_array_append_new(rows, json_pack("{s:O?, s:O?, s:s, s:O, s:s, s:s}", "server",
-                                          rows_find(answer, "server.name"), "account",
-                                          json_object_get(account, "acc"), "reason", name,
-                                          "messages", count, "text", text, "advice", advice));
-}
-
 static void add_losses(json_t *rows, const json_t *answer, const json_t *account, const char *only)
 {
-    const char *name;
-    json_t *count;
-
-    if (!rows_is_of_account(account, "acc", "name", only))
-        return;
-    json_object_foreach(json_object_get(account, "lost_msgs"), name, count)
-        add_loss(rows, answer, account, name, count);
-    add_loss(rows, answer, account, PERHAPS_LOST, json_object_get(account, "perhaps_lost_msgs"));
+    if (rows_is_of_account(account, "acc", "name", only))
+        loss_report_add_account(rows, answer, account);
 }
 
 static enum command_status add_lost(struct report *r, const json_t *answer)
@@ -733,23 +705,8 @@ static json_t *list_outages(const json_t *answers, size_t top)
     json_t *rows = json_array();
     size_t total = 0;
 
-    for (size_t i = 0; i < json_array_size(answers); i++) {
-        const json_t *answer = json_array_get(answers, i);
-        const json_t *list = rows_find(answer, "data.no_account.outages");
-
-        total += (size_t)json_integer_value(rows_find(answer, "data.no_account.total_outages"));
-        for (size_t k = 0; k < json_array_size(list) && json_array_size(rows) < top; k++) {
-            json_t *row =
-                json_pack("{s:O?, s:s, s:s, s:s}", "server", rows_find(answer, "server.name"),
-                          "reason", "node_unreachable", "text",
-                          "without a route, a server does not know the node's subscribers, so it "
-                          "cannot count the messages that they missed",
-                          "advice", "Check the node and the network to it.");
-
-            json_object_update_missing(row, json_array_get(list, k));
-            json_array_append_new(rows, row);
-        }
-    }
+    for (size_t i = 0; i < json_array_size(answers); i++)
+        total += loss_report_add_outages(rows, json_array_get(answers, i), top);
     if (total > json_array_size(rows))
         report_notice("%zu of %zu outages shown", json_array_size(rows), total);
     return rows;

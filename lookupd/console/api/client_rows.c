@@ -136,6 +136,7 @@ static void put_facts(struct buffer *out, const json_t *c, const char *node, con
     put_text(out, "connected", json_read_text(c, "start"));
     json_put_fixed(out, "idle_s", json_read_seconds(c, "idle"), 0);
     json_put_flag(out, "slow", json_read_number(c, "pending_bytes") > CLIENT_ROWS_PENDING_SLOW);
+    json_put_number_if(out, "refused_subscriptions", json_read_number(c, "refused_subscriptions"));
     if (json_object_get(c, "waiting_bytes") != NULL) {
         put_text(out, "slow_rule", json_read_text(c, "slow_rule"));
         json_put_number(out, "waiting_bytes", json_read_number(c, "waiting_bytes"));

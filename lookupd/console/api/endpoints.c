@@ -6,7 +6,8 @@ static void leave_to_relay(struct api_call *call)
 {
     char subject[CALL_NAME_SIZE];
 
-    if (!call_text(call, "listen", subject, sizeof subject))
+    if (!call_text(call, "listen", subject, sizeof subject) ||
+        !call_text(call, "cluster", call->cluster, sizeof call->cluster))
         return;
     call->reply->status = 202;
     call->reply->is_relayed = true;
@@ -30,6 +31,7 @@ static const struct api_route routes[] = {
     {HTTP_GET, ROLE_VIEWER, "/leafnodes", api_leafnodes, WHOLE_CLUSTER, "account node" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/traffic", api_traffic, ONE_ACCOUNT,
      "account cluster node sort recent limit"},
+    {HTTP_GET, ROLE_VIEWER, "/losses", api_losses, ONE_ACCOUNT, "account"},
     {HTTP_GET, ROLE_VIEWER, "/queues", api_queues, ONE_ACCOUNT,
      "account all cluster subject group history" PAGED},
     {HTTP_GET, ROLE_VIEWER, "/tenants", api_tenants, ONE_ACCOUNT,
@@ -44,7 +46,7 @@ static const struct api_route routes[] = {
      "cluster subject search" PAGED},
     {HTTP_GET, ROLE_DISCOVERY, "/connect", api_connect, NO_ACCOUNT, "zone cluster n"},
     {HTTP_GET, ROLE_VIEWER, "/events", api_events, ONE_ACCOUNT, "account cluster since"},
-    {HTTP_POST, ROLE_OPERATOR, "/relay", leave_to_relay, WHOLE_CLUSTER, "listen"},
+    {HTTP_POST, ROLE_OPERATOR, "/relay", leave_to_relay, WHOLE_CLUSTER, "listen cluster node"},
     {HTTP_GET, ROLE_NONE, "/ping", api_ping, NO_ACCOUNT, ANY_PARAMETERS},
     {HTTP_GET, ROLE_VIEWER, "/info", api_info, NO_ACCOUNT, ""},
     {HTTP_GET, ROLE_VIEWER, "/whoami", api_whoami, NO_ACCOUNT, "login"},

@@ -14,7 +14,7 @@ api_function api_nodes_list, api_nodes_one, api_nodes_config, api_nodes_drain, a
 api_function api_clients, api_kick;
 api_function api_rebalance, api_rebalance_start, api_rebalance_stop;
 api_function api_routes, api_leafnodes;
-api_function api_traffic;
+api_function api_traffic, api_losses;
 api_function api_queues;
 api_function api_tenants;
 api_function api_history;

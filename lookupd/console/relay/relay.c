@@ -87,7 +87,7 @@ static void take_info(struct relay *relay, const struct nats_line *line, bool is
 /* <kept> is the beginning of a message's headers and payload; empty for other operations. */
 static void show_operation(struct relay *relay, struct bytes line, struct bytes kept)
 {
-    char base64[RELAY_KEPT_MAX / 3 * 4 + 5];
+    char base64[RELAY_REPLY_MAX / 3 * 4 + 5];
 
     sodium_bin2base64(base64, sizeof base64, (const unsigned char *)kept.data, kept.len,
                       sodium_base64_VARIANT_ORIGINAL);
@@ -100,7 +100,7 @@ static void show_operation(struct relay *relay, struct bytes line, struct bytes 
 static bool take_message(struct relay *relay, const struct nats_line *line, struct bytes in)
 {
     size_t len = line->total_len;
-    size_t kept = min_of(len, RELAY_KEPT_MAX);
+    size_t kept = min_of(len, relay->subject[0] != '\0' ? RELAY_KEPT_MAX : RELAY_REPLY_MAX);
 
     if (in.len < kept)
         return false;

@@ -14,11 +14,12 @@
 
 #include "lib/nats/nats_client.h"
 
-#define RELAY_SHOWN_PER_SEC 100           /* messages */
-#define RELAY_KEPT_MAX ((size_t)16 << 10) /* bytes of headers and payload that a listener sees */
+#define RELAY_SHOWN_PER_SEC 100             /* messages */
+#define RELAY_KEPT_MAX ((size_t)16 << 10)   /* bytes of headers and payload that a listener sees */
+#define RELAY_REPLY_MAX ((size_t)129 << 10) /* the same for others: a whole event of a trace */
 #define RELAY_SUBJECT_SIZE 1024
 #define RELAY_LINE_MAX ((size_t)NATS_CLIENT_LINE_MAX)
-#define RELAY_INPUT_MAX (RELAY_LINE_MAX + RELAY_KEPT_MAX)
+#define RELAY_INPUT_MAX (RELAY_LINE_MAX + RELAY_REPLY_MAX)
 #define RELAY_ANSWER_SECONDS 15   /* for INFO, and for a whole relay that does not listen */
 #define RELAY_LISTEN_SECONDS 3600 /* then a listener is disconnected */
 

@@ -188,11 +188,21 @@ static void add_addresses(struct relay_connection *c, const struct member *node,
     }
 }
 
-static void choose_node(struct relay_connection *c)
+static void choose_node(struct relay_connection *c, const struct http_request *request)
 {
-    struct member *best[CHOICE_MAX];
+    struct member *best[CHOICE_MAX] = {};
+    char cluster[MEMBER_CLUSTER_MAX + 1];
+    char id[sizeof c->relay.node_id];
 
-    if (choice_make(c->relays->registry, &(struct choice_request){.count = 1}, false, best) == 0) {
+    http_request_parameter(request, "cluster", cluster, sizeof cluster);
+    if (http_request_parameter(request, "node", id, sizeof id) != HTTP_PARAMETER_MISSING) {
+        best[0] = registry_find_id(c->relays->registry, bytes_of_str(id));
+    } else {
+        choice_make(c->relays->registry,
+                    &(struct choice_request){.cluster = bytes_of_str(cluster), .count = 1}, false,
+                    best);
+    }
+    if (best[0] == nullptr) {
         relay_fail(&c->relay, "no node accepts clients");
         return;
     }
@@ -237,7 +247,7 @@ bool relays_serve(struct relays *relays, const struct http_request *request,
         return false;
     }
     ev_timer_start(relays->channels.loop, &c->second);
-    choose_node(c);
+    choose_node(c, request);
     try_next_address(c);
     return true;
 }

@@ -18,6 +18,7 @@
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/lost.h"
 #include "node/broker/shard/shard.h"
+#include "node/broker/shard/traffic.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -66,6 +67,10 @@ void client_note_refused_subscription(struct client *c, struct bytes pattern, en
                     "cid=%llu ip=%s account=\"%s\" user=\"%s\" status=%s subject=\"%.*s\"",
                     (unsigned long long)c->peer.cid, c->peer.ip, c->account->name,
                     login_user_name(&c->login), status_name(why), BYTES_ARG(pattern));
+    traffic_count_loss(c->peer.shard, &(struct traffic_loss){.account = c->account,
+                                                             .subject = pattern,
+                                                             .peer = &c->peer,
+                                                             .count = 1});
 }
 
 void client_send_refusal(struct client *c, const char *what, struct bytes subject,

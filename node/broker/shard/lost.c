@@ -8,6 +8,7 @@
 #include "node/broker/output/outbox_reader.h"
 #include "node/broker/shard/broker.h"
 #include "node/broker/shard/shard.h"
+#include "node/broker/shard/traffic.h"
 
 #define LOGGED_SUBJECT_MAX 100
 
@@ -46,6 +47,15 @@ static void count_and_log(struct shard *shard, const struct lost *lost)
     add(&shard->broker->losses.by_reason[lost->reason], lost->count);
     add(&losses_of(shard, lost->account)->by_reason[lost->reason], lost->count);
     log_lost(lost, lost->peer);
+    if (lost->account != nullptr) {
+        bool is_route = lost->peer != nullptr && lost->peer->type == PEER_ROUTE;
+
+        traffic_count_loss(shard, &(struct traffic_loss){.account = lost->account,
+                                                         .reason = lost->reason,
+                                                         .subject = lost->subject,
+                                                         .peer = is_route ? nullptr : lost->peer,
+                                                         .count = lost->count});
+    }
     if (lost->reason == LOSS_OUT_OF_MEMORY && lost->peer == nullptr && lost->cid == 0 &&
         store_callbacks != nullptr)
         store_callbacks->delivery_failed(lost->account);

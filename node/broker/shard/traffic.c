@@ -1,6 +1,7 @@
 #include "node/broker/shard/traffic.h"
 
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "node/broker/account/accounts.h"
 #include "node/broker/shard/shard.h"
 
@@ -19,6 +20,7 @@
 #define SUBJECT_BUCKETS 204
 #define CLIENT_BUCKETS 24
 #define NO_SUBSCRIBER_BUCKETS 24
+#define LOST_BUCKETS 6
 
 #define SAMPLE_NS (CLOCK_NS_PER_SEC / TRAFFIC_SAMPLES_PER_SECOND)
 #define SHIFT_MAX 8 /* weights are powers of two */
@@ -42,6 +44,7 @@ struct tally {
 struct cell {
     const struct account *account;
     uint32_t period;       /* the short period of <current> */
+    enum loss reason;      /* in TRAFFIC_LOST */
     struct tally current;  /* samples are added only here */
     struct tally previous; /* the short period before */
     struct tally earlier;  /* the current long period, without <current> */
@@ -77,10 +80,13 @@ struct traffic {
     struct bucket subject_buckets[SUBJECT_BUCKETS];
     struct bucket client_buckets[CLIENT_BUCKETS];
     struct bucket no_subscriber_buckets[NO_SUBSCRIBER_BUCKETS];
+    struct bucket lost_buckets[LOST_BUCKETS];
     struct traffic_subject subjects[SUBJECT_BUCKETS * WAYS];
     struct traffic_subject no_subscriber_subjects[NO_SUBSCRIBER_BUCKETS * WAYS];
+    struct traffic_subject lost_subjects[LOST_BUCKETS * WAYS];
     struct traffic_sender senders[CLIENT_BUCKETS * WAYS];
     struct traffic_sender no_subscriber_senders[NO_SUBSCRIBER_BUCKETS * WAYS];
+    struct traffic_sender lost_senders[LOST_BUCKETS * WAYS];
 };
 
 static_assert(sizeof(struct traffic) <= TRAFFIC_BYTES_MAX, "the lists have a limit");
@@ -99,7 +105,15 @@ static struct traffic *new_traffic(const struct shard *shard)
     t->lists[TRAFFIC_NO_SUBSCRIBERS] =
         (struct list){t->no_subscriber_buckets, NO_SUBSCRIBER_BUCKETS, t->no_subscriber_subjects,
                       t->no_subscriber_senders};
+    t->lists[TRAFFIC_LOST] =
+        (struct list){t->lost_buckets, LOST_BUCKETS, t->lost_subjects, t->lost_senders};
     return t;
+}
+
+static bool is_counting(struct shard *shard)
+{
+    return !shard->options->no_traffic_stats &&
+           (shard->traffic != nullptr || (shard->traffic = new_traffic(shard)) != nullptr);
 }
 
 /* --- periods ---------------------------------------------------------------------------------- */
@@ -146,8 +160,9 @@ static void age_bucket(struct bucket *bucket, uint32_t period)
 
 /* One sample, as it is added to each list. */
 struct addition {
-    const struct peer *from;
-    const struct traffic_sample *sample;
+    const struct peer *from; /* nullptr: none */
+    const char *user;
+    enum loss reason;
     struct bytes subject; /* as it is listed */
     const struct account *account;
     uint32_t period;
@@ -209,10 +224,13 @@ static void copy_text(char *out, size_t size, const char *text)
 
 static void describe_sender(struct traffic_sender *sender, const struct addition *a)
 {
+    *sender = (struct traffic_sender){};
+    if (a->from == nullptr)
+        return;
     sender->cid = a->from->cid;
     sender->is_leaf = a->from->type == PEER_LEAF;
     copy_text(sender->name, sizeof sender->name, a->from->kind->name_of(a->from));
-    copy_text(sender->user, sizeof sender->user, a->sample->user);
+    copy_text(sender->user, sizeof sender->user, a->user);
     copy_text(sender->ip, sizeof sender->ip, a->from->ip);
 }
 
@@ -235,7 +253,8 @@ __attribute__((noinline)) static unsigned insert_key(const struct list *list, st
     way = choose_victim(bucket);
     at = (size_t)(bucket - list->buckets) * WAYS + way;
     bucket->keys[way] = key;
-    bucket->cells[way] = (struct cell){.period = a->period, .account = a->account};
+    bucket->cells[way] =
+        (struct cell){.period = a->period, .account = a->account, .reason = a->reason};
     if (list->subjects != NULL)
         describe_subject(&list->subjects[at], a);
     if (list->senders != NULL)
@@ -302,7 +321,7 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
     bool has_no_subscribers =
         sample->has_no_subscribers && !bytes_start_with(sample->subject, bytes_of_str("$SYS.REQ."));
     struct addition a = {.from = from,
-                         .sample = sample,
+                         .user = sample->user,
                          .subject = listed_subject(sample->subject),
                          .account = sample->account,
                          .period = period > t->period ? period : t->period,
@@ -330,6 +349,26 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
     add_to_list(&t->lists[TRAFFIC_CLIENTS], peer_cid_hash(from->cid), &a);
     if (has_no_subscribers)
         add_to_list(&t->lists[TRAFFIC_NO_SUBSCRIBERS], hash + hash_sender(from), &a);
+}
+
+void traffic_count_loss(struct shard *shard, const struct traffic_loss *loss)
+{
+    struct addition a = {.from = loss->peer,
+                         .user = "",
+                         .reason = loss->reason,
+                         .subject = loss->subject.len == 0 ? bytes_of_str("")
+                                                           : listed_subject(loss->subject),
+                         .account = loss->account,
+                         .period = (uint32_t)(shard->now_ns / SHORT_PERIOD_NS),
+                         .rank = loss->count,
+                         .tally = {.msgs = (uint32_t)min_of(loss->count, UINT32_MAX)}};
+    uint32_t peer_hash = loss->peer == nullptr ? 0 : peer_cid_hash(loss->peer->cid);
+
+    /* add_to_list() ignores the lowest bit. */
+    if (is_counting(shard)) {
+        add_to_list(&shard->traffic->lists[TRAFFIC_LOST],
+                    bytes_hash(a.subject) + peer_hash + 2U * loss->reason, &a);
+    }
 }
 
 /* --- sampling --------------------------------------------------------------------------------- */
@@ -370,8 +409,7 @@ void traffic_count(struct peer *from, const struct traffic_sample *sample)
 {
     struct shard *shard = from->shard;
 
-    if (shard->options->no_traffic_stats ||
-        (shard->traffic == NULL && (shard->traffic = new_traffic(shard)) == NULL)) {
+    if (!is_counting(shard)) {
         from->sampler.skip = INT32_MAX; /* until the next second */
         return;
     }
@@ -428,6 +466,7 @@ bool traffic_next(const struct shard *shard, const struct traffic_query *query, 
             continue;
         *row = (struct traffic_row){.account = cell->account,
                                     .key = bucket->keys[i % WAYS],
+                                    .reason = cell->reason,
                                     .counts = read_cell(*cell, query)};
         if (list->subjects != NULL)
             row->subject = list->subjects[i];

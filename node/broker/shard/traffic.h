@@ -1,4 +1,4 @@
-/* traffic: the busiest accounts, subjects and clients of a shard, and messages without subscribers.
+/* traffic: the busiest accounts, subjects and clients of a shard, messages without subscribers, and losses.
  *
  * It counts what clients, leaf nodes and hubs send, so each message counts on one node of a cluster. The subject is the
  * one that was published, before mappings.
@@ -21,6 +21,7 @@
 #define NATTER_NODE_BROKER_SHARD_TRAFFIC_H
 
 #include "lib/base/bytes.h"
+#include "lib/nats/loss.h"
 #include "node/broker/shard/peer.h"
 
 #define TRAFFIC_BYTES_MAX ((size_t)1 << 20)
@@ -56,6 +57,17 @@ struct traffic_sample {
 /* Counts a sample, unless the option no_traffic_stats is set, and chooses the peer's next one. */
 void traffic_count(struct peer *from, const struct traffic_sample *sample);
 
+struct traffic_loss {
+    const struct account *account;
+    enum loss reason;        /* LOSS_NONE: a subscription to <subject> was refused */
+    struct bytes subject;    /* empty: unknown */
+    const struct peer *peer; /* the client or leaf node that the reason is about; nullptr: none */
+    uint64_t count;
+};
+
+/* Counts without sampling, unless the option no_traffic_stats is set. */
+void traffic_count_loss(struct shard *shard, const struct traffic_loss *loss);
+
 /* --- reading ---------------------------------------------------------------------------------- */
 
 enum traffic_list {
@@ -63,6 +75,7 @@ enum traffic_list {
     TRAFFIC_SUBJECTS,
     TRAFFIC_CLIENTS,
     TRAFFIC_NO_SUBSCRIBERS, /* by subject and sender; senders with the same name and address are one */
+    TRAFFIC_LOST,           /* by reason, subject and connection */
     TRAFFIC_LISTS
 };
 
@@ -95,7 +108,8 @@ struct traffic_subject {
 
 struct traffic_row {
     const struct account *account;
-    uint32_t key; /* identifies the row within its account, on all shards */
+    uint32_t key;     /* identifies the row within its account, on all shards */
+    enum loss reason; /* in TRAFFIC_LOST: see struct traffic_loss */
     struct traffic_counts counts;
     struct traffic_subject subject; /* zeros in lists without subjects */
     struct traffic_sender sender;   /* zeros in lists without senders */

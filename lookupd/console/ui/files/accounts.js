@@ -1,7 +1,7 @@
 // accounts: the account whose subjects and services are shown. The address contains it: #/subjects?account=SHOP
 
 import { addressOf, parameter, setParameters } from "./address.js";
-import { cluster } from "./cluster.js";
+import { cluster, isLimited } from "./cluster.js";
 import { h } from "./dom.js";
 import { compareNames, plural, whole } from "./format.js";
 import { accountText } from "./names.js";
@@ -104,4 +104,26 @@ export function accountField(route, account) {
                 },
             }),
     ];
+}
+
+// For views that can show all accounts, which is "". A user who is limited to accounts sees one at a time.
+export const filteredAccount = () => parameter("account") || (isLimited() ? cluster.me.accounts[0] : "");
+
+// Offers the known accounts, and those of <rows>.
+export function accountFilter(view, rows) {
+    const all = [filteredAccount(), ...knownAccounts().map(({ name }) => name), ...rows.map((row) => row.account)];
+    const names = isLimited() ? cluster.me.accounts : [...new Set(all.filter(Boolean))];
+    const options = names.toSorted(byAccountText).map((name) => [name, accountText(name)]);
+    return (
+        names.length > 1 &&
+        selectField({
+            key: "account",
+            label: "Account",
+            value: filteredAccount(),
+            options: isLimited() ? options : [["", "All"], ...options],
+            onchange: (account) => {
+                location.hash = addressOf(view, "", { account });
+            },
+        })
+    );
 }

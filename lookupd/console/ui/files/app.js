@@ -9,6 +9,7 @@ import { cluster, isLimited, onChange, redraw, refresh, start } from "./cluster.
 import { h, update } from "./dom.js";
 import * as events from "./events.js";
 import { duration } from "./format.js";
+import * as losses from "./losses.js";
 import * as nodes from "./nodes.js";
 import * as overview from "./overview.js";
 import { announce, icon, note } from "./parts.js";
@@ -18,8 +19,9 @@ import { connectionState, userMenu } from "./session.js";
 import * as subjects from "./subjects.js";
 import * as tenants from "./tenants.js";
 
-const views = { overview, nodes, clients, subjects, services, queues, tenants, events };
-const isOffered = (view) => !isLimited() || ["clients", "subjects", "services", "queues", "tenants"].includes(view);
+const views = { overview, nodes, clients, subjects, services, queues, tenants, losses, events };
+const isOfAccount = (view) => ["clients", "subjects", "services", "queues", "tenants", "losses"].includes(view);
+const isOffered = (view) => !isLimited() || isOfAccount(view);
 const NOTICE_MS = 15_000;
 
 // --- the address
@@ -168,9 +170,7 @@ function content() {
     if (!isOffered(route.view))
         return [
             h("h1", {}, views[route.view].title),
-            note(
-                "This view shows all accounts, and your user is limited to some. Open Clients, Subjects, Services, Queues or Tenants.",
-            ),
+            note("This view shows all accounts, and your user is limited to some. Open one of the views above."),
         ];
     if (cluster.info === null)
         return note(

@@ -5,6 +5,7 @@ import { get } from "./api.js";
 import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, duration, milliseconds, plural, short, size, whole } from "./format.js";
+import { lossCard, recentColumns } from "./losses.js";
 import { isKey, showAccount } from "./names.js";
 import { backLink, facts, icon, linkTo, linkToNode, note, state } from "./parts.js";
 import { watched, watchedEvery } from "./poll.js";
@@ -197,6 +198,7 @@ const about = (client) =>
             ["Connected", moment(client.connected)],
             ["Closed", moment(client.closed)],
             ["Idle", client.closed ? null : duration(client.idle_s)],
+            ["Refused subscriptions", client.refused_subscriptions],
             ["Id on its node", client.cid],
         ]),
     );
@@ -238,11 +240,22 @@ function subscriptions(client) {
     );
 }
 
+const trafficOf = ({ node_id: node, account }) =>
+    watchTraffic(`traffic?${new URLSearchParams({ node, account, limit: 400 })}`).answer;
+
+function refusals(client) {
+    const answer = trafficOf(client);
+    return lossCard(
+        "Refused or lost",
+        recentColumns.filter(({ key }) => key !== "client"),
+        (answer?.lost ?? []).filter((row) => row.cid === client.cid),
+        `in the last ${whole(answer?.seconds)} s`,
+    );
+}
+
 // In this list of the node, clients with the same name and address share a row.
 function withoutSubscribers(client) {
-    const { answer } = watchTraffic(
-        `traffic?${new URLSearchParams({ node: client.node_id, account: client.account, limit: 400 })}`,
-    );
+    const answer = trafficOf(client);
     const rows = (answer?.no_subscribers ?? []).filter(
         (row) => row.cid === client.cid || (row.name !== "" && row.name === client.name && row.ip === client.ip),
     );
@@ -302,6 +315,7 @@ export function view(name) {
                           "div",
                           { class: "stack" },
                           unsupported(client),
+                          refusals(client),
                           withoutSubscribers(client),
                           subscriptions(client),
                       ),

@@ -2,21 +2,27 @@
 // Credentials stay in the memory of this page.
 
 import { GLOBAL_ACCOUNT } from "./accounts.js";
-import { addressOf } from "./address.js";
+import { addressOf, parameter, setParameters } from "./address.js";
 import { ApiError, explain, get } from "./api.js";
-import { cluster, redraw } from "./cluster.js";
+import { cluster, fullName, hasSeveralClusters, redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { duration, lossText, plural, size, timeOfDay, whole } from "./format.js";
 import { accountText, showAccount } from "./names.js";
-import { caution, confirm, errorLine, icon, note, once } from "./parts.js";
-import { connectOperation, publishOperation, relay } from "./relay.js";
+import { caution, confirm, errorLine, icon, note, once, selectField } from "./parts.js";
+import { connectOperation, newInbox, publishOperation, relay } from "./relay.js";
+import { summaryOf, traceMessage, traceTree } from "./trace.js";
 
 const SHOWN_MAX = 200;
 const TIMEOUT_S = 5; // for a reply
 const credentials = { user: "", password: "", token: "" };
 let needsLogin = false; // a node has refused one
 
-const nameOf = (node) => cluster.nodes.find(({ id }) => id === node)?.name ?? "a node";
+const nameOf = (node) => fullName(cluster.nodes.find(({ id }) => id === node) ?? { name: "a node" });
+
+// Messages do not pass between the clusters of a daemon, so the user chooses one.
+const chosenCluster = () => parameter("cluster") || (hasSeveralClusters() ? cluster.nodes[0].cluster : "");
+const currentSender = () => ({ login: connectOperation(credentials), cluster: chosenCluster() });
+
 const headerOf = (message, wanted) => message.headers.find(([name]) => name === wanted)?.[1];
 
 const field = (label, value, oninput, properties = {}) =>
@@ -46,6 +52,8 @@ function explainFailure(error) {
     if (reason === "work_queue_full")
         return "A work queue is full, and has refused the message. Any other subscribers still receive it.";
     if (reason !== undefined) return `The node has refused the message (${reason}): ${text}.`;
+    if (/^Permissions[^"]*"_INBOX\.\d+\.1"/.test(error.refusal))
+        return `Nothing was sent, because these credentials may not use an inbox for the answer. ${error.message}`;
     if (/^Permissions/.test(error.refusal)) return `These credentials do not allow it. ${error.message}`;
     if (error instanceof ApiError) return explain(error);
     return error instanceof TypeError ? "The connection to the lookup daemon broke." : error.message;
@@ -83,9 +91,9 @@ async function followConnection(mine, connection) {
 }
 
 // Throws when the connection ends.
-async function receive(mine, login) {
+async function receive(mine, { login, cluster }) {
     let connection;
-    for await (const event of relay(login, { listen: mine.subject, signal: mine.abort.signal })) {
+    for await (const event of relay(login, { cluster, listen: mine.subject, signal: mine.abort.signal })) {
         connection ??= { ...event, dropped: 0 };
         if (event.line === "PONG" && connection !== mine.connections.at(-1)) {
             if (mine.gap) mine.gap.to = new Date();
@@ -104,11 +112,11 @@ async function receive(mine, login) {
 async function listen(subject, scope) {
     stopListening();
     const mine = { subject, scope, connections: [], rows: [], count: 0, gap: null, abort: new AbortController() };
-    const login = connectOperation(credentials);
+    const sender = currentSender();
     listening = mine;
     redraw();
     while (!mine.isOver) {
-        const error = await receive(mine, login).catch((failure) => failure);
+        const error = await receive(mine, sender).catch((failure) => failure);
         if (mine.isOver) return;
         mine.error = explainFailure(error);
         mine.isOver = mine.node === undefined || isRefusal(error);
@@ -224,7 +232,7 @@ function listenPanel(subject, account, scope) {
 // --- publishing and requests
 
 const draft = { subject: "", payload: "", headers: "", chosen: null };
-let result = null; // { text, error, reply, isPending }, each optional
+let result = null; // { text, error, reply, trace, isPending }, each optional
 
 // "Name: value" in each line. Null if a line is something else.
 function readHeaders(text) {
@@ -235,10 +243,11 @@ function readHeaders(text) {
     return pairs.includes(null) ? null : pairs.map(([, name, value]) => [name, value.trim()]);
 }
 
-// Logs in without sending anything, to learn which account would get the message.
-async function findTarget(login) {
+// Logs in without sending anything, to learn which account would get the message. The node must also accept
+// <operations>.
+async function findTarget({ login, cluster }, operations) {
     let client;
-    for await (const event of relay(login)) {
+    for await (const event of relay(login + operations, { cluster })) {
         client ??= event;
         if (event.line === "PONG") return (await readClient(client))?.account;
     }
@@ -259,9 +268,9 @@ function describeConfirmation(headers, node, account) {
     return `Confirmed by ${where}, but perhaps not delivered: a stored subject ignores the message if ${conditions.join(", or if ")}.`;
 }
 
-async function publish(login, { subject, headers, body }, account) {
+async function publish({ login, cluster }, { subject, headers, body }, account) {
     let node;
-    for await (const event of relay(login + publishOperation(subject, headers, body))) {
+    for await (const event of relay(login + publishOperation(subject, headers, body), { cluster })) {
         node ??= event.node;
         if (event.line === "PONG") return { text: describeConfirmation(headers, node, account) };
     }
@@ -272,7 +281,7 @@ function describeReply(reply, node, account) {
     if (reply.status === "503" && loss !== undefined)
         return { error: `A work queue${inAccount(account)} has dropped the request: it ${lossText(loss)}.` };
     if (reply.status === "503")
-        return { error: `No responders: nobody subscribes to this subject${inAccount(account)}.` };
+        return { error: `No responders at ${nameOf(node)}${inAccount(account)}. Press Trace to see why.` };
     const [code, text] = [headerOf(reply, "Nats-Service-Error-Code"), headerOf(reply, "Nats-Service-Error")];
     const error =
         code === undefined && text === undefined
@@ -285,14 +294,25 @@ function describeReply(reply, node, account) {
     };
 }
 
-async function request(login, { subject, headers, body }, account) {
-    const inbox = `_INBOX.${crypto.getRandomValues(new Uint32Array(4)).join("")}.1`;
+// The node takes the listener for a responder, and only a trace tells whether there is another.
+async function reachesOnlyListener(sender, message) {
+    if (listening === null || listening.isOver) return false;
+    const trace = await traceMessage(sender, message, isListener).catch(() => null);
+    return trace?.reached === 0 && trace.unknown === 0 && trace.verdict === undefined;
+}
+
+async function request(sender, message, account) {
+    const [{ login, cluster }, { subject, headers, body }] = [sender, message];
+    const isUnserved = await reachesOnlyListener(sender, message);
+    const inbox = newInbox();
     const operations = `${login}SUB ${inbox} 1\r\n${publishOperation(subject, headers, body, inbox)}`;
     const timeout = new AbortController();
     let node;
     try {
-        for await (const event of relay(operations, { signal: timeout.signal })) {
+        for await (const event of relay(operations, { cluster, signal: timeout.signal })) {
             node ??= event.node;
+            if (event.line === "PONG" && isUnserved)
+                return describeReply({ status: "503", headers: [] }, node, account);
             if (event.line === "PONG") setTimeout(() => timeout.abort(), TIMEOUT_S * 1000);
             if (event.message) return describeReply(event.message, node, account);
         }
@@ -322,24 +342,38 @@ function describeInterruption(error) {
 }
 
 // <action> is publish or request. <shown> is the account that the user is looking at.
-async function send(action, shown) {
+async function deliver(action, sender, message, shown) {
+    // A request would be delivered even if the node refused the subscription to its inbox.
+    const target = await findTarget(sender, action === request ? `SUB ${newInbox()} 1\r\n` : "");
+    if (target !== shown && !(await confirmTarget(target, shown))) return { text: "Nothing was sent." };
+    return action(sender, message, target).catch(describeInterruption);
+}
+
+async function dryRun(sender, message) {
+    const trace = await traceMessage(sender, message, isListener);
+    return { trace, text: summaryOf(trace) };
+}
+
+// <act> gets the sender and the message, and returns the result.
+async function submit(text, act) {
     if (whyNotSend()) return;
-    const mine = { text: action === request ? "Waiting for the reply…" : "Sending…", isPending: true };
+    const mine = { text, isPending: true };
     const message = { subject: draft.subject.trim(), headers: readHeaders(draft.headers), body: draft.payload };
-    const login = connectOperation(credentials);
     result = mine;
     redraw();
     try {
-        const target = await findTarget(login);
-        if (target === shown || (await confirmTarget(target, shown)))
-            Object.assign(mine, await action(login, message, target).catch(describeInterruption));
-        else mine.text = "Nothing was sent.";
+        Object.assign(mine, await act(currentSender(), message));
     } catch (error) {
         mine.error = explainFailure(error);
     }
-    mine.isPending = false;
+    Object.assign(mine, { isPending: false, at: new Date() });
     redraw();
 }
+
+const send = (action, shown) =>
+    submit(action === request ? "Waiting for the reply…" : "Sending…", (sender, message) =>
+        deliver(action, sender, message, shown),
+    );
 
 const hasWildcard = (subject) => /(^|\.)(\*|>)(\.|$)/.test(subject);
 
@@ -374,7 +408,20 @@ function publishPanel(subject, account, scope) {
                 send(publish, account);
             },
         },
-        h("h2", {}, "Send a message"),
+        h(
+            "h2",
+            {},
+            "Send or trace a message",
+            hasSeveralClusters() &&
+                selectField({
+                    label: "Cluster",
+                    value: chosenCluster(),
+                    options: [...new Set([...cluster.nodes.map((node) => node.cluster), chosenCluster()])].map(
+                        (name) => [name, name],
+                    ),
+                    onchange: (name) => setParameters({ cluster: name }),
+                }),
+        ),
         field("Subject", draft.subject, (value) => {
             draft.subject = value;
             redraw();
@@ -401,12 +448,15 @@ function publishPanel(subject, account, scope) {
             { class: "buttons" },
             button({ type: "submit", class: "primary", onclick: once() }, "Publish"),
             button({ type: "button", onclick: once(() => send(request, account)) }, "Request"),
+            button({ type: "button", onclick: once(() => submit("Tracing…", dryRun)) }, "Trace"),
+            result?.at && !whyNot && h("time", { class: "muted" }, timeOfDay(result.at)),
             h(
                 "p",
                 { id: "sending", class: result?.error && !whyNot ? "error" : "muted", role: "status" },
                 h("bdi", {}, whyNot ?? result?.error ?? result?.text),
             ),
         ),
+        result?.trace && traceTree(result.trace),
         result?.reply && h("ol", { class: "messages", "aria-label": "Reply", tabindex: "0" }, messageRow(result.reply)),
     );
 }
@@ -465,7 +515,7 @@ const credentialsPanel = (subject, account, scope) =>
 
 // What was received or sent belongs to the scope in which that happened. The list of messages grows, so it comes last.
 export function messagePanels(subject, account) {
-    const scope = `${account} ${subject}`;
+    const scope = `${chosenCluster()} ${account} ${subject}`;
     if (listening?.scope !== scope) stopListening();
     return [credentialsPanel, publishPanel, listenPanel].map((panel) => panel(subject, account, scope));
 }

@@ -23,7 +23,13 @@ const serviceLink = ({ service, account }) => [
 ];
 
 export const isOfQueues = ({ kind }) => kind === "work_queues" || kind === "jobs_lost";
-const queuesLink = () => [" ", h("a", { href: addressOf("queues", "") }, "Show the queues")];
+const viewLink = (view) => [" ", h("a", { href: addressOf(view, "") }, `Show the ${view}`)];
+
+function moreAbout(problem) {
+    if (problem.service) return serviceLink(problem);
+    if (problem.kind === "lost_messages") return viewLink("losses");
+    return isOfQueues(problem) ? viewLink("queues") : clientsOf(problem);
+}
 
 // For the list, and for the badge that counts its entries.
 export function allProblems() {
@@ -31,7 +37,7 @@ export function allProblems() {
         fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
     return cluster.problems.map((problem) => ({
         ...problem,
-        more: problem.service ? serviceLink(problem) : isOfQueues(problem) ? queuesLink() : clientsOf(problem),
+        more: moreAbout(problem),
         ...drainProblem(problem),
         node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) },
         action: /node_lost$/.test(problem.kind) && dismissButton(problem.node_id),

@@ -2,7 +2,7 @@
 //
 // The address narrows them down: #/queues?account=SHOP, or #/queues/jobs.%3E?account=SHOP&group=workers
 
-import { byAccountText, GLOBAL_ACCOUNT } from "./accounts.js";
+import { accountFilter, filteredAccount, GLOBAL_ACCOUNT } from "./accounts.js";
 import { addressOf } from "./address.js";
 import { get } from "./api.js";
 import { cluster, isLimited } from "./cluster.js";
@@ -11,7 +11,7 @@ import { lossText, milliseconds, plural, whole } from "./format.js";
 import { SAMPLES } from "./history.js";
 import { accountText } from "./names.js";
 import { allProblems, isOfQueues } from "./overview.js";
-import { backLink, caution, note, selectField, state } from "./parts.js";
+import { backLink, caution, note, state } from "./parts.js";
 import { watched } from "./poll.js";
 import { problemList } from "./problems.js";
 import { chartsOf, SPAN } from "./service_charts.js";
@@ -168,27 +168,8 @@ const columns = [
 
 // --- the view
 
-function accountField(account, queues) {
-    const names = isLimited()
-        ? cluster.me.accounts
-        : [...new Set([account, ...queues.map((q) => q.account)])].filter(Boolean);
-    const options = names.toSorted(byAccountText).map((name) => [name, accountText(name)]);
-    return (
-        names.length > 1 &&
-        selectField({
-            key: "account",
-            label: "Account",
-            value: account,
-            options: isLimited() ? options : [["", "All"], ...options],
-            onchange: (name) => {
-                location.hash = addressOf("queues", "", { account: name });
-            },
-        })
-    );
-}
-
 export function view({ name, query }) {
-    const account = query.get("account") || (isLimited() ? cluster.me.accounts[0] : "");
+    const account = filteredAccount();
     const isShown = (q) =>
         Object.entries({ account, subject: name, group: query.get("group") }).every(
             ([key, wanted]) => !wanted || q[key] === wanted,
@@ -204,7 +185,7 @@ export function view({ name, query }) {
             name === ""
                 ? [
                       h("p", {}, answer !== null && plural(rows.length, "work queue")),
-                      accountField(account, answer?.queues ?? []),
+                      accountFilter("queues", answer?.queues ?? []),
                   ]
                 : h("p", {}, h("a", { href: addressOf("subjects", name, { account }) }, "Show its workers")),
         ),

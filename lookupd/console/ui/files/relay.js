@@ -15,6 +15,8 @@ export function connectOperation({ user, password, token }) {
     return `CONNECT ${JSON.stringify({ name: "natter-lookupd", verbose: false, headers: true, no_responders: true, ...login })}\r\n`;
 }
 
+export const newInbox = () => `_INBOX.${crypto.getRandomValues(new Uint32Array(4)).join("")}.1`;
+
 // <headers> are pairs. <subject> has no blanks.
 export function publishOperation(subject, headers, payload, reply) {
     const names = reply === undefined ? subject : `${subject} ${reply}`;
@@ -59,8 +61,11 @@ function readMessage({ line, base64 = "" }) {
 // Yields { node, cid } first, then { line: 'PONG' } when the node has accepted <operations>, { message } and
 // { dropped }. A listener gets another PONG each second. Throws when the connection ends, and at -ERR, whose text is
 // then the error's <refusal>. Leaving the loop disconnects.
-export async function* relay(operations, { listen = "", signal } = {}) {
-    const response = await open(`relay?${new URLSearchParams({ listen })}`, {
+//
+// <query> has the parameters of /relay. With <isLenient>, it continues after the node has refused a message.
+/** @type {(operations: string, options?: Record<string, any>) => AsyncGenerator<any>} */
+export async function* relay(operations, { signal, isLenient = false, ...query } = {}) {
+    const response = await open(`relay?${new URLSearchParams(query)}`, {
         method: "POST",
         body: operations,
         signal,
@@ -74,7 +79,7 @@ export async function* relay(operations, { listen = "", signal } = {}) {
             text = lines.pop();
             for (const event of lines.map((line) => JSON.parse(line))) {
                 const refusal = /^-ERR '(.*)'/.exec(event.line ?? "")?.[1];
-                if (refusal !== undefined)
+                if (refusal !== undefined && !(isLenient && refusal.startsWith("Permissions")))
                     throw Object.assign(new Error(`The node answered “${refusal}”.`), { refusal });
                 if (event.closed !== undefined)
                     throw new Error(`${event.closed[0].toUpperCase()}${event.closed.slice(1)}.`);

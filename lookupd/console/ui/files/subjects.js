@@ -180,7 +180,7 @@ function reveal(subject) {
 const patternOf = (row) => (row.entry === null ? `${row.path}.>` : row.path);
 
 const addressOfSubject = (subject, name = account) =>
-    addressOf("subjects", subject, { account: name, search: parameter("search") });
+    addressOf("subjects", subject, { account: name, search: parameter("search"), cluster: parameter("cluster") });
 
 function select(row) {
     active = row.path;
@@ -365,7 +365,7 @@ function details(subject) {
         return h(
             "section",
             { class: "card details" },
-            note("Choose a subject to see its subscribers, to listen, and to publish."),
+            note("Choose a subject to see its subscribers, to listen, and to send or trace a message."),
         );
     return h(
         "section",

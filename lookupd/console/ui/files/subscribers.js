@@ -109,6 +109,11 @@ export function subscribersCard(subject, account) {
                   grouped(clients, nodeOf).map(nodeItem),
               )
             : answer?.missing_nodes.length === 0 && nobody(subject, account),
+        h(
+            "p",
+            { class: "legend" },
+            "Mappings, imports, permissions and leaf nodes also decide who receives a message. A trace shows them.",
+        ),
         unlisted > 0 &&
             h("p", { class: "legend" }, `This omits the ${plural(unlisted, "client")} that connected last.`),
     );
