@@ -76,6 +76,7 @@ static const struct system_endpoint {
     {"PROFILEZ", TO_ALL | TO_THIS, profile_write},
     {"INFO", TO_ACCOUNT, account_info_write},
     {"STATZ", TO_ACCOUNT, accstatz_write},
+    {"ACCSTATZ", TO_THIS, accstatz_write}, /* only in natter: lookup daemons ask each node */
     {"TRAFFICZ", TO_ALL | TO_THIS | TO_ACCOUNT, trafficz_write},
     {"TENANTZ", TO_ALL | TO_THIS, tenantz_write},
 };
