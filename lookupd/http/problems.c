@@ -44,7 +44,7 @@ void problems_add(struct problems *problems, struct problem problem, const char 
     if (problem.service.len > 0) {
         json_put_text(out, "service", problem.service);
         json_put_text(out, "account", problem.account);
-        json_put_text(out, "cluster", problem.cluster);
     }
+    json_put_text_if(out, "cluster", problem.cluster);
     json_put_close(out, '}');
 }

@@ -23,9 +23,9 @@ struct problem {
     const char *node_id;
     uint64_t since_wall_ns;
     const struct incident *clients[PROBLEM_CLIENTS_MAX]; /* the latest first; then NULL */
-    struct bytes service;                                /* its name, or empty; with the next two */
+    struct bytes service;                                /* its name, or empty; with the next one */
     struct bytes account;
-    struct bytes cluster;
+    struct bytes cluster; /* of the node or the service */
 };
 
 /* Adds a problem with a human-readable text. Ignores those beyond API_LIMIT_MAX. */

@@ -163,7 +163,8 @@ static const struct option options_table[] = {
              "these addresses and networks"},
     {"http.public_reads", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(http_public_reads),
      .is_reloadable = true,
-     .help = "Allow unauthenticated read access, even if users are configured"},
+     .help = "Allow unauthenticated read access, even if users are configured. A reload can turn "
+             "this off, but only a restart turns it on"},
     {"http.public_discovery", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL,
      FIELD(http_public_discovery), .is_reloadable = true,
      .help = "Allow unauthenticated access to the services of all accounts and to the metrics, but "

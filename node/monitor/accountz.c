@@ -190,6 +190,8 @@ void put_outages(struct doc *doc, const struct broker *broker)
                    subtract_or_zero(until_ns, outage->since_ns) / CLOCK_NS_PER_MS);
         doc_flag(doc, "is_back", outage->until_ns != 0);
         doc_str(doc, "cause", status_reason(outage->why));
+        if (outage->is_dismissed)
+            doc_flag(doc, "is_dismissed", true);
         doc_close(doc, '}');
     }
     doc_close(doc, ']');

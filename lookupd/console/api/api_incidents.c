@@ -101,6 +101,8 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         [INCIDENT_DISMISSED] = "was dismissed",
         [INCIDENT_DRAINED] = "started draining",
         [INCIDENT_UNDRAINED] = "was put back into service",
+        [INCIDENT_REBALANCING] = "started moving clients for a rebalance",
+        [INCIDENT_REBALANCED] = "ended its rebalance",
         [INCIDENT_CUT_OFF] = "was disconnected",
         [INCIDENT_SERVICE_DOWN] = "lost its last healthy instance",
         [INCIDENT_SERVICE_UP] = "has a healthy instance again",

@@ -51,6 +51,7 @@ static void find_lost_nodes(struct problems *problems, bool wants_leafs)
                                         .kind = is_leaf ? "leafnode_lost" : "node_lost",
                                         .node = t->name,
                                         .node_id = t->id,
+                                        .cluster = bytes_of_str(t->cluster),
                                         .since_wall_ns = t->since_wall_ns};
 
         if (is_leaf != wants_leafs || !lost_nodes_is_problem(problems->registry, t))
@@ -83,17 +84,31 @@ static void report_lost_jobs(struct problems *problems, struct problem problem, 
     }
 }
 
-/* Returns the number of recent crashes for each name of a node, or NULL. <first> is the first recent incident. */
+struct node_key {
+    char text[2 * INCIDENT_TEXT_MAX + 2];
+};
+
+static struct node_key key_of(const struct incident *incident)
+{
+    struct node_key key;
+
+    snprintf(key.text, sizeof key.text, "%s %s", incident->texts[INCIDENT_CLUSTER],
+             incident->texts[INCIDENT_NODE]);
+    return key;
+}
+
+/* Returns the number of recent crashes for each key_of() a node, or NULL. <first> is the first recent incident. */
 static json_t *count_crashes(const struct registry *registry, size_t first)
 {
     json_t *counts = json_object();
 
     for (size_t i = first; i < registry->incidents.count; i++) {
-        const char *node = registry->incidents.entries[i].incident->texts[INCIDENT_NODE];
+        if (lost_nodes_is_crash(registry, i)) {
+            struct node_key key = key_of(registry->incidents.entries[i].incident);
 
-        if (lost_nodes_is_crash(registry, i))
-            json_object_set_new(counts, node,
-                                json_integer((json_int_t)json_read_number(counts, node) + 1));
+            json_object_set_new(counts, key.text,
+                                json_integer((json_int_t)json_read_number(counts, key.text) + 1));
+        }
     }
     return counts;
 }
@@ -127,13 +142,14 @@ static void find_recent_losses(struct problems *problems)
                                         .kind = "node_crashed",
                                         .node = incident->texts[INCIDENT_NODE],
                                         .node_id = incident->texts[INCIDENT_NODE_ID],
+                                        .cluster = bytes_of_str(incident->texts[INCIDENT_CLUSTER]),
                                         .since_wall_ns = incident->at_ns};
 
         if (incident->kind != INCIDENT_LOST)
             continue;
         if (lost_nodes_is_crash(problems->registry, i)) {
-            report_crashes(problems, problem, json_read_number(crashes, problem.node));
-            json_object_del(crashes, problem.node);
+            report_crashes(problems, problem, json_read_number(crashes, key_of(incident).text));
+            json_object_del(crashes, key_of(incident).text);
         }
         report_lost_jobs(problems, problem, json_object_get(left, problem.node_id));
         json_object_del(left, problem.node_id);
@@ -150,6 +166,7 @@ static struct problem node_problem(const struct member *m, const char *kind, uin
                             .kind = kind,
                             .node = member_name(m),
                             .node_id = m->info.server_id,
+                            .cluster = bytes_of_str(member_cluster(m)),
                             .since_wall_ns = since_wall_ns};
 }
 
@@ -158,14 +175,14 @@ static void check_state(struct problems *problems, const struct member *m)
     uint64_t since_ns = m->state_since_wall_ns != 0 ? m->state_since_wall_ns : m->since_wall_ns;
 
     if (member_state(problems->registry, m) == MEMBER_DRAINING) {
-        problems_add(problems, node_problem(m, "node_draining", since_ns),
-                     "The node is draining%s%s",
-                     m->is_drained && !choice_has_room_elsewhere(problems->registry, m)
-                         ? ", but keeps its clients, because the other nodes have no room for them."
-                         : ": no new clients are sent to it.",
-                     m->condition.lost_on_stop > 0
-                         ? " Stopping it would lose jobs or stored messages that no node in service has."
-                         : "");
+        problems_add(
+            problems, node_problem(m, "node_draining", since_ns), "The node is draining%s%s",
+            m->is_drained && !choice_has_room_elsewhere(problems->registry, m)
+                ? ", but keeps its clients, because the other nodes have no room for them."
+                : ": no new clients are sent to it.",
+            m->condition.lost_on_stop > 0
+                ? " Stopping it would lose jobs or stored messages that no node in service has."
+                : "");
     }
     if (member_lacks_load(m)) {
         problems_add(problems, node_problem(m, "no_load", m->since_wall_ns),

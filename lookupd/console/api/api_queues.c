@@ -1,4 +1,5 @@
 /* /queues: the work queues of an account. The daemon asks the nodes for their /queuez, and adds up their parts. */
+#include "lib/base/minmax.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lookupd/console/api/endpoints.h"
@@ -7,6 +8,8 @@
 #include "lookupd/registry/members/member.h"
 
 #include <stdlib.h>
+
+constexpr uint64_t BEHIND_MS = 10'000; /* as in the alert NatterJobsWait */
 
 static const char *const sums[] = {"depth",     "bytes",    "in_flight",   "abandoned",
                                    "workers",   "received", "handed_over", "finished",
@@ -42,21 +45,57 @@ static void add_number(struct queues *queues, json_t *object, const char *name, 
     set(queues, object, name, json_integer(sum < INT64_MAX ? (json_int_t)sum : INT64_MAX));
 }
 
+static void note_loss(struct queues *queues, json_t *row, uint64_t age_ms)
+{
+    if (json_object_get(row, "last_lost_ms") == nullptr ||
+        age_ms < json_read_number(row, "last_lost_ms"))
+        set(queues, row, "last_lost_ms", json_integer((json_int_t)age_ms));
+}
+
+/* Notes when nodes were lost with jobs of the queue <key>. */
+static void note_lost_nodes(struct queues *queues, const struct registry *registry, const char *key)
+{
+    for (size_t i = 0; i < registry->incidents.count; i++) {
+        const struct incident *loss = registry->incidents.entries[i].incident;
+
+        if (loss->kind == INCIDENT_LOST &&
+            json_read_number(json_object_get(registry->lost_depths, loss->texts[INCIDENT_NODE_ID]),
+                             key) > 0)
+            note_loss(queues, json_object_get(queues->rows, key),
+                      (registry->wall_ns - min_of(loss->at_ns, registry->wall_ns)) /
+                          CLOCK_NS_PER_MS);
+    }
+}
+
+/* A loss counts for as long as /problems reports a crash. */
+static const char *state_of(const json_t *row)
+{
+    if (json_object_get(row, "owner") == nullptr)
+        return "unknown";
+    if (json_read_number(row, "workers") == 0 && json_read_number(row, "depth") > 0)
+        return "unserved";
+    if (json_object_get(row, "last_lost_ms") != nullptr &&
+        json_read_number(row, "last_lost_ms") < LOST_NODES_CRASH_NS / CLOCK_NS_PER_MS)
+        return "losing";
+    if (json_object_get(row, "trouble") != nullptr)
+        return "problem";
+    return json_read_number(row, "oldest_ms") > BEHIND_MS ? "behind" : "ok";
+}
+
 /* Adds one node's <part> of a queue to its <row>. */
 static void add_part(struct queues *queues, json_t *row, const json_t *part, const char *node)
 {
     uint64_t oldest_ms = json_read_number(part, "oldest_ms");
     json_t *reasons = json_object_get(part, "lost_by_reason");
-    json_t *last_lost = json_object_get(part, "last_lost_ms");
 
     if (json_is_true(json_object_get(part, "is_owner")))
         set(queues, row, "owner", json_string(node));
     if (oldest_ms >= json_read_number(row, "oldest_ms"))
         set(queues, row, "oldest_ms", json_integer((json_int_t)oldest_ms));
-    if (json_is_integer(last_lost) &&
-        (json_object_get(row, "last_lost_ms") == nullptr ||
-         json_read_number(part, "last_lost_ms") < json_read_number(row, "last_lost_ms")))
-        set(queues, row, "last_lost_ms", json_incref(last_lost));
+    if (json_object_get(part, "last_lost_ms") != nullptr)
+        note_loss(queues, row, json_read_number(part, "last_lost_ms"));
+    if (json_read_text(part, "trouble")[0] != '\0')
+        set(queues, row, "trouble", json_incref(json_object_get(part, "trouble")));
     for (size_t i = 0; i < sizeof sums / sizeof sums[0]; i++)
         add_number(queues, row, sums[i], json_read_number(part, sums[i]));
     for (void *at = json_object_iter(reasons); at != NULL; at = json_object_iter_next(reasons, at))
@@ -69,6 +108,7 @@ static void add_part(struct queues *queues, json_t *row, const json_t *part, con
         add_number(queues, row, "unfinished", json_read_number(row, "in_flight"));
         add_number(queues, row, "unfinished", json_read_number(row, "abandoned"));
     }
+    set(queues, row, "state", json_string(state_of(row)));
 }
 
 static bool take_parts(struct api_later *later, uint32_t index, struct member *member,
@@ -101,6 +141,8 @@ static bool take_parts(struct api_later *later, uint32_t index, struct member *m
                           "cluster", cluster, "lost", (json_int_t)lost, "history",
                           queues->history ? json_array() : NULL, "lost_by_reason", "node_lost",
                           lost > 0 ? json_integer((json_int_t)lost) : NULL));
+            if (lost > 0)
+                note_lost_nodes(queues, later->registry, key);
         }
         add_part(queues, json_object_get(queues->rows, key), part, later->nodes[index].name);
         json_array_append(json_object_get(json_object_get(queues->rows, key), "history"),

@@ -16,6 +16,8 @@ const char *incident_kind_name(enum incident_kind kind)
         [INCIDENT_DISMISSED] = "node.dismissed",
         [INCIDENT_DRAINED] = "node.drained",
         [INCIDENT_UNDRAINED] = "node.undrained",
+        [INCIDENT_REBALANCING] = "node.rebalancing",
+        [INCIDENT_REBALANCED] = "node.rebalanced",
         [INCIDENT_CUT_OFF] = "client.cut_off",
         [INCIDENT_SERVICE_DOWN] = "service.down",
         [INCIDENT_SERVICE_UP] = "service.up",
@@ -196,6 +198,11 @@ void incidents_add(struct incidents *incidents, const struct incident *incident,
     }
     insert_entry(incidents, &entry);
     keep_limits(incidents, &entry);
+}
+
+void incidents_remove(struct incidents *incidents, size_t index)
+{
+    remove_entries(incidents, index, 1);
 }
 
 void incidents_expire(struct incidents *incidents, uint64_t wall_ns)

@@ -33,6 +33,8 @@ enum incident_kind {
     INCIDENT_DISMISSED,
     INCIDENT_DRAINED,
     INCIDENT_UNDRAINED,
+    INCIDENT_REBALANCING,
+    INCIDENT_REBALANCED,   /* whatever the result is */
     INCIDENT_CUT_OFF,      /* a client */
     INCIDENT_SERVICE_DOWN, /* it has no healthy instance */
     INCIDENT_SERVICE_UP,
@@ -100,6 +102,8 @@ struct incidents {
 /* Adds a copy of <incident>, whose texts may be NULL. Does nothing if it is known already, too old, or if memory runs
  * out. */
 void incidents_add(struct incidents *incidents, const struct incident *incident, uint64_t wall_ns);
+
+void incidents_remove(struct incidents *incidents, size_t index);
 
 /* Removes those that are older than INCIDENTS_KEPT_NS. */
 void incidents_expire(struct incidents *incidents, uint64_t wall_ns);

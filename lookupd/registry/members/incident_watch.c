@@ -65,6 +65,39 @@ void incident_watch_state(struct member *member)
     watch->commanded_by[0] = '\0';
 }
 
+static void on_rebalance_result(void *arg, uint32_t, struct bytes json)
+{
+    struct member *member = arg;
+    struct incident incident = incident_watch_about(member, INCIDENT_REBALANCED);
+    json_auto_t *answer = json_read(json);
+    const json_t *data = json_object_get(answer, "data");
+    const char *state = json_read_text(data, "state");
+    char reason[INCIDENT_TEXT_MAX];
+
+    snprintf(reason, sizeof reason, "it moved %llu of %llu clients%s",
+             (unsigned long long)json_read_number(data, "moved"),
+             (unsigned long long)json_read_number(data, "planned"),
+             strcmp(state, "clients_return") == 0 ? ", and gave up because they came back"
+             : strcmp(state, "cancelled") == 0    ? ", and was cancelled"
+                                                  : "");
+    if (data != nullptr)
+        incident.texts[INCIDENT_REASON] = reason;
+    incident_watch_record(member->session->registry, incident);
+}
+
+void incident_watch_info(struct member *member)
+{
+    struct registry *registry = member->session->registry;
+
+    if (member->info.rebalancing == member->watch.is_rebalancing)
+        return;
+    member->watch.is_rebalancing = member->info.rebalancing;
+    if (member->info.rebalancing)
+        incident_watch_record(registry, incident_watch_about(member, INCIDENT_REBALANCING));
+    else
+        requests_send_to_node(registry, member, "REBALANCE", "", on_rebalance_result, member, 0);
+}
+
 /* --- clients ---------------------------------------------------------------------------------- */
 
 static void record_client(const struct member *member, const json_t *row)

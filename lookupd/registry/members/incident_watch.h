@@ -19,6 +19,7 @@ struct registry;
 struct incident_watch {
     bool has_joined; /* that is in the list */
     bool is_draining;
+    bool is_rebalancing;
     char commanded_by[64]; /* the user of the last drain or undrain */
     uint64_t commanded_ns;
     /* These three: at the last question about clients that the node has answered. */
@@ -42,6 +43,7 @@ void incident_watch_joined(struct member *member);
 
 void incident_watch_load(struct member *member);  /* after each load report */
 void incident_watch_state(struct member *member); /* after each change of its state */
+void incident_watch_info(struct member *member);  /* after each INFO */
 
 /* Call it before a drain or undrain. */
 void incident_watch_command(struct member *member, const char *user);

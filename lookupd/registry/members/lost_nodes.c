@@ -5,6 +5,7 @@
 #include "lookupd/registry/members/server_session.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #define KEY_SIZE 2048
 #define QUEUE_SAMPLES 26       /* four minutes, at one in ten seconds */
@@ -205,12 +206,33 @@ static void keep_depths(json_t **lost, const struct member *member)
 
 /* --- joining and leaving ---------------------------------------------------------------------- */
 
+/* Nodes disconnect from a daemon that is paused, which it notices when it resumes. If the same process then registers
+ * again, it was never lost. Returns whether that is the case. */
+static bool retract_loss(struct registry *registry, const struct tombstone *t)
+{
+    struct incidents *incidents = &registry->incidents;
+
+    if (t->since_wall_ns - registry->resumed_wall_ns >
+        (uint64_t)registry->options->ping_interval_ns)
+        return false;
+    for (size_t i = incidents->count; i-- > 0;) {
+        const struct incident *incident = incidents->entries[i].incident;
+
+        if (incident->kind == INCIDENT_LOST &&
+            strcmp(incident->texts[INCIDENT_NODE_ID], t->id) == 0) {
+            incidents_remove(incidents, i);
+            return true;
+        }
+    }
+    return false;
+}
+
 void lost_nodes_joined(struct registry *registry, const struct member *member)
 {
     const struct incident returned = incident_watch_about(member, INCIDENT_RETURNED);
     const struct tombstone *own = tombstones_find(&registry->tombstones, member->info.server_id);
 
-    if (own != NULL && own->is_lost)
+    if (own != NULL && own->is_lost && !retract_loss(registry, own))
         record_step(registry, own, INCIDENT_RETURNED, NULL);
     tombstones_forget(&registry->tombstones, member->info.server_id);
     json_object_del(registry->lost_depths, member->info.server_id);
@@ -366,6 +388,14 @@ bool lost_nodes_is_crash(const struct registry *registry, size_t index)
 
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user)
 {
+    json_auto_t *request = json_pack("{s:s}", "node", tombstone->name);
+    char *text = tombstone_is_leaf(tombstone) ? nullptr : json_dumps(request, JSON_COMPACT);
+
+    for (struct member *m = registry->members; m != nullptr && text != nullptr; m = m->next) {
+        if (member_is_natter(m) && strcmp(member_cluster(m), tombstone->cluster) == 0)
+            requests_send_to_node(registry, m, "DISMISS", text, nullptr, nullptr, 0);
+    }
+    free(text);
     record_step(registry, tombstone, INCIDENT_DISMISSED, user);
     tombstones_remove(&registry->tombstones, tombstone);
 }
@@ -410,6 +440,7 @@ static void recall_outage(struct registry *registry, const struct member *witnes
     loss.is_silent = is_silent;
     loss.texts[INCIDENT_REASON] = departure_name(reason);
     if (!json_is_false(json_object_get(outage, "is_back")) ||
+        json_is_true(json_object_get(outage, "is_dismissed")) ||
         loss.at_ns >= witness->since_wall_ns ||
         loss.at_ns + LOST_NODES_SHOWN_NS <= registry->wall_ns ||
         strlen(loss.texts[INCIDENT_NODE]) > INCIDENT_TEXT_MAX || may_be_replaced(registry, &loss) ||

@@ -40,7 +40,7 @@ bool lost_nodes_is_problem(const struct registry *registry, const struct tombsto
  * and there is evidence that the node failed rather than the daemon's link to it. */
 bool lost_nodes_is_crash(const struct registry *registry, size_t index);
 
-/* Frees <tombstone>. <user> may be "". */
+/* Frees <tombstone>, and tells the nodes of its cluster, which remember that for later daemons. <user> may be "". */
 void lost_nodes_dismiss(struct registry *registry, struct tombstone *tombstone, const char *user);
 
 /* <own> is "natter" in the answer of <witness> to VARZ, or any JSON, or NULL. Notes its outages and the depths of its

@@ -80,6 +80,10 @@ void registry_set_options(struct registry *registry, const struct registry_optio
 
 void registry_set_time(struct registry *registry, uint64_t now_ns, uint64_t wall_ns)
 {
+    uint64_t due_ns = max_of(registry->now_ns, timers_next_due(&registry->timers));
+
+    if (now_ns > due_ns && now_ns - due_ns > (uint64_t)registry->options->ping_interval_ns)
+        registry->resumed_wall_ns = wall_ns;
     if (now_ns > registry->now_ns)
         registry->now_ns = now_ns;
     registry->wall_ns = wall_ns;
@@ -343,6 +347,8 @@ static void set_drained(struct registry *registry, struct member *member, bool i
     enum member_state before = member_state(registry, member);
 
     member->is_drained = is_drained;
+    if (!is_drained)
+        member->tombstoned_until_ns = 0;
     send_node_request(member, is_drained ? "DRAIN" : "UNDRAIN");
     if (member_state(registry, member) != before)
         registry_state_changed(registry, member);

@@ -116,6 +116,8 @@ struct registry {
     uint64_t wall_ns; /* since 1970, for display */
     uint64_t started_ns;
     uint64_t started_wall_ns;
+    uint64_t
+        resumed_wall_ns; /* when it last ran again after a pause of over ping_interval; 0: never */
     struct server_session *sessions; /* all open ones, registered or not */
     struct member *members;          /* in the order in which they joined */
     struct member **members_end;

@@ -224,8 +224,10 @@ static enum status on_info(struct server_session *session, const struct route_ev
     st = session->member == NULL ? registration_register(session, &info)
                                  : registration_update(session, &info);
     server_info_fini(&info);
-    if (session->member != NULL)
+    if (session->member != NULL) {
+        incident_watch_info(session->member);
         session->registry->watcher->changed(session->registry, session->member);
+    }
     return st;
 }
 

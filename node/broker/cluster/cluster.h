@@ -56,6 +56,7 @@ struct outage {
     uint64_t since_ns; /* for a node that fell silent: when it was last heard */
     uint64_t until_ns; /* 0: it has not come back */
     enum status why;
+    bool is_dismissed; /* by an operator, so a lookup daemon that starts does not report the node */
 };
 
 struct cluster_callbacks {

@@ -37,6 +37,8 @@ static void put_queue(const struct work_queue_stats *stats, void *doc)
     doc_number(doc, "lost", count_lost(stats));
     if (count_lost(stats) > 0)
         doc_number(doc, "last_lost_ms", stats->loss_age_ns / CLOCK_NS_PER_MS);
+    if (stats->trouble != nullptr)
+        doc_str(doc, "trouble", stats->trouble);
     doc_open(doc, "lost_by_reason", '{');
     for (enum loss reason = LOSS_NONE + 1; reason < LOSS_COUNT; reason++) {
         if (stats->lost[reason] > 0)

@@ -543,6 +543,15 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     return is_done;
 }
 
+static bool has_only_late_workers(const struct work_queue *q)
+{
+    const struct job_worker *w = q->workers;
+
+    while (w != nullptr && w->is_late)
+        w = w->next;
+    return q->workers != nullptr && w == nullptr;
+}
+
 /* Returns the rest of a sentence about the queue, or NULL. */
 static const char *find_trouble(struct work_queue *q)
 {
@@ -555,6 +564,9 @@ static const char *find_trouble(struct work_queue *q)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
     if (now_ns < q->doubt_until_ns)
         return "has perhaps lost jobs in transit to a lost node. 'natter queues' counts them.";
+    if (q->owner == nullptr && has_only_late_workers(q))
+        return "has only workers whose last job has timed out. Respond to each job within "
+               "max_work.";
     return NULL;
 }
 
@@ -616,6 +628,7 @@ void work_queues_list_account(struct account *account, work_queue_visit_fn *visi
         stats.depth += stats.arriving;
         stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
         stats.loss_age_ns = queue_now_ns(q) - q->last_loss_ns;
+        stats.trouble = find_trouble(q);
         if (!q->is_removed)
             visit(&stats, arg);
     }

@@ -36,6 +36,7 @@ struct work_queue_stats {
     uint64_t perhaps_lost; /* sent to a node that was lost before it had confirmed them */
     uint64_t lost[LOSS_COUNT];
     uint64_t loss_age_ns; /* the time since the last of these, if there is one */
+    const char *trouble;  /* the rest of a sentence about the queue; nullptr: none */
 };
 
 /* Calls <visit> for each queue, account by account. The stats are valid during the call. */

@@ -4,6 +4,7 @@
 #include "lib/base/list.h"
 #include "lib/base/log.h"
 #include "lib/base/text.h"
+#include "lib/json/read.h"
 #include "lib/nats/parser.h"
 #include "lib/nats/server_request.h"
 #include "lib/nats/subject.h"
@@ -127,6 +128,21 @@ static char *answer_move(struct system_account *system, struct waiting_request *
     return NULL;
 }
 
+/* Lookup daemons keep nothing across a restart, so the nodes remember that an operator has dismissed a lost one. */
+static char *answer_dismiss(struct system_account *system, struct waiting_request *request)
+{
+    struct cluster *cluster = system->home->broker->cluster;
+    json_auto_t *options = json_read(request->payload);
+    const char *name = json_read_text(options, "node");
+
+    for (size_t i = 0; cluster != nullptr && i < CLUSTER_OUTAGES_MAX; i++) {
+        struct outage *outage = &cluster->outages[i];
+
+        outage->is_dismissed |= outage->name != nullptr && strcmp(outage->name, name) == 0;
+    }
+    return nullptr;
+}
+
 static char *write_answer(struct system_account *system, const struct system_answer *answer)
 {
     char cluster[CLUSTER_NAME_MAX + 1];
@@ -203,7 +219,7 @@ static char *answer_reload(struct system_account *system, struct waiting_request
                     .text = "can only reload config when a file is provided using -c or --config"});
 }
 
-/* The requests besides endpoints. They are those of nats-server, except DRAIN, UNDRAIN, MOVE and REBALANCE. */
+/* The requests besides endpoints. They are those of nats-server, except DRAIN and the following ones. */
 static const struct request_kind kinds[] = {
     {"", TO_ALL, answer_statsz, true, false},
     {"STATSZ", TO_ALL | TO_THIS, answer_statsz, true, false},
@@ -216,6 +232,7 @@ static const struct request_kind kinds[] = {
     {"UNDRAIN", TO_THIS, answer_drain, true, true},
     {"MOVE", TO_THIS, answer_move, true, true},
     {"REBALANCE", TO_THIS, answer_rebalance, true, true},
+    {"DISMISS", TO_THIS, answer_dismiss, true, true},
 };
 
 /* --- answering --------------------------------------------------------------------------------- */

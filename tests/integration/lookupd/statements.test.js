@@ -7,7 +7,7 @@ const { connect } = require("nats");
 const { OPERATOR, until, withCluster } = require("../../support/harness");
 const { run } = require("../../support/harness/cli.js");
 
-const RULES = `last_value: [ "prices.>" ], work_queues: [ { subject: jobs, group: workers, max_wait: 10m } ]`;
+const RULES = `last_value: [ "prices.>" ], work_queues: [ { subject: jobs, group: workers, max_wait: 10m, max_work: 200ms } ]`;
 
 async function startNodes(cluster, names, config = "") {
     const daemon = await cluster.daemon();
@@ -48,5 +48,85 @@ test(
         await hasLosses("2+1 0+0 0+0");
         await Promise.all([nodes[1].stop(), nodes[2].stop()]);
         assert.deepEqual(await lossOf("a"), { values: 1, work_queues: 2 });
+    }),
+);
+
+const kindsOf = async (daemon, query = "") =>
+    (await daemon.json(`/incidents?${query}`)).incidents.map(({ kind }) => kind);
+
+test(
+    "a queue is not ok while its jobs time out, nor after a crash has lost some",
+    withCluster(async (cluster) => {
+        const { daemon, nodes } = await startNodes(cluster, ["a", "b"], RULES);
+        const queueWith = (isWanted, what) =>
+            until(async () => JSON.parse((await daemon.get("/queues")).body).queues?.find(isWanted), what);
+        const { owner } = await queueWith(({ state }) => state === "ok", "the queue is ok");
+        const [victim, survivor] = nodes[0].name === owner ? nodes : nodes.toReversed();
+        const client = await connect({ servers: survivor.url, reconnect: false });
+        const worker = client.subscribe("jobs", { queue: "workers", callback: () => {} });
+        client.publish("jobs");
+        const late = await queueWith(({ state }) => state === "problem", "the job has timed out");
+        assert.deepEqual([late.timed_out, /last job has timed out/.test(late.trouble)], [1, true]);
+
+        await worker.drain();
+        client.publish("jobs");
+        await queueWith(({ depth }) => depth === 1, "a job waits");
+        await victim.kill();
+        const after = await queueWith((queue) => queue.owner === survivor.name, "the queue has a new owner");
+        assert.deepEqual([after.state, after.lost], ["losing", 1]);
+        await client.close();
+    }),
+);
+
+test(
+    "undrain shows a hidden node again",
+    withCluster(async (cluster) => {
+        const { daemon } = await startNodes(cluster, ["a"]);
+        await natter(daemon, "tombstone", "a");
+        assert.match((await natter(daemon, "undrain", "a")).stdout, /^a +shop +- +up /m);
+        assert.equal((await daemon.get("/connect")).status, 200);
+    }),
+);
+
+test(
+    "nodes are not lost because the daemon was paused, unless they have died meanwhile",
+    withCluster(async (cluster) => {
+        const { daemon, nodes } = await startNodes(cluster, ["a", "b", "c"]);
+        daemon.signal("SIGSTOP");
+        try {
+            await Promise.all(nodes.map((node) => node.logs("Stale Connection")));
+            await nodes[2].kill();
+        } finally {
+            daemon.signal("SIGCONT");
+        }
+        await until(async () => {
+            const { nodes: registered, tombstones } = await daemon.json("/nodes");
+            return (
+                tombstones.map(({ name }) => name).join() === "c" && registered.filter(({ load }) => load).length === 2
+            );
+        }, "two nodes are back");
+        const { incidents } = await daemon.json("/incidents?kind=lost,returned");
+        assert.deepEqual(
+            incidents.map(({ kind, node }) => `${kind} ${node}`),
+            ["node.lost c"],
+        );
+    }),
+);
+
+test(
+    "a dismissed node stays dismissed when the daemon restarts",
+    withCluster(async (cluster) => {
+        const { daemon, nodes } = await startNodes(cluster, ["a", "b", "c"]);
+        await Promise.all([nodes[1].kill(), nodes[2].kill()]);
+        await until(async () => (await daemon.json("/losses")).outages.length === 2, "the last node misses two");
+        await until(async () => (await daemon.post("/nodes/b/dismiss")).status === 200, "b is dismissed");
+        await daemon.get("/nodes/a/config"); // the node answers in order
+        await daemon.kill();
+        await daemon.start().isUp();
+        await until(async () => (await kindsOf(daemon, "node=c")).includes("node.lost"), "c is recalled");
+        assert.deepEqual(
+            (await daemon.tombstones()).map(({ name }) => name),
+            ["c"],
+        );
     }),
 );

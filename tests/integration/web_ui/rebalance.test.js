@@ -17,11 +17,13 @@ test(
         const clients = await connectClients(t, 4, () => target.port);
         const browser = await openBrowser();
         try {
-            const page = await browser.look(daemon, "nodes", { expected: /status of 401/ });
+            const page = await browser.look(daemon, "nodes", {
+                expected: /status of 401|ERR_CONNECTION|ERR_EMPTY_RESPONSE/,
+            });
             await page.press("Rebalance…");
             await page.sees("2 of 4 from old", "dialog");
             await page.press("Rebalance");
-            await page.sees("old has stopped: clients come back");
+            await page.sees("The rebalance has failed at old: clients come back", ".outcome");
 
             target = added;
             await page.press("Rebalance…");
@@ -29,6 +31,22 @@ test(
             await page.press("Rebalance");
             await page.sees("The rebalance is done, and has moved 2 clients.");
             assert.deepEqual([clients.at(old), clients.at(added)], [2, 2]);
+            await page.seesNot("The rebalance is done", ".outcome");
+
+            // Somebody else starts one, and the daemon restarts while it runs.
+            target = old;
+            await connectClients(t, 200, () => target.port);
+            target = added;
+            await daemon.post("/rebalance/start");
+            await daemon.kill();
+            await daemon.start().isUp();
+            await until(async () => (await daemon.nodes()).some(({ rebalancing }) => rebalancing), "the daemon knows");
+            await page.press("Stop moving");
+            await page.sees("The rebalance was cancelled", ".outcome");
+            await page.goTo("events");
+            await page.sees(
+                /old ended its rebalance: it moved \d+ of 100 clients, and was cancelled[^]*old started moving/,
+            );
         } finally {
             await browser.close();
         }

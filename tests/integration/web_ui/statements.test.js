@@ -89,7 +89,10 @@ test("a drained node is not safe to stop while only it has jobs or stored messag
     const page = await look("nodes");
     await page.sees("draining: stopping it would lose 2 jobs and 1 stored message", "tbody");
     await page.goTo("");
-    await page.sees("Stopping it would lose 2 jobs and 1 stored message that no node in service has.", ".problems .warning");
+    await page.sees(
+        "Stopping it would lose 2 jobs and 1 stored message that no node in service has.",
+        ".problems .warning",
+    );
     assert.match(stderr, /would lose 2 jobs[^]*would lose 1 stored message/);
     await until(async () => /Stopping it would lose/.test((await daemon.get("/problems")).body), "/problems warns");
 
@@ -111,9 +114,7 @@ test("a node that shuts down cannot be undrained, whether or not it was drained 
             }
             leaving.signal("SIGUSR2");
             const page = await look(`nodes/${name}`);
-            await page.press("Undrain…");
-            await page.press("Undrain");
-            await page.sees("The node is shutting down, which cannot be undone.", "main .error");
+            await page.sees(/shutting down$/, ".heading");
             const { status, stderr } = await natter("undrain", name);
             assert.equal(status, 1);
             assert.match(stderr, /cannot undrain the node, because it is shutting down/);
@@ -122,6 +123,15 @@ test("a node that shuts down cannot be undrained, whether or not it was drained 
             await client.close();
         }
     }
+});
+
+test("the page of a node that has crashed and restarted shows the warning and the crash", async () => {
+    const page = await look("nodes/n2");
+    const crashed = cluster.nodes.find(({ name }) => name === "n2");
+    await crashed.kill();
+    await crashed.start().isUp();
+    await page.sees("The node stopped unexpectedly", ".problems");
+    await page.sees(/n2 .*joined[^]*n2 .*was lost/, ".latest");
 });
 
 test("a restart of the daemon between two polls is noticed", async () => {

@@ -48,8 +48,8 @@ export const pageOffset = () => Number(/^\d*/.exec(parameter("offset"))?.[0]);
 /** @type {{ nodes: NamedNode[], tombstones: NamedNode[], events: { node: NamedNode }[] }} */
 const cluster = untypedCluster;
 
-/** @param {string} id */
-const findNode = (id) =>
+/** @type {(id: string) => NamedNode | undefined} */
+export const findNode = (id) =>
     cluster.nodes.find((node) => node.id === id) ??
     cluster.tombstones.find((node) => node.id === id) ??
     cluster.events.find(({ node }) => node.id === id)?.node;

@@ -12,7 +12,7 @@ import { duration } from "./format.js";
 import * as losses from "./losses.js";
 import * as nodes from "./nodes.js";
 import * as overview from "./overview.js";
-import { announce, icon, note } from "./parts.js";
+import { announce, icon, note, NOTICE_MS, outcomeNotice } from "./parts.js";
 import * as queues from "./queues.js";
 import * as services from "./services.js";
 import { connectionState, userMenu } from "./session.js";
@@ -22,7 +22,6 @@ import * as tenants from "./tenants.js";
 const views = { overview, nodes, clients, subjects, services, queues, tenants, losses, events };
 const isOfAccount = (view) => ["clients", "subjects", "services", "queues", "tenants", "losses"].includes(view);
 const isOffered = (view) => !isLimited() || isOfAccount(view);
-const NOTICE_MS = 15_000;
 
 // --- the address
 
@@ -208,6 +207,7 @@ function draw() {
             },
             content(),
         ),
+        outcomeNotice(),
     );
 }
 

@@ -117,9 +117,18 @@ function addRates(nodes) {
 // Messages per second from and to the clients of a node, or null.
 export const clientMessages = ({ rates }) => rates && rates.in_client_msgs + rates.out_client_msgs;
 
+// A node gets a new id when it restarts.
+const isAboutEarlierRun = (problem, node) =>
+    ["node_crashed", "jobs_lost"].includes(problem.kind) &&
+    problem.node === node.name &&
+    problem.cluster === node.cluster;
+
 // The problems of a node, the worst first. That it drains is its state.
 export const problemsOf = (node) =>
-    cluster.problems.filter((problem) => problem.node_id === node.id && problem.kind !== "node_draining");
+    cluster.problems.filter(
+        (problem) =>
+            (problem.node_id === node.id && problem.kind !== "node_draining") || isAboutEarlierRun(problem, node),
+    );
 
 export const missingNodes = () => cluster.tombstones.filter(({ missing, account }) => missing && !account);
 

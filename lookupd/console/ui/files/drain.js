@@ -6,7 +6,7 @@ import { cluster, fullName, redraw, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { LINKS_MAX } from "./links.js";
-import { announce, confirm, errorLine, icon } from "./parts.js";
+import { confirm, icon, report, state } from "./parts.js";
 import { watched } from "./poll.js";
 
 // --- progress
@@ -78,6 +78,7 @@ const lossWarning = (loss) =>
     `Stopping it would lose ${loss} that no node in service has. First undrain or start another node with the same rules.`;
 
 export function drainState(node) {
+    if (node.stopping) return state("stopping");
     const leafs = leafNodesLeft(node);
     const loss = lossOf(node);
     const show = (shape, ...text) => h("span", { class: `state ${shape} drain` }, icon(shape), h("span", {}, text));
@@ -94,6 +95,7 @@ export function drainState(node) {
 // Describes the problem "node_draining" with what is left on the node, which the API does not count.
 export function drainProblem({ kind, text, node_id: id }) {
     const node = kind === "node_draining" && cluster.nodes.find((one) => one.id === id);
+    if (node?.stopping) return { text: "The node is shutting down." };
     if (!node?.load) return null;
     const leafs = leafNodesLeft(node);
     const loss = lossOf(node);
@@ -110,7 +112,7 @@ export function drainProblem({ kind, text, node_id: id }) {
 
 // --- the action
 
-let action = null; // { id, isRunning, error }
+let changing = null; // the id of a node
 
 function drainQuestion(node) {
     const peers = cluster.nodes.filter((other) => other.cluster === node.cluster && other.id !== node.id);
@@ -136,7 +138,7 @@ function drainQuestion(node) {
 }
 
 async function change(node, name) {
-    if (action?.id === node.id && action.isRunning) return;
+    if (changing === node.id) return;
     const isAgreed = await confirm(
         name === "drain"
             ? drainQuestion(node)
@@ -147,23 +149,23 @@ async function change(node, name) {
               },
     );
     if (!isAgreed) return;
-    action = { id: node.id, isRunning: true };
+    changing = node.id;
     redraw();
     try {
         await post(`nodes/${encodeURIComponent(node.id)}/${name}`);
-        action = null;
-        announce(name === "drain" ? `${node.name} is draining.` : `${node.name} accepts new clients.`);
+        report(`${fullName(node)} ${name === "drain" ? "is draining" : "accepts new clients"}.`);
         await refresh();
     } catch (error) {
-        action = { id: node.id, error: explain(error) };
-        announce(action.error);
+        report(`${fullName(node)}: ${explain(error)}`, true);
     }
+    changing = null;
     redraw();
 }
 
 // A disabled button would lose the focus.
 export function drainButton(node, isInRow = false) {
-    const isRunning = action?.id === node.id && action.isRunning;
+    if (node.stopping) return null;
+    const isRunning = changing === node.id;
     const verb = node.state === "up" ? "Drain" : "Undrain";
     return h(
         "button",
@@ -176,10 +178,4 @@ export function drainButton(node, isInRow = false) {
         },
         isRunning ? "Waiting…" : `${verb}…`,
     );
-}
-
-// Why the last action has failed, if it was for one of <nodes>.
-export function drainError(nodes) {
-    const node = action?.error && nodes.find(({ id }) => id === action.id);
-    return node && errorLine(nodes.length > 1 ? `${fullName(node)}: ${action.error}` : action.error);
 }

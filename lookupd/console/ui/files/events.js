@@ -1,10 +1,10 @@
 // events: what has happened to nodes and clients in the last days. The whole list, and its beginning for other views.
 
-import { pageOffset, parameter, searchText, setParameters } from "./address.js";
+import { findNode, pageOffset, parameter, searchText, setParameters } from "./address.js";
 import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, plural, timeOfDay } from "./format.js";
-import { readEvents } from "./incidents.js";
+import { readEvents, readLatestEvents } from "./incidents.js";
 import { accountText } from "./names.js";
 import {
     cardLinks,
@@ -31,6 +31,7 @@ const KINDS = [
     ["", "Everything"],
     ["lost,returned,replaced,dismissed", "Lost nodes"],
     ["drained,undrained", "Drains"],
+    ["rebalancing,rebalanced", "Rebalances"],
     ["client", "Clients disconnected"],
     ["service", "Services"],
     ["joined,left", "Nodes that joined or left"],
@@ -55,7 +56,7 @@ function sentence({ node, client, service, what }) {
             h("strong", {}, linkTo("services", service.name, { account: service.account })),
             ` ${what}`,
         );
-    const nodeLink = linkToNode(node.id, fullName(node), node);
+    const nodeLink = linkToNode(node.id, fullName(node), findNode(node.id) ?? node);
     return h(
         "span",
         { class: "what" },
@@ -80,8 +81,15 @@ const details = ({ account, user, ip }) =>
 
 // --- the latest, for the overview and the detail view of a node
 
-export function latestEvents(nodeId) {
-    const all = cluster.events.filter((event) => nodeId === undefined || event.node.id === nodeId);
+const watchNode = watched((query) => readLatestEvents(JSON.parse(query)), { pauseMs: () => POLL_MS });
+
+// The latest events of all nodes, or of all runs of one node. Null until they are known.
+export const eventsOf = (node) =>
+    node === undefined ? cluster.events : watchNode(JSON.stringify({ node: node.name, cluster: node.cluster })).answer;
+
+export function latestEvents(node) {
+    const all = eventsOf(node);
+    if (all === null) return null;
     const isOfNode = (event) => event.client === null && event.service === null;
     let clients = Math.max(LATEST_CLIENTS, LATEST - all.filter(isOfNode).length);
     const shown = all.filter((event) => isOfNode(event) || clients-- > 0).slice(0, LATEST);

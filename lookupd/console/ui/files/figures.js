@@ -5,6 +5,7 @@
 import { chartCard, spanButtons, timeAxis } from "./chart.js";
 import { clientMessages, cluster, fullName, sumOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { eventsOf } from "./events.js";
 import { isolate, percent, short, size, whole } from "./format.js";
 import { historyOf } from "./history.js";
 import { linkToNode } from "./parts.js";
@@ -12,13 +13,9 @@ import { linkToNode } from "./parts.js";
 // Large clusters use many cores.
 const cpuUsage = (value) => (value >= 1000 ? `${short(value / 100)} cores` : percent(value));
 
-const eventsOf = (node) =>
-    cluster.events
-        .filter(
-            (event) =>
-                event.service === null &&
-                (node === undefined || (event.node.name === node.name && event.node.cluster === node.cluster)),
-        )
+const marksOf = (node) =>
+    (eventsOf(node) ?? [])
+        .filter((event) => event.service === null)
         .map(({ at, what, client, node: where, severity }) => ({
             at,
             isBad: severity === "critical" || severity === "warning",
@@ -28,7 +25,7 @@ const eventsOf = (node) =>
 // Of one node, or the sums of all. <lead> is shown beside the choice of the time.
 export function charts(node, lead) {
     const history = historyOf(node?.id);
-    const time = timeAxis(history, eventsOf(node));
+    const time = timeAxis(history, marksOf(node));
     const series = (key, name) => ({
         name,
         values: history.valuesOf(key),

@@ -2,7 +2,7 @@
 //
 // An event is { key, at, kind, severity, text, what, node: { id, name, cluster }, client, service }. <text> is a whole
 // sentence, and <what> its part after the name. <client> is null or { cid, name, user, account, ip }, and <service>
-// null or { name, account }.
+// null or { name, account }. A leaf node has an account, too.
 
 import { get } from "./api.js";
 
@@ -45,7 +45,7 @@ function eventOf({
         kind,
         severity: SEVERITIES[kind] ?? "info",
         what,
-        node: { id, name, cluster },
+        node: { id, name, cluster, account: kind.startsWith("node.") ? account : undefined },
         client,
         service: service ? { name: service, account } : null,
         text: client === null ? `${service ?? name} ${what}` : `${client.name} on ${name} ${what}`,
@@ -59,10 +59,10 @@ export async function readEvents(query) {
 }
 
 // The newest first. A burst of client events does not hide what has happened to nodes.
-export async function readLatestEvents() {
+export async function readLatestEvents(query = {}) {
     const lists = await Promise.all([
-        readEvents({ kind: "node", limit: NODE_EVENTS }),
-        readEvents({ kind: "client,service", limit: CLIENT_EVENTS }),
+        readEvents({ ...query, kind: "node", limit: NODE_EVENTS }),
+        readEvents({ ...query, kind: "client,service", limit: CLIENT_EVENTS }),
     ]);
     return lists.flatMap((list) => list.events).sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
 }

@@ -2,11 +2,11 @@
 
 import { parameter } from "./address.js";
 import { explain, post } from "./api.js";
-import { cluster, fullName, redraw, refresh } from "./cluster.js";
+import { cluster, fullName, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { latestEvents } from "./events.js";
 import { showAccount } from "./names.js";
-import { announce, confirm, note, state } from "./parts.js";
+import { confirm, note, report, state } from "./parts.js";
 import { problemList } from "./problems.js";
 
 const REASONS = {
@@ -16,40 +16,34 @@ const REASONS = {
     tombstoned: "left after an operator had hidden it",
 };
 
-let failure = null; // { id, text }
-
 async function dismiss(gone) {
     const text = `It will no longer be shown as lost${gone.account ? "" : ", and its alert ends"}. Its events stay.`;
     if (!(await confirm({ title: `Dismiss ${fullName(gone)}?`, text, action: "Dismiss" }))) return;
     try {
         await post(`nodes/${encodeURIComponent(gone.id)}/dismiss`);
-        failure = null;
-        announce(`${fullName(gone)} is dismissed.`);
+        report(`${fullName(gone)} is dismissed.`);
         document.getElementById("main").focus({ preventScroll: true }); // the button disappears
         await refresh();
     } catch (error) {
-        failure = { id: gone.id, text: explain(error) };
+        report(`${fullName(gone)}: ${explain(error)}`, true);
     }
-    redraw();
 }
 
 // Nothing if the node with this id is not lost.
 export function dismissButton(id) {
     const gone = cluster.tombstones.find((node) => node.id === id);
     return (
-        gone?.lost === true && [
-            h(
-                "button",
-                {
-                    type: "button",
-                    class: "small",
-                    "aria-label": `Dismiss ${fullName(gone)}`,
-                    onclick: () => dismiss(gone),
-                },
-                "Dismiss…",
-            ),
-            failure?.id === id && h("span", { class: "error", role: "alert" }, failure.text),
-        ]
+        gone?.lost === true &&
+        h(
+            "button",
+            {
+                type: "button",
+                class: "small",
+                "aria-label": `Dismiss ${fullName(gone)}`,
+                onclick: () => dismiss(gone),
+            },
+            "Dismiss…",
+        )
     );
 }
 
@@ -87,8 +81,8 @@ export const lastNamed = (name) =>
 
 // The page of a node that is not registered. <name> is its id or name.
 export function formerNode(name, title) {
-    const id = lastNamed(name)?.id ?? name;
-    const gone = cluster.tombstones.find((node) => node.id === id);
+    const last = lastNamed(name) ?? { name, cluster: parameter("cluster") };
+    const gone = cluster.tombstones.find((node) => node.id === last.id);
     return [
         h(
             "div",
@@ -98,7 +92,9 @@ export function formerNode(name, title) {
             gone?.account && h("p", {}, "leaf node in the account ", showAccount(gone.account)),
             gone?.zone && h("p", {}, "zone ", h("bdi", {}, gone.zone)),
         ),
-        gone === undefined ? note("No such node is registered.") : problemList("Problems", [problemOf(gone)]),
-        cluster.events.some((event) => event.node.id === id) && latestEvents(id),
+        gone === undefined
+            ? note("This node is not registered with the lookup daemon.")
+            : problemList("Problems", [problemOf(gone)]),
+        latestEvents(last),
     ];
 }

@@ -5,7 +5,7 @@ import { explain, get } from "./api.js";
 import { clientsCard } from "./clients.js";
 import { cluster, fullName, hasSeveralClusters, nodeCount, problemsOf, redraw } from "./cluster.js";
 import { h } from "./dom.js";
-import { drainButton, drainError, drainState } from "./drain.js";
+import { drainButton, drainState } from "./drain.js";
 import { latestEvents } from "./events.js";
 import { busiest, charts } from "./figures.js";
 import { ago, duration, isolate, percent, plural, short, size, version, whole } from "./format.js";
@@ -203,7 +203,6 @@ function list() {
         ),
         rebalanceStatus(),
         goneNodes(true),
-        drainError(cluster.nodes),
         busiest(),
         rows.length === 0
             ? note(cluster.nodes.length === 0 ? "No node is registered." : "No node matches this search.")
@@ -338,7 +337,6 @@ function one(name) {
     return [
         back,
         h("div", { class: "heading" }, h("h1", {}, fullName(node)), condition(node), drainButton(node)),
-        drainError([node]),
         problemList(
             "Problems",
             problemsOf(node).map((problem) => ({ ...problem, node: null, more: clientsOf(problem) })),
@@ -385,7 +383,7 @@ function one(name) {
             ),
             configuration(node),
         ),
-        latestEvents(node.id),
+        latestEvents(node),
     ];
 }
 

@@ -1,6 +1,7 @@
 // parts: pieces that several views use.
 
-import { addressOf, addressOfNode, parameter, setParameters } from "./address.js";
+import { addressOf, addressOfNode, findNode, parameter, setParameters } from "./address.js";
+import { redraw } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { whole } from "./format.js";
 
@@ -39,6 +40,8 @@ const STATES = {
     moving: ["info", "moving"],
     unserved: ["warning", "no workers"],
     behind: ["warning", "behind"],
+    stopping: ["draining", "shutting down"],
+    problem: ["warning", "problem"],
     losing: ["warning", "losing jobs"],
 };
 
@@ -52,7 +55,11 @@ export const linkTo = (view, name, query) => h("a", { href: addressOf(view, name
 export const linkToClient = (nodeId, cid, name) =>
     h("a", { href: `${addressOf("clients", nodeId)}/${cid}` }, h("bdi", {}, name || `client ${cid}`));
 
-export const linkToNode = (id, text, node) => h("a", { href: addressOfNode(id, node) }, h("bdi", {}, text));
+// The daemon itself and most leaf nodes have no page.
+export function linkToNode(id, text, node = findNode(id)) {
+    const name = h("bdi", {}, text);
+    return node === undefined || (node.account && !node.lost) ? name : h("a", { href: addressOfNode(id, node) }, name);
+}
 
 export const note = (text, ...more) => h("p", { class: "empty" }, text, more);
 
@@ -194,3 +201,27 @@ export function confirm({ title, text, warning, action }) {
 export function announce(text) {
     document.getElementById("announcer").textContent = text;
 }
+
+// --- the result of the last action. It describes a moment, so it disappears soon, and when the user moves on.
+
+export const NOTICE_MS = 15_000;
+
+let outcome = null; // { text, isError, at }
+window.addEventListener("hashchange", () => {
+    outcome = null;
+});
+
+export function report(text, isError = false) {
+    outcome = { text, isError, at: Date.now() };
+    announce(text);
+    redraw();
+}
+
+export const outcomeNotice = () =>
+    Date.now() - outcome?.at < NOTICE_MS &&
+    h(
+        "section",
+        { key: "outcome", class: `outcome ${outcome.isError ? "error" : ""}`, "aria-label": "Result" },
+        icon(outcome.isError ? "critical" : "ok"),
+        h("span", {}, outcome.text),
+    );

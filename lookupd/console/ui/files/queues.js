@@ -20,7 +20,6 @@ import { sortBy, sorted, table } from "./table.js";
 export const title = "Queues";
 
 const MS_A_NODE = 100; // large clusters are asked less often
-const BEHIND_MS = 10_000; // as in the alert NatterJobsWait
 const LIMIT = 1000;
 
 const keyOf = (q) => `${q.cluster} ${q.account} ${q.subject} ${q.group}`;
@@ -98,14 +97,7 @@ const sumsOf = (queues) =>
 
 // --- the table
 
-const STATES = ["unserved", "losing", "behind", "unknown", "ok"]; // the worst first
-
-function stateOf(q) {
-    if (q.owner === undefined) return "unknown";
-    if (q.workers === 0 && q.depth > 0) return "unserved";
-    if (q.last_lost_ms < SAMPLES * SPAN.stepMs) return "losing"; // within the time of the charts
-    return q.oldest_ms > BEHIND_MS ? "behind" : "ok";
-}
+const STATES = ["unserved", "losing", "problem", "behind", "unknown", "ok"]; // the worst first
 
 const sorting = sortBy("state");
 
@@ -127,7 +119,7 @@ const reasons = (queue) =>
         ),
     );
 
-const nameOf = ({ subject, group, account }) => [
+const nameOf = ({ subject, group, account, trouble }) => [
     h(
         "span",
         { class: "main" },
@@ -139,11 +131,12 @@ const nameOf = ({ subject, group, account }) => [
         h("bdi", {}, group),
         account !== GLOBAL_ACCOUNT && [" · ", h("bdi", {}, accountText(account))],
     ),
+    trouble && h("span", { class: "sub" }, `It ${trouble}`),
 ];
 
 const columns = [
     { key: "name", title: "Queue", value: (q) => q.subject, show: nameOf },
-    { key: "state", title: "State", value: (q) => STATES.indexOf(stateOf(q)), show: (q) => state(stateOf(q)) },
+    { key: "state", title: "State", value: (q) => STATES.indexOf(q.state), show: (q) => state(q.state) },
     { key: "owner", title: "Owner", isLess: true, value: (q) => q.owner, show: (q) => h("bdi", {}, q.owner ?? "–") },
     number("depth", "Waiting"),
     {
@@ -154,7 +147,7 @@ const columns = [
         show: (q) => milliseconds(q.depth > 0 ? q.oldest_ms : null),
     },
     number("in_flight", "In flight"),
-    number("workers", "Workers", { isBad: (q) => stateOf(q) === "unserved" }),
+    number("workers", "Workers", { isBad: (q) => q.state === "unserved" }),
     number("finished", "Finished", { isLess: true }),
     number("timed_out", "Timed out", { isLess: true, isOnPhone: true, isBad: (q) => q.timed_out > 0 }),
     number("lost", "Lost", {

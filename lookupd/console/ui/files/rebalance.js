@@ -1,28 +1,22 @@
 // rebalance: the button that spreads the clients over the nodes, and how far that has come.
 
 import { explain, get, post } from "./api.js";
-import { redraw } from "./cluster.js";
+import { cluster, fullName, redraw, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural, whole } from "./format.js";
-import { announce, confirm, errorLine } from "./parts.js";
+import { confirm, report } from "./parts.js";
 
 /**
- * @typedef {{ name: string, clients: number, excess: number, state: string, planned: number, moved: number,
+ * @typedef {{ name: string, cluster: string, clients: number, excess: number, state: string, planned: number, moved: number,
  *     reason?: string }} Row
  * @typedef {{ nodes: Row[], missing_nodes: string[] }} Answer
  */
 
 const POLL_MS = 1000;
 
-/** @type {{ isBusy?: boolean, isRunning?: boolean, text?: string, error?: string }} */
-let status = {};
-
-/** @param {typeof status} next */
-function show(next) {
-    status = next;
-    if (!next.isBusy) announce(next.error ?? next.text ?? "");
-    redraw();
-}
+/** @type {"idle" | "planning" | "following"} */
+let stage = "idle";
+let progress = "";
 
 /** @type {(rows: Row[], field: "excess" | "planned" | "moved") => number} */
 const sumOf = (rows, field) => rows.reduce((sum, row) => sum + row[field], 0);
@@ -34,7 +28,7 @@ const findState = (rows, state) => rows.find((row) => row.state === state);
 function question(rows) {
     const parts = rows
         .filter(({ excess }) => excess > 0)
-        .map(({ name, clients, excess }) => `${whole(excess)} of ${whole(clients)} from ${name}`);
+        .map((row) => `${whole(row.excess)} of ${whole(row.clients)} from ${fullName(row)}`);
     return {
         title: `Move ${plural(sumOf(rows, "excess"), "client")}?`,
         action: "Rebalance",
@@ -44,46 +38,65 @@ function question(rows) {
 }
 
 /** @param {Answer} answer */
-async function follow({ nodes, missing_nodes: missing }) {
-    const moved = sumOf(nodes, "moved");
+function reportEnd({ nodes, missing_nodes: missing }) {
     const stuck = findState(nodes, "clients_return");
-    if (findState(nodes, "running")) {
-        const text = `Rebalancing: moved ${whole(moved)} of ${plural(sumOf(nodes, "planned"), "client")}.`;
-        show({ isBusy: true, isRunning: true, text });
+    const end = findState(nodes, "cancelled") ? "was cancelled" : "is done";
+    if (missing.length > 0) report(`${missing[0]} did not respond. It may be overloaded, or need an upgrade.`, true);
+    else if (stuck) report(`The rebalance has failed at ${fullName(stuck)}: ${stuck.reason}.`, true);
+    else report(`The rebalance ${end}, and has moved ${plural(sumOf(nodes, "moved"), "client")}.`);
+}
+
+async function follow() {
+    stage = "following";
+    progress = "Rebalancing…";
+    for (;;) {
+        redraw();
         await new Promise((resolve) => {
             setTimeout(resolve, POLL_MS);
         });
-        await follow(await get("rebalance"));
-    } else if (missing.length > 0) {
-        show({ error: `${missing[0]} did not respond. It may be overloaded, or need an upgrade.` });
-    } else if (stuck) {
-        show({ error: `${stuck.name} has stopped: ${stuck.reason}.` });
-    } else {
-        const end = findState(nodes, "cancelled") ? "was cancelled" : "is done";
-        show({ text: `The rebalance ${end}, and has moved ${plural(moved, "client")}.` });
+        /** @type {Answer} */
+        const answer = await get("rebalance");
+        const { nodes } = answer;
+        if (!findState(nodes, "running")) {
+            await refresh();
+            reportEnd(answer);
+            return;
+        }
+        progress = `Rebalancing: moved ${whole(sumOf(nodes, "moved"))} of ${plural(sumOf(nodes, "planned"), "client")}.`;
     }
 }
 
 async function start() {
-    show({ isBusy: true });
+    stage = "planning";
     /** @type {Answer} */
     const plan = await get("rebalance");
-    if (findState(plan.nodes, "running") || plan.missing_nodes.length > 0) await follow(plan);
-    else if (sumOf(plan.nodes, "excess") === 0) show({ text: "No node has more clients than the mean." });
-    else if (await confirm(question(plan.nodes))) await follow(await post("rebalance/start"));
-    else show({});
+    if (findState(plan.nodes, "running")) await follow();
+    else if (plan.missing_nodes.length > 0) reportEnd(plan);
+    else if (sumOf(plan.nodes, "excess") === 0) report("No node has more clients than the mean.");
+    else if (await confirm(question(plan.nodes))) await post("rebalance/start").then(follow);
 }
 
-async function press() {
-    try {
-        if (status.isRunning) await post("rebalance/stop");
-        else if (!status.isBusy) await start();
-    } catch (error) {
-        show({ error: explain(/** @type {import("./api.js").ApiError} */ (error)) });
-    }
+/** @param {import("./api.js").ApiError} error */
+const reportError = (error) => report(explain(error), true);
+
+/** @param {() => Promise<void>} act */
+async function run(act) {
+    await act().catch(reportError);
+    stage = "idle";
+    redraw();
+}
+
+function press() {
+    if (stage === "following") post("rebalance/stop").catch(reportError);
+    else if (stage === "idle") run(start);
 }
 
 export const rebalanceButton = () =>
-    h("button", { type: "button", onclick: press }, status.isRunning ? "Stop moving" : "Rebalance…");
+    h("button", { type: "button", onclick: press }, stage === "following" ? "Stop moving" : "Rebalance…");
 
-export const rebalanceStatus = () => (status.error ? errorLine(status.error) : status.text && h("p", {}, status.text));
+// The nodes say whether a rebalance is running, so this also follows one that somebody else has started.
+export function rebalanceStatus() {
+    if (stage === "idle" && cluster.connection === "live" && cluster.nodes.some(({ rebalancing }) => rebalancing))
+        run(follow);
+    return stage === "following" && h("p", { role: "status" }, progress);
+}
