@@ -1,8 +1,10 @@
 #include "node/monitor/choice.h"
 
 #include "lib/base/array.h"
+#include "lib/base/search.h"
 #include "node/broker/client/client_protocol.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* --- sort orders ------------------------------------------------------------------------------- */
@@ -76,15 +78,26 @@ static bool matches_text(const char *expected, const char *text)
     return expected[0] == '\0' || strcmp(expected, text) == 0;
 }
 
-static bool has_part(const char *text, const char *part)
-{
-    return text != NULL && strcasestr(text, part) != NULL;
-}
-
+/* Looks at the texts that the web UI lists. matches() in lookupd/console/api/client_rows.c must find no others. */
 static bool matches_search(const char *search, const struct client_facts *facts)
 {
-    return search[0] == '\0' || has_part(facts->name, search) || has_part(facts->user, search) ||
-           has_part(facts->ip, search) || has_part(facts->unsupported, search);
+    char name[32];
+    char address[80];
+    const char *const texts[] = {facts->name[0] != '\0' ? facts->name : name,
+                                 address,
+                                 facts->user,
+                                 facts->account,
+                                 facts->name_tag,
+                                 facts->lang,
+                                 facts->version,
+                                 client_protocols[facts->port_kind].name,
+                                 facts->stopped_ns != 0 ? status_reason(facts->status) : "",
+                                 facts->unsupported,
+                                 facts->slow_rule};
+
+    snprintf(name, sizeof name, "client %llu", (unsigned long long)facts->cid);
+    snprintf(address, sizeof address, "%s:%u", facts->ip, facts->port);
+    return search_matches(bytes_of_str(search), texts, sizeof texts / sizeof texts[0]);
 }
 
 static bool matches_cut_off(uint64_t since_ns, const struct client_facts *facts)
@@ -99,7 +112,8 @@ bool choice_matches(const struct choice_filter *filter, const struct client_fact
     return (facts->stopped_ns == 0 ? filter->open : filter->closed) &&
            (filter->cid == 0 || filter->cid == facts->cid) &&
            matches_cut_off(filter->cut_off_since_ns, facts) &&
-           matches_search(filter->search, facts) && matches_text(filter->user, facts->user) &&
+           (filter->search[0] == '\0' || matches_search(filter->search, facts)) &&
+           matches_text(filter->user, facts->user) &&
            matches_text(filter->account, facts->account) &&
            matches_text(filter->type, client_protocols[facts->port_kind].name) &&
            matches_text(filter->mqtt_client,

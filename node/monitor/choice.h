@@ -33,7 +33,7 @@ struct choice_filter {
     /* Only working clients that the node has closed since then, such as slow consumers: see
      * status_reason_is_cut_off(). */
     uint64_t cut_off_since_ns;
-    char search[256]; /* part of the name, user or address, in any case */
+    char search[256]; /* see lib/base/search.h */
     char user[CLIENT_USER_MAX + 1];
     char account[256];
     char type[32];         /* the name of a protocol */

@@ -3,6 +3,7 @@
 #include "cli/print/output.h"
 #include "cli/query/listing.h"
 #include "lib/json/read.h"
+#include "lib/nats/server_info.h"
 
 #include <stdio.h>
 
@@ -18,9 +19,12 @@ static size_t count_alike(const json_t *problems, size_t end, const char *text)
 
     for (size_t i = 0; i < end; i++) {
         const json_t *problem = json_array_get(problems, i);
+        char key[2 * SERVER_INFO_NAME_MAX + 2];
 
+        snprintf(key, sizeof key, "%s %s", json_read_text(problem, "cluster"),
+                 json_read_text(problem, "node"));
         if (strcmp(json_read_text(problem, "text"), text) == 0)
-            json_object_set_new(nodes, json_read_text(problem, "node"), json_null());
+            json_object_set_new(nodes, key, json_null());
     }
     count = json_object_size(nodes);
     json_decref(nodes);

@@ -1,4 +1,5 @@
 /* /accounts: accounts with subscriptions, and how many subjects and nodes each has. */
+#include "lib/base/search.h"
 #include "lib/base/text.h"
 #include "lib/json/put.h"
 #include "lib/nats/nkey.h"
@@ -30,15 +31,15 @@ static bool note_overlap(void *arg, struct subject *subject)
 static bool is_wanted(const struct api_call *call, struct bytes account, const char *search)
 {
     char text[CALL_ACCOUNT_SIZE];
+    const char *name =
+        account.len == NKEY_TEXT_LEN ? account_names_get(call->registry, account) : text;
 
     if (search[0] == '\0')
         return true;
     snprintf(text, sizeof text, "%.*s", BYTES_ARG(account));
     /* Any few letters occur in some keys, so only their beginning counts. */
     return strncasecmp(text, search, strlen(search)) == 0 ||
-           strcasestr(account.len == NKEY_TEXT_LEN ? account_names_get(call->registry, account)
-                                                   : text,
-                      search) != NULL;
+           search_matches(bytes_of_str(search), &name, 1);
 }
 
 /* Finds the wanted accounts with subscriptions in the call's cluster, sorted by name. One subscription must overlap

@@ -1,4 +1,5 @@
 /* /clients: the clients of all nodes, which the daemon asks for them. */
+#include "lib/base/search.h"
 #include "lib/json/put.h"
 #include "lib/nats/subject.h"
 #include "lookupd/console/api/client_rows.h"
@@ -50,6 +51,20 @@ static bool must_search(const struct client_rows *rows, const struct member *mem
     return rows->search[0] != '\0' || (rows->type[0] != '\0' && !member_is_natter(member));
 }
 
+/* Leaves out the words that all clients of the node match, because they are in its name or that of its cluster. */
+static void put_search(struct buffer *out, const char *search, const struct member *member)
+{
+    const char *const names[] = {member_name(member), member_cluster(member)};
+    char room[CLIENT_ROWS_SEARCH_SIZE];
+    struct buffer words = buffer_over(room, sizeof room);
+
+    for (struct bytes rest = bytes_of_str(search), word; bytes_take_word(&rest, &word);) {
+        if (!search_matches(word, names, sizeof names / sizeof names[0]))
+            BUFFER_FORMAT(&words, words.len == 0 ? "%" : " %", word);
+    }
+    json_put_text(out, "search", buffer_bytes(&words));
+}
+
 /* Asks for the clients from <offset> on. */
 static void ask_node(struct api_later *later, uint32_t index, struct member *member,
                      uint64_t offset)
@@ -72,7 +87,7 @@ static void ask_node(struct api_later *later, uint32_t index, struct member *mem
     json_put_number(out, "limit",
                     !needs_all && rows->max < PAGE_CLIENTS ? rows->max : PAGE_CLIENTS);
     json_put_str(out, "acc", clients->account);
-    json_put_str(out, "search", rows->search); /* nats-servers ignore it */
+    put_search(out, rows->search, member); /* nats-servers ignore it */
     json_put_str_if(out, "type", rows->type);
     json_put_number_if(out, "state", state);
     json_put_number_if(out, "cid", rows->cid);

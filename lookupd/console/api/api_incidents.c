@@ -1,5 +1,6 @@
 /* /incidents: what has happened to nodes and clients, the latest first. */
 #include "lib/base/conf.h"
+#include "lib/base/search.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lookupd/console/api/endpoints.h"
@@ -124,19 +125,25 @@ static void describe_incident(const struct incident *incident, char out[WORDS_SI
         snprintf(out, WORDS_SIZE, "%s%s%s", words[incident->kind], reason[0] ? ": " : "", reason);
 }
 
-static bool contains_text(const struct incident *incident, const char *search)
+static bool contains_text(const struct registry *registry, const struct incident *incident,
+                          const char *search)
 {
+    const char *texts[INCIDENT_TEXTS + 2];
     char words[WORDS_SIZE];
+    char client[32] = "";
 
-    for (size_t i = 0; i < INCIDENT_TEXTS; i++) {
-        if (i != INCIDENT_NODE_ID && strcasestr(incident->texts[i], search) != NULL)
-            return true;
-    }
+    memcpy(texts, incident->texts, sizeof incident->texts);
     describe_incident(incident, words);
-    return strcasestr(words, search) != NULL;
+    texts[INCIDENT_NODE_ID] = words; /* any few letters occur in some ID */
+    if (incident->cid != 0)
+        snprintf(client, sizeof client, "client %llu", (unsigned long long)incident->cid);
+    texts[INCIDENT_TEXTS] = client;
+    texts[INCIDENT_TEXTS + 1] = account_names_get(registry, bytes_of_str(texts[INCIDENT_ACCOUNT]));
+    return search_matches(bytes_of_str(search), texts, sizeof texts / sizeof texts[0]);
 }
 
-static bool passes_filter(const struct incident *incident, const struct incident_filter *filter)
+static bool passes_filter(const struct registry *registry, const struct incident *incident,
+                          const struct incident_filter *filter)
 {
     const char *const *texts = incident->texts;
 
@@ -145,7 +152,7 @@ static bool passes_filter(const struct incident *incident, const struct incident
            call_wants(filter->account, texts[INCIDENT_ACCOUNT]) &&
            (call_wants(filter->node, texts[INCIDENT_NODE]) ||
             call_wants(filter->node, texts[INCIDENT_NODE_ID])) &&
-           (filter->search[0] == '\0' || contains_text(incident, filter->search));
+           (filter->search[0] == '\0' || contains_text(registry, incident, filter->search));
 }
 
 static const char *const text_names[INCIDENT_TEXTS] = {
@@ -175,7 +182,7 @@ void api_incidents(struct api_call *call)
         const struct incident *incident = incidents->entries[--i].incident;
         char words[WORDS_SIZE];
 
-        if (!passes_filter(incident, &filter) || !page_takes(&page))
+        if (!passes_filter(call->registry, incident, &filter) || !page_takes(&page))
             continue;
         describe_incident(incident, words);
         json_put_open(out, NULL, '{');

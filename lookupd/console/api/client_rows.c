@@ -1,16 +1,19 @@
 #include "lookupd/console/api/client_rows.h"
 
+#include "lib/base/search.h"
 #include "lib/json/put.h"
 #include "lib/json/read.h"
 #include "lib/nats/subject.h"
 #include "lookupd/registry/members/account_names.h"
+#include "lookupd/registry/members/member.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
-#define ROW_MAX ((size_t)256 << 10)  /* more than all texts need, even if every byte is escaped */
+#define ROW_MAX ((size_t)9 << 20)    /* more than all texts need, even if every byte is escaped */
 #define LIST_BYTES ((size_t)2 << 10) /* the subscriptions of a row end after so many bytes */
-#define LIST_BYTES_OF_ONE ((size_t)128 << 10) /* the same if only one client is wanted */
-#define TEXT_MAX 256                          /* bytes of each text that is shown */
+#define LIST_BYTES_OF_ONE ((size_t)8 << 20) /* the same if only one client is wanted */
+#define TEXT_MAX 256                        /* bytes of each text that is shown */
 
 bool client_rows_init(struct client_rows *rows, uint32_t max)
 {
@@ -33,17 +36,40 @@ void client_rows_fini(struct client_rows *rows)
 
 /* --- reading a connection --------------------------------------------------------------------- */
 
-static bool matches(const struct client_rows *rows, const json_t *connection)
+/* As in nats-server, clients of the global account have no "account". */
+static const char *account_of(const json_t *connection)
 {
-    static const char *const names[] = {"name", "authorized_user", "ip", "unsupported"};
+    const char *account = json_read_text(connection, "account");
 
-    if (rows->type[0] != '\0' && strcmp(rows->type, json_read_text(connection, "type")) != 0)
+    return account[0] == '\0' ? "$G" : account;
+}
+
+/* natter nodes have applied the same search, without their own name and cluster: see node/monitor/choice.c. */
+static bool matches(const struct client_rows *rows, const json_t *c, const char *node)
+{
+    char name[32];
+    char address[80];
+    const char *const texts[] = {json_read_text(c, "name")[0] != '\0' ? json_read_text(c, "name")
+                                                                      : name,
+                                 address,
+                                 json_read_text(c, "authorized_user"),
+                                 account_of(c),
+                                 json_read_text(c, "name_tag"),
+                                 json_read_text(c, "lang"),
+                                 json_read_text(c, "version"),
+                                 json_read_text(c, "type"),
+                                 json_read_text(c, "reason"),
+                                 json_read_text(c, "unsupported"),
+                                 json_read_text(c, "slow_rule"),
+                                 node,
+                                 rows->member == nullptr ? "" : member_cluster(rows->member)};
+
+    if (rows->type[0] != '\0' && strcmp(rows->type, json_read_text(c, "type")) != 0)
         return false;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcasestr(json_read_text(connection, names[i]), rows->search) != NULL)
-            return true;
-    }
-    return false;
+    snprintf(name, sizeof name, "client %llu", (unsigned long long)json_read_number(c, "cid"));
+    snprintf(address, sizeof address, "%s:%llu", json_read_text(c, "ip"),
+             (unsigned long long)json_read_number(c, "port"));
+    return search_matches(bytes_of_str(rows->search), texts, sizeof texts / sizeof texts[0]);
 }
 
 static uint64_t rank_of(const struct client_rows *rows, const json_t *connection)
@@ -73,14 +99,6 @@ static uint64_t rank_of(const struct client_rows *rows, const json_t *connection
 static void put_text(struct buffer *out, const char *name, const char *text)
 {
     json_put_text(out, name, bytes_of(text, strnlen(text, TEXT_MAX)));
-}
-
-/* As in nats-server, clients of the global account have no "account". */
-static const char *account_of(const json_t *connection)
-{
-    const char *account = json_read_text(connection, "account");
-
-    return account[0] == '\0' ? "$G" : account;
 }
 
 static void put_subscriptions(struct buffer *out, const struct client_rows *rows, const json_t *c)
@@ -234,7 +252,7 @@ bool client_rows_take(struct client_rows *rows, struct bytes json, const char *n
         /* A nats-server that is asked for a cid ignores the account. */
         if (rows->account[0] != '\0' && strcmp(rows->account, account_of(connection)) != 0)
             continue;
-        if (matches(rows, connection))
+        if (matches(rows, connection, node))
             add_connection(rows, connection, node, node_id);
     }
     page->total = json_read_number(data, "total");

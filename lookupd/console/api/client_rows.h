@@ -4,7 +4,7 @@
  *
  * Ownership  Owns its rows.
  * Threads    One.
- * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or 128 KiB if <cid> is
+ * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or up to 8 MiB if <cid> is
  *            set. */
 #ifndef NATTER_LOOKUPD_CONSOLE_API_CLIENT_ROWS_H
 #define NATTER_LOOKUPD_CONSOLE_API_CLIENT_ROWS_H
@@ -41,7 +41,7 @@ struct client_row {
 struct member;
 
 struct client_rows {
-    char search[CLIENT_ROWS_SEARCH_SIZE]; /* part of a name, user or address; "" for all clients */
+    char search[CLIENT_ROWS_SEARCH_SIZE]; /* see lib/base/search.h; "" for all clients */
     /* If not "", rows list the subscriptions that overlap it. */
     char subject[CLIENT_ROWS_SUBJECT_SIZE];
     char type[CLIENT_ROWS_TYPE_SIZE]; /* only clients of this protocol; "": all */

@@ -130,3 +130,28 @@ test(
         );
     }),
 );
+
+test(
+    "searches find what the lists show, by several words and in any letter case",
+    withCluster(async (cluster) => {
+        const { daemon, nodes } = await startNodes(cluster, ["node-3", "node-4"]);
+        const clients = await Promise.all(
+            ["Überwachung", undefined].map((name, i) => connect({ servers: nodes[i].url, name, reconnect: false })),
+        );
+        const find = async (list, search) => (await daemon.json(`/${list}?${new URLSearchParams({ search })}`))[list];
+        const [named, nameless] = (await find("clients", "")).sort((a, b) => b.name.length - a.name.length);
+        for (const [search, expected] of [
+            ["überWACHUNG", [named]],
+            [`127.0.0.1:${named.port}`, [named]],
+            [`client ${nameless.cid}`, [nameless]],
+            ["nats.js NODE-4", [nameless]],
+            ["überwachung node-4", []],
+        ]) {
+            const ports = (rows) => rows.map(({ port }) => port);
+            assert.deepEqual(ports(await find("clients", search)), ports(expected), search);
+        }
+        await Promise.all(clients.map((client) => client.close()));
+        await nodes[1].kill();
+        await until(async () => (await find("incidents", "node-4 LOST")).length === 1, "the loss is found");
+    }),
+);

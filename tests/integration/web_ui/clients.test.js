@@ -236,6 +236,8 @@ test("failed request keeps the rows, and says that they are old", async () => {
     await choose("Sort by", "Oldest connection");
     await page.sees(/These figures are \d+ s old\. The lookup daemon has too many pending/, ".old");
     await page.sees("flood", "tbody");
+    await choose("Account", "SHOP");
+    await page.seesNot("flood", "main");
 });
 
 test("a broken service comes first, although it is on the second page of the API", async () => {

@@ -9,13 +9,13 @@ const assert = require("node:assert/strict");
 const { until } = require("../../support/harness");
 
 const WAIT_MS = 90_000;
-const UNITS = { k: 1e3, M: 1e6, B: 1, KB: 1 << 10, MB: 1 << 20 };
+const UNITS = { k: 1e3, M: 1e6, B: 1, kB: 1e3, MB: 1e6 };
 
 const sum = (items, read) => items.reduce((total, item) => total + read(item), 0);
 
 // "1.5k/s" -> 1500. NaN if there is no number.
 function numberOf(text) {
-    const [, digits, unit] = /^([\d.]+) ?(KB|MB|B|k|M)?/.exec(text?.replaceAll(",", "").trim()) ?? [];
+    const [, digits, unit] = /^([\d.]+) ?(kB|MB|B|k|M)?/.exec(text?.replaceAll(",", "").trim()) ?? [];
     return Number(digits) * (UNITS[unit] ?? 1);
 }
 

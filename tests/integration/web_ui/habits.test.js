@@ -45,6 +45,8 @@ test("searches ignore case and surrounding spaces", async () => {
         ["events", " BERLIN ", "berlin joined", ".event"],
         ["nodes", " BERLIN ", "berlin", "tbody"],
         ["subjects", " orders.PAID ", "Orders.paid", ".tree"],
+        ["subjects", "orders.>", "Orders.paid", ".tree"],
+        ["nodes", "up berlin", "berlin", "tbody"],
         ["subjects", " $srv.ping ", "$SRV.PING", ".tree"],
     ]) {
         await page.goTo(view);
@@ -78,6 +80,39 @@ test("searches, filters and the order survive a reload", async () => {
     await page.sees(/1 hour[^]*Data/, "[aria-pressed=true]");
 });
 
+test("the subscriptions of a client can be searched and paged, and the focus stays", async () => {
+    const many = await connect({ servers: node.url, name: "many", reconnect: false });
+    for (let i = 1; i <= 3050; i++) many.subscribe(`sensor.${i}`, { callback: () => {} });
+    await many.flush();
+    const [{ node_id: id, cid }] = (await daemon.json("/clients?search=many")).clients;
+    const page = await look(`clients/${id}/${cid}?offset=2900`);
+    await page.press("Next");
+    await page.sees(/sensor\.3050[^]*3,001–3,050 of 3,050/, ".subscriptions");
+    assert.equal(await page.text(":focus"), "Next");
+    await page.type("Search subscriptions", "SENSOR 2999");
+    await page.sees(/^sensor\.2999\s+–\s+0$/, ".subscriptions tbody");
+    await many.close();
+});
+
+test("the account survives navigation", async () => {
+    const page = await look("clients?account=SHOP");
+    for (const view of ["Events", "Losses", "Clients"]) {
+        await page.press(view, "link");
+        await page.sees(view, "nav [aria-current]");
+    }
+    assert.equal(await page.evaluate(() => location.hash), "#/clients?account=SHOP");
+});
+
+test("a viewer gets no buttons that need an operator", async () => {
+    const own = await cluster.daemon({ http: "users: [ { user: ann, password: sesame, role: viewer } ]" });
+    await Promise.all(["x", "y"].map((name) => cluster.node({ name, cluster: "own", daemons: [own] })));
+    const page = await browser.look(own, "nodes", { user: "ann:sesame", expected: EXPECTED });
+    await page.sees("2 nodes", ".heading");
+    assert.doesNotMatch(await page.text("main"), /Drain|Rebalance/);
+    await page.goTo("subjects/news");
+    await page.sees("Only an operator can listen", ".details");
+});
+
 test("a disabled button says why", async () => {
     const page = await look("subjects/Orders.*");
     await page.sees("Replace the wildcards", ".publish");
@@ -87,7 +122,7 @@ test("a disabled button says why", async () => {
     await page.type("Headers", "urgent");
     await page.sees("Write each header as “Name: value”", ".publish");
     await page.goTo("clients?offset=50");
-    await page.sees("Next", "button:disabled[title='This is the last page.']");
+    await page.sees("Next", "button[aria-disabled][title='This is the last page.']");
 });
 
 test("a double click publishes once, even if the first click is done before the second", async () => {

@@ -107,6 +107,7 @@ test("problems of every kind are shown, with the text of the daemon", async () =
             String(url).endsWith("/problems") ? new Response(answer) : fetch(url, options);
     });
     await page.sees(/eu-1-a\s+It reports no load\.[^]*eu-1-b\s+It is new\./, ".problems");
+    assert.equal(await page.text(".problems a"), "", "an id that is not a node's, such as the daemon's, has no link");
 });
 
 test("nodes with the same problem share a line, and the top talkers stay on the screen", async () => {
@@ -462,7 +463,7 @@ test("lines show the routes that exist, with traffic, round trip and waiting dat
             );
         await until(async () => (await lines()).join() === "behind 1.0,slow 1.0,well 7.0", "three lines");
         await page.goTo("nodes/node-3");
-        await page.sees(/node-2\s[^]*5\.00 MB[^]*node-1\s[^]*250 ms/, ".routes tbody");
+        await page.sees(/node-2\s[^]*5\.2 MB[^]*node-1\s[^]*250 ms/, ".routes tbody");
     }));
 
 test("name from right to left stays in its place", () =>

@@ -30,6 +30,22 @@ function readAccounts() {
 // The accounts with subscriptions. If there are too many: some of those that match the search.
 export const knownAccounts = () => readAccounts().answer?.accounts ?? [];
 
+export const isOfAccount = (view) => ["clients", "subjects", "services", "queues", "tenants", "losses"].includes(view);
+
+// The account that the user has chosen last, or "" for all. accountOf() does not change it, because it fires no event.
+let chosen = "";
+
+function noteChoice() {
+    const [view, name] = location.hash.slice(2).split("?")[0].split("/");
+    if (isOfAccount(view) && (!name || parameter("account"))) chosen = parameter("account");
+}
+
+window.addEventListener("hashchange", noteChoice);
+window.addEventListener("DOMContentLoaded", noteChoice);
+
+// The address of a view's list, which keeps the account.
+export const addressOfView = (view) => addressOf(view, "", { account: isOfAccount(view) && chosen });
+
 let last = null; // the account that was shown last, in any view
 
 // The account in the address. Without one, chooses an account that has something to show, and writes it there. Null
@@ -115,7 +131,7 @@ export function accountFilter(view, rows) {
     const names = isLimited() ? cluster.me.accounts : [...new Set(all.filter(Boolean))];
     const options = names.toSorted(byAccountText).map((name) => [name, accountText(name)]);
     return (
-        names.length > 1 &&
+        (names.length > 1 || (!isLimited() && filteredAccount() !== "")) &&
         selectField({
             key: "account",
             label: "Account",

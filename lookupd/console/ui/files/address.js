@@ -38,7 +38,16 @@ export function setParameters(changes) {
 
 // The text in the search field.
 export const searchText = () => parameter("search").trim();
-export const searchWords = () => searchText().toLowerCase().split(/\s+/).filter(Boolean);
+const searchWords = () => searchText().toLowerCase().split(/\s+/).filter(Boolean);
+
+/**
+ * Whether each word of the search is a part of one of the texts.
+ * @param {(string | false | undefined)[]} texts
+ */
+export function matchesSearch(...texts) {
+    const all = texts.filter(Boolean).join(" ").toLowerCase();
+    return searchWords().every((word) => all.includes(word));
+}
 
 // The first row of the page that a list shows.
 export const pageOffset = () => Number(/^\d*/.exec(parameter("offset"))?.[0]);

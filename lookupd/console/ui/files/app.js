@@ -3,6 +3,7 @@
 // The address says what is shown (address.js). A view exports title and view(route), and may export leave() and
 // titleOf(name). view() describes the whole page; dom.js changes what differs.
 
+import { addressOfView, isOfAccount } from "./accounts.js";
 import { parameters } from "./address.js";
 import * as clients from "./clients.js";
 import { cluster, isLimited, onChange, redraw, refresh, start } from "./cluster.js";
@@ -20,7 +21,6 @@ import * as subjects from "./subjects.js";
 import * as tenants from "./tenants.js";
 
 const views = { overview, nodes, clients, subjects, services, queues, tenants, losses, events };
-const isOfAccount = (view) => ["clients", "subjects", "services", "queues", "tenants", "losses"].includes(view);
 const isOffered = (view) => !isLimited() || isOfAccount(view);
 
 // --- the address
@@ -122,7 +122,7 @@ const header = () =>
                         "a",
                         {
                             key,
-                            href: key === "overview" ? "#/" : `#/${key}`,
+                            href: key === "overview" ? "#/" : addressOfView(key),
                             "aria-current": key === route.view ? "page" : null,
                         },
                         title,

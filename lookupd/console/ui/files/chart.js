@@ -47,12 +47,12 @@ export const spanButtons = ({ span }) =>
 
 // --- values
 
-// The top of the axis: it and its half are round numbers. <base> is 1000, or 1024 for bytes.
-function roundUp(value, base) {
-    const unit = base ** Math.floor(Math.log(Math.max(1, value)) / Math.log(base));
+// The top of the axis: it and its half are round numbers.
+function roundUp(value) {
+    const unit = 1000 ** Math.floor(Math.log10(Math.max(1, value)) / 3);
     return (
         unit *
-        [2, 4, 6, 8, 10, 20, 30, 40, 60, 80, 100, 200, 300, 400, 600, 800, base].find((top) => top * unit >= value)
+        [2, 4, 6, 8, 10, 20, 30, 40, 60, 80, 100, 200, 300, 400, 600, 800, 1000].find((top) => top * unit >= value)
     );
 }
 
@@ -130,8 +130,8 @@ function controls(title, { marks, chosen, msOf }) {
 
 // A card with a title, the present value and a chart. <series> is [{ name, values, now }], at most two. <time> is from
 // timeAxis().
-export function chartCard({ title, unit = "", series, format, note, time, base = 1000 }) {
-    const top = roundUp(Math.max(...series.flatMap(({ values }) => values), 0), base);
+export function chartCard({ title, unit = "", series, format, note, time }) {
+    const top = roundUp(Math.max(...series.flatMap(({ values }) => values), 0));
     const isEmpty = series.every(({ values }) => values.every((value) => value === null));
     const index = time.chosen();
     const moment = index === null ? null : timeOfDay(time.msOf(index));

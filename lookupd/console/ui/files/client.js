@@ -1,19 +1,20 @@
 // client: the detail view of one client, open or closed: #/clients/NODE_ID/CID
 
-import { addressOf } from "./address.js";
+import { addressOfView } from "./accounts.js";
+import { addressOf, matchesSearch, pageOffset } from "./address.js";
 import { get } from "./api.js";
 import { cluster, fullName } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, duration, milliseconds, plural, short, size, whole } from "./format.js";
 import { lossCard, recentColumns } from "./losses.js";
 import { isKey, showAccount } from "./names.js";
-import { backLink, facts, icon, linkTo, linkToNode, note, state } from "./parts.js";
+import { backLink, facts, icon, linkTo, linkToNode, note, pager, searchField, state } from "./parts.js";
 import { watched, watchedEvery } from "./poll.js";
 import { sortBy, sorted, table } from "./table.js";
 
 const POLL_MS = 2000;
 const TRAFFIC_POLL_MS = 10_000;
-const SUBSCRIPTIONS_SHOWN = 200;
+const SUBSCRIPTIONS_PAGE = 100;
 
 export const nameOf = (client) => client.name || `${client.type === "http" ? "HTTP client" : "client"} ${client.cid}`;
 
@@ -220,9 +221,11 @@ function subscriptions(client) {
     ];
     // A client may subscribe to the same subject twice.
     const all = client.subscriptions_list
+        .filter((row) => matchesSearch(row.subject, row.queue))
         .toSorted((a, b) => compareNames(a.subject, b.subject))
         .map((row, key) => ({ ...row, key }));
-    const rows = sorted(all, columns, sorting).slice(0, SUBSCRIPTIONS_SHOWN);
+    const [offset, listed] = [pageOffset(), client.subscriptions_list.length];
+    const rows = sorted(all, columns, sorting).slice(offset, offset + SUBSCRIPTIONS_PAGE);
     const none =
         client.subscriptions === 0
             ? "It has no subscriptions."
@@ -230,13 +233,20 @@ function subscriptions(client) {
     return h(
         "section",
         { class: "card subscriptions" },
-        h("h2", {}, "Subscriptions"),
+        h("h2", {}, "Subscriptions", listed > 0 && searchField({ label: "Search subscriptions" })),
         rows.length === 0
-            ? note(none)
+            ? note(listed > 0 ? "No subscription matches this search." : none)
             : table({ label: "Subscriptions", columns, rows, sorting, keyOf: (row) => row.key }),
-        rows.length > 0 &&
-            rows.length < client.subscriptions &&
-            h("p", { class: "legend" }, `Showing ${whole(rows.length)} of ${whole(client.subscriptions)}.`),
+        pager({
+            label: "Pages of subscriptions",
+            offset,
+            count: rows.length,
+            limit: SUBSCRIPTIONS_PAGE,
+            total: all.length,
+        }),
+        listed > 0 &&
+            listed < client.subscriptions &&
+            h("p", { class: "legend" }, `The node has listed only ${whole(listed)} of ${whole(client.subscriptions)}.`),
     );
 }
 
@@ -289,7 +299,7 @@ export function view(name) {
     const { answer, problem, warning } = watchClient(name);
     const client = answer?.client;
     return [
-        backLink("#/clients", "All clients"),
+        backLink(addressOfView("clients"), "All clients"),
         h(
             "div",
             { class: "heading" },

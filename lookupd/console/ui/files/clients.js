@@ -294,7 +294,7 @@ function list(query) {
             h("p", {}, count),
             searchField({
                 label: "Search clients",
-                placeholder: "Name, user or address",
+                placeholder: "Name, user, address, node",
             }),
         ),
         filterFields(filters, answer?.clients ?? []),

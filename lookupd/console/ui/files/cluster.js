@@ -44,6 +44,10 @@ export const cluster = {
 // The user sees only some accounts, and nothing of the cluster as a whole.
 export const isLimited = () => cluster.me?.accounts !== undefined;
 
+// Whether to offer actions. A guest is asked to log in at the first one.
+export const mayAct = () =>
+    cluster.me?.has_users && !isLimited() && (!cluster.me.logged_in || cluster.me.role === "operator");
+
 export const hasSeveralClusters = () => cluster.nodes.some((node) => node.cluster !== cluster.nodes[0].cluster);
 
 // Names of nodes are unique only within a cluster. The nodes of the other one may all be gone.

@@ -50,7 +50,7 @@ export function charts(node, lead) {
             "div",
             { key: "charts", class: "charts" },
             chartCard({ time, title: "Messages", unit: "/s", series: ofClients("msgs"), format: short }),
-            chartCard({ time, title: "Data", unit: "/s", series: ofClients("bytes"), format: size, base: 1024 }),
+            chartCard({ time, title: "Data", unit: "/s", series: ofClients("bytes"), format: size }),
             chartCard({
                 time,
                 title: "Between nodes",
@@ -61,7 +61,7 @@ export function charts(node, lead) {
             }),
             chartCard({ time, title: "Clients", series: [series("connections")], format: short }),
             chartCard({ time, title: "CPU", series: [series("cpu")], format: cpuUsage, note: "100% is one core" }),
-            chartCard({ time, title: "Memory", series: [series("mem")], format: size, base: 1024 }),
+            chartCard({ time, title: "Memory", series: [series("mem")], format: size }),
         ),
     ];
 }

@@ -8,10 +8,10 @@ export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 // Three digits.
 const round = (value) => value.toFixed(value >= 99.95 ? 0 : value >= 9.995 ? 1 : 2);
 
-function scaled(value, step, units) {
+function scaled(value, units) {
     let index = 0;
-    while (Math.abs(value) >= step * 0.9995 && index < units.length - 1) {
-        value /= step;
+    while (Math.abs(value) >= 999.5 && index < units.length - 1) {
+        value /= 1000;
         index++;
     }
     return [value, units[index]];
@@ -21,7 +21,7 @@ function scaled(value, step, units) {
 export function short(value) {
     if (value === null || value === undefined) return "–";
     if (value > 0 && value < 0.1) return "0.1";
-    const [number, unit] = scaled(value, 1000, ["", "k", "M", "G", "T"]);
+    const [number, unit] = scaled(value, ["", "k", "M", "G", "T"]);
     return (
         (unit !== "" ? round(number) : number >= 10 ? String(Math.round(number)) : String(Number(number.toFixed(1)))) +
         unit
@@ -32,11 +32,11 @@ export function whole(value) {
     return value === null || value === undefined ? "–" : inGroups.format(value);
 }
 
-// 1234567 -> "1.18 MB"
+// 1234567 -> "1.2 MB", as quantity_bytes() of the CLI writes it.
 export function size(value) {
     if (value === null || value === undefined) return "–";
-    const [number, unit] = scaled(value, 1024, ["B", "KB", "MB", "GB", "TB"]);
-    return `${unit === "B" ? Math.round(number) : round(number)} ${unit}`;
+    const [number, unit] = scaled(value, ["B", "kB", "MB", "GB", "TB"]);
+    return `${number.toFixed(unit !== "B" && number < 99.95 ? 1 : 0)} ${unit}`;
 }
 
 export function percent(value) {

@@ -1,5 +1,6 @@
 // leafnodes: connections to leaf nodes and hubs, for the picture and for lists. The daemon asks the nodes.
 
+import { nodeOf } from "./client.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { compareNames, whole } from "./format.js";
@@ -43,7 +44,7 @@ const columns = [
         ],
     },
     { key: "state", title: "State", show: (row) => state(row.state) },
-    { key: "node", title: "Node", show: (row) => linkToNode(row.node_id, row.node) },
+    { key: "node", title: "Node", show: (row) => linkToNode(row.node_id, nodeOf(row)) },
     {
         key: "account",
         title: "Account",

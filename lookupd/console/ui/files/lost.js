@@ -2,7 +2,7 @@
 
 import { parameter } from "./address.js";
 import { explain, post } from "./api.js";
-import { cluster, fullName, refresh } from "./cluster.js";
+import { cluster, fullName, mayAct, refresh } from "./cluster.js";
 import { h } from "./dom.js";
 import { latestEvents } from "./events.js";
 import { showAccount } from "./names.js";
@@ -34,6 +34,7 @@ export function dismissButton(id) {
     const gone = cluster.tombstones.find((node) => node.id === id);
     return (
         gone?.lost === true &&
+        mayAct() &&
         h(
             "button",
             {

@@ -1,9 +1,9 @@
 // nodes: all nodes in a table, and a page for each, where an operator can drain it.
 
-import { searchWords } from "./address.js";
+import { matchesSearch } from "./address.js";
 import { explain, get } from "./api.js";
 import { clientsCard } from "./clients.js";
-import { cluster, fullName, hasSeveralClusters, nodeCount, problemsOf, redraw } from "./cluster.js";
+import { cluster, fullName, hasSeveralClusters, mayAct, nodeCount, problemsOf, redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { drainButton, drainState } from "./drain.js";
 import { latestEvents } from "./events.js";
@@ -11,7 +11,7 @@ import { busiest, charts } from "./figures.js";
 import { ago, duration, isolate, percent, plural, short, size, version, whole } from "./format.js";
 import { leafnodeCard } from "./leafnodes.js";
 import { formerNode, goneNodes, lastNamed, named } from "./lost.js";
-import { backLink, facts, icon, linkToNode, note, searchField, state } from "./parts.js";
+import { backLink, facts, icon, linkToNode, note, searchField, state, stateText } from "./parts.js";
 import { clientsOf, problemList } from "./problems.js";
 import { rebalanceButton, rebalanceStatus } from "./rebalance.js";
 import { routeCard } from "./routes.js";
@@ -156,32 +156,30 @@ function meter(cpu) {
 }
 
 const shownColumns = () =>
-    hasSeveralClusters()
+    (hasSeveralClusters()
         ? columns.toSpliced(2, 0, {
               key: "cluster",
               title: "Cluster",
-              isLess: true,
               value: (node) => node.cluster,
               show: (node) => h("bdi", {}, node.cluster),
           })
-        : columns;
+        : columns
+    ).filter(({ key }) => key !== "action" || mayAct());
 
 function list() {
-    const words = searchWords();
-    const rows = cluster.nodes.filter((node) => {
-        const text = [
+    const rows = cluster.nodes.filter((node) =>
+        matchesSearch(
             node.name,
             node.zone,
             node.cluster,
             node.state,
-            problemsOf(node).length > 0 ? "problem" : "",
+            stateText(node.stopping ? "stopping" : node.state),
+            ...problemsOf(node).map(({ text }) => `problem ${text}`),
+            node.kind === "nats-server" && node.kind,
             node.version,
             ...node.client_urls,
-        ]
-            .join(" ")
-            .toLowerCase();
-        return words.every((word) => text.includes(word));
-    });
+        ),
+    );
     const shown = shownColumns();
     return [
         h(
@@ -199,7 +197,7 @@ function list() {
                 label: "Search nodes",
                 placeholder: "Name, zone, state, address",
             }),
-            cluster.nodes.length > 1 && rebalanceButton(),
+            cluster.nodes.length > 1 && mayAct() && rebalanceButton(),
         ),
         rebalanceStatus(),
         goneNodes(true),
@@ -336,7 +334,7 @@ function one(name) {
     }
     return [
         back,
-        h("div", { class: "heading" }, h("h1", {}, fullName(node)), condition(node), drainButton(node)),
+        h("div", { class: "heading" }, h("h1", {}, fullName(node)), condition(node), mayAct() && drainButton(node)),
         problemList(
             "Problems",
             problemsOf(node).map((problem) => ({ ...problem, node: null, more: clientsOf(problem) })),

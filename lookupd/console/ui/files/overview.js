@@ -33,13 +33,11 @@ function moreAbout(problem) {
 
 // For the list, and for the badge that counts its entries.
 export function allProblems() {
-    const nameOf = (id, name) =>
-        fullName([...cluster.nodes, ...cluster.tombstones].find((node) => node.id === id) ?? { name });
     return cluster.problems.map((problem) => ({
         ...problem,
         more: moreAbout(problem),
         ...drainProblem(problem),
-        node: problem.node && { id: problem.node_id, name: nameOf(problem.node_id, problem.node) },
+        node: problem.node && { id: problem.node_id, name: fullName({ name: problem.node, cluster: problem.cluster }) },
         action: /node_lost$/.test(problem.kind) && dismissButton(problem.node_id),
     }));
 }

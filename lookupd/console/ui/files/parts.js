@@ -1,7 +1,7 @@
 // parts: pieces that several views use.
 
 import { addressOf, addressOfNode, findNode, parameter, setParameters } from "./address.js";
-import { redraw } from "./cluster.js";
+import { needsCluster, redraw } from "./cluster.js";
 import { h, update } from "./dom.js";
 import { whole } from "./format.js";
 
@@ -45,9 +45,11 @@ const STATES = {
     losing: ["warning", "losing jobs"],
 };
 
+export const stateText = (name) => STATES[name]?.[1] ?? name;
+
 export function state(name) {
-    const [shape, word] = STATES[name] ?? ["info", name];
-    return h("span", { class: `state ${shape}` }, icon(shape), word);
+    const shape = STATES[name]?.[0] ?? "info";
+    return h("span", { class: `state ${shape}` }, icon(shape), stateText(name));
 }
 
 export const linkTo = (view, name, query) => h("a", { href: addressOf(view, name, query) }, h("bdi", {}, name));
@@ -60,6 +62,10 @@ export function linkToNode(id, text, node = findNode(id)) {
     const name = h("bdi", {}, text);
     return node === undefined || (node.account && !node.lost) ? name : h("a", { href: addressOfNode(id, node) }, name);
 }
+
+// For a cell of a table, if the daemon has several clusters.
+export const clusterLine = (row) =>
+    needsCluster(row) && h("span", { class: "sub" }, "cluster ", h("bdi", {}, row.cluster));
 
 export const note = (text, ...more) => h("p", { class: "empty" }, text, more);
 
@@ -100,12 +106,18 @@ export const once = (act) => (event) => {
     else act?.();
 };
 
-// Turns the pages of a list that shows <count> rows from <offset> on. False if there is only one.
+// Turns the pages of a list that shows <count> rows from <offset> on. False if there is only one. A button that is
+// really disabled would lose the focus.
 export function pager({ label, offset, count, limit, total, offsetMax = Infinity }) {
     const button = (text, to, whyNot) =>
         h(
             "button",
-            { type: "button", disabled: Boolean(whyNot), title: whyNot, onclick: () => setParameters({ offset: to }) },
+            {
+                type: "button",
+                "aria-disabled": whyNot && "true",
+                title: whyNot,
+                onclick: () => whyNot || setParameters({ offset: to }),
+            },
             text,
         );
     const next = offset + limit;

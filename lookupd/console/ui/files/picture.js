@@ -6,7 +6,7 @@
 // place as long as the cluster misses it. Leaf nodes and hubs are boxes outside the ring.
 
 import { addressOfNode } from "./address.js";
-import { clientMessages, cluster, missingNodes, problemsOf, redraw } from "./cluster.js";
+import { clientMessages, cluster, fullName, missingNodes, needsCluster, problemsOf, redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { compareNames, isolate, percent, plural, short, shorten } from "./format.js";
 import { allPeers } from "./leafnodes.js";
@@ -51,15 +51,21 @@ function members() {
 
 function zonesOf(nodes) {
     const zones = Map.groupBy(nodes, (node) => `${node.cluster}\n${node.zone}`);
-    return [...zones].map(([key, members]) => ({ key, name: members[0].zone || members[0].cluster, nodes: members }));
+    return [...zones].map(([key, members]) => ({
+        key,
+        name:
+            [needsCluster(members[0]) && members[0].cluster, members[0].zone].filter(Boolean).join(" · ") ||
+            members[0].cluster,
+        nodes: members,
+    }));
 }
 
 const stateOf = ({ state }) => ({ gone: "lost", tombstoned: "hidden" })[state] ?? state;
 
 function describe(node) {
-    if (node.state === "gone") return `${isolate(node.name)} is lost`;
+    if (node.state === "gone") return `${fullName(node)} is lost`;
     return [
-        `${isolate(node.name)}${node.zone ? ` in zone ${isolate(node.zone)}` : ""}: ${node.state}`,
+        `${fullName(node)}${node.zone ? ` in zone ${isolate(node.zone)}` : ""}: ${node.state}`,
         node.rates &&
             `${short(node.rates.in_client_msgs)} messages per second from clients, ${short(node.rates.out_client_msgs)} to them`,
         node.load && `${plural(node.load.connections, "client")}, CPU ${percent(node.load.cpu)}`,
@@ -142,7 +148,7 @@ function arc(radius, share) {
 
 const ruler = new OffscreenCanvas(1, 1).getContext("2d");
 
-const zoneText = (node) => isolate(shorten(node.zone, 9));
+const zoneText = (node) => isolate(shorten(needsCluster(node) ? node.cluster : node.zone, 9));
 
 // It does not depend on figures that change, so the layout stays as it is.
 function labelWidth(node) {
@@ -205,7 +211,7 @@ function label(node) {
     const count = node.load?.connections;
     const detail =
         node.state !== "up"
-            ? stateOf(node)
+            ? [needsCluster(node) && zoneText(node), stateOf(node)].filter(Boolean).join(" · ")
             : [zoneText(node), node.load && (count < 1000 ? plural(count, "client") : `${short(count)} clients`)]
                   .filter(Boolean)
                   .join(" · ");

@@ -2,16 +2,16 @@
 //
 // The address narrows them down: #/queues?account=SHOP, or #/queues/jobs.%3E?account=SHOP&group=workers
 
-import { accountFilter, filteredAccount, GLOBAL_ACCOUNT } from "./accounts.js";
+import { accountFilter, addressOfView, filteredAccount, GLOBAL_ACCOUNT } from "./accounts.js";
 import { addressOf } from "./address.js";
 import { get } from "./api.js";
-import { cluster, isLimited } from "./cluster.js";
+import { cluster, isLimited, needsCluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { lossText, milliseconds, plural, whole } from "./format.js";
 import { SAMPLES } from "./history.js";
 import { accountText } from "./names.js";
 import { allProblems, isOfQueues } from "./overview.js";
-import { backLink, caution, note, state } from "./parts.js";
+import { backLink, caution, clusterLine, note, state } from "./parts.js";
 import { watched } from "./poll.js";
 import { problemList } from "./problems.js";
 import { chartsOf, SPAN } from "./service_charts.js";
@@ -119,11 +119,21 @@ const reasons = (queue) =>
         ),
     );
 
-const nameOf = ({ subject, group, account, trouble }) => [
+const nameOf = ({ subject, group, account, trouble, cluster: name }) => [
     h(
         "span",
         { class: "main" },
-        h("a", { href: addressOf("queues", subject, { account, group }) }, h("bdi", {}, subject)),
+        h(
+            "a",
+            {
+                href: addressOf("queues", subject, {
+                    account,
+                    group,
+                    cluster: needsCluster({ cluster: name }) && name,
+                }),
+            },
+            h("bdi", {}, subject),
+        ),
     ),
     h(
         "span",
@@ -131,6 +141,7 @@ const nameOf = ({ subject, group, account, trouble }) => [
         h("bdi", {}, group),
         account !== GLOBAL_ACCOUNT && [" · ", h("bdi", {}, accountText(account))],
     ),
+    clusterLine({ cluster: name }),
     trouble && h("span", { class: "sub" }, `It ${trouble}`),
 ];
 
@@ -164,13 +175,13 @@ const columns = [
 export function view({ name, query }) {
     const account = filteredAccount();
     const isShown = (q) =>
-        Object.entries({ account, subject: name, group: query.get("group") }).every(
+        Object.entries({ account, subject: name, group: query.get("group"), cluster: query.get("cluster") }).every(
             ([key, wanted]) => !wanted || q[key] === wanted,
         );
     const { answer, problem, warning } = watch(isLimited() ? account : "");
     const rows = answer?.queues.filter(isShown) ?? [];
     return [
-        name !== "" && backLink(addressOf("queues", "", isLimited() ? { account } : {}), "All queues"),
+        name !== "" && backLink(addressOfView("queues"), "All queues"),
         h(
             "div",
             { key: "heading", class: "heading" },

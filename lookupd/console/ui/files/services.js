@@ -2,12 +2,15 @@
 // all states. All texts come from tenants: they are never used as markup, or as the address of a link.
 
 import { accountField, accountOf } from "./accounts.js";
-import { addressOf, searchWords } from "./address.js";
+import { addressOf, matchesSearch } from "./address.js";
 import { getAll } from "./api.js";
+import { nodeOf } from "./client.js";
+import { needsCluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { ago, compareNames, milliseconds, plural, whole } from "./format.js";
 import {
     backLink,
+    clusterLine,
     facts,
     incompleteSubjects,
     isIncomplete,
@@ -84,7 +87,12 @@ const statistics = [
 ];
 
 const columns = [
-    { key: "name", title: "Service", value: (s) => s.name, show: (s) => linkTo("services", s.name, { account }) },
+    {
+        key: "name",
+        title: "Service",
+        value: (s) => s.name,
+        show: (s) => [linkTo("services", s.name, { account }), clusterLine(s)],
+    },
     { key: "state", title: "State", value: rankOf, show: health },
     {
         key: "instances",
@@ -117,7 +125,12 @@ function list(route) {
     const { answer, problem, warning } = read("services");
     const services = answer?.services ?? null;
     const rows = (services ?? []).filter((service) =>
-        searchWords().every((word) => service.name.toLowerCase().includes(word)),
+        matchesSearch(
+            service.name,
+            service.status,
+            needsCluster(service) && service.cluster,
+            ...WORST_FIRST.filter((status) => service[status] > 0),
+        ),
     );
     return [
         h(
@@ -185,7 +198,13 @@ function instanceCard(instance) {
             programOf(instance) ?? text(id),
             state(instance.status),
             reason && h("bdi", { class: "reason" }, `because ${reason}`),
-            h("span", { class: "muted" }, "on ", linkToNode(node.id, node.name), `, first seen ${ago(instance.since)}`),
+            h(
+                "span",
+                { class: "muted" },
+                "on ",
+                linkToNode(node.id, nodeOf({ node_id: node.id, node: node.name })),
+                `, first seen ${ago(instance.since)}`,
+            ),
         ),
         h(
             "div",

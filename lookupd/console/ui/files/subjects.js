@@ -5,7 +5,7 @@
 import { accountField, accountOf, GLOBAL_ACCOUNT } from "./accounts.js";
 import { addressOf, parameter, searchText } from "./address.js";
 import { get } from "./api.js";
-import { redraw } from "./cluster.js";
+import { hasSeveralClusters, mayAct, redraw } from "./cluster.js";
 import { h } from "./dom.js";
 import { plural, whole } from "./format.js";
 import { stopListening, messagePanels } from "./messages.js";
@@ -22,7 +22,7 @@ const SUBJECTS_MAX = 20_000; // beyond these, the search asks the daemon
 const POLL_MS = 5000;
 
 let account = null; // of these subjects; null while the view is not shown
-let subjects = []; // { subject, nodes, queues }
+let subjects = []; // { subject, nodes, queues, clusters }
 let total = null;
 let lacksSome = false; // the daemon does not know all subjects
 let error = null;
@@ -66,9 +66,13 @@ const polling = poll(read, (answer, problem) => {
 // Several clusters may have the same subject.
 function add(found, entry) {
     const other = found.get(entry.subject);
-    if (other === undefined) found.set(entry.subject, { ...entry });
-    else if (other.cluster !== entry.cluster)
-        Object.assign(other, { nodes: other.nodes + entry.nodes, queues: [...other.queues, ...entry.queues] });
+    if (other === undefined) found.set(entry.subject, { ...entry, clusters: [entry.cluster] });
+    else if (!other.clusters.includes(entry.cluster))
+        Object.assign(other, {
+            nodes: other.nodes + entry.nodes,
+            queues: [...other.queues, ...entry.queues],
+            clusters: [...other.clusters, entry.cluster],
+        });
 }
 
 function showAccount(name) {
@@ -132,15 +136,14 @@ function flatten(parent, level, isAllOpen, rows) {
     });
 }
 
-// Whether a subscriber to <pattern>, such as "orders.>", receives messages of <subject>.
-function receives(pattern, subject) {
-    const wanted = pattern.split(".");
-    const tokens = subject.split(".");
-    const isOpen = wanted.at(-1) === ">";
-    return (
-        (isOpen ? tokens.length >= wanted.length : tokens.length === wanted.length) &&
-        wanted.every((token, i) => token === "*" || token === tokens[i] || (isOpen && i === wanted.length - 1))
-    );
+// Whether some message matches both, such as "orders.>" and "*.paid".
+function overlap(one, other) {
+    const [a, b] = [one.split("."), other.split(".")];
+    for (let i = 0; i < Math.min(a.length, b.length); i++) {
+        if (a[i] === ">" || b[i] === ">") return true;
+        if (a[i] !== b[i] && a[i] !== "*" && b[i] !== "*") return false;
+    }
+    return a.length === b.length;
 }
 
 function grown() {
@@ -151,7 +154,7 @@ function grown() {
             ? subjects
             : subjects.filter(({ subject }) => {
                   const text = subject.toLowerCase();
-                  return words.every((word) => text.includes(word) || (word.includes(".") && receives(text, word)));
+                  return words.every((word) => text.includes(word) || (word.includes(".") && overlap(text, word)));
               });
     const rows = [];
     flatten(grow(matching), 1, words.length > 0, rows);
@@ -240,6 +243,7 @@ const summary = (row) => {
     const queues = row.entry?.queues.length ?? 0;
     return [
         row.isBranch && plural(row.count, "subject"),
+        hasSeveralClusters() && row.entry?.clusters.join(", "),
         row.entry && plural(row.entry.nodes, "node"),
         queues > 0 && plural(queues, "queue group"),
     ]
@@ -372,7 +376,7 @@ function details(subject) {
         { class: "details" },
         backLink(addressOfSubject(""), "All subjects", "only-narrow"),
         subscribersCard(subject, account),
-        messagePanels(subject, account),
+        mayAct() ? messagePanels(subject, account) : note("Only an operator can listen, and send or trace a message."),
     );
 }
 

@@ -150,7 +150,10 @@ function serverStep(walk, hop, lead) {
         steps.push({ mark: "missed", text: "No subscriber receives it." });
     if (arrival.unrouted) steps.push({ text: ["The option “unrouted” sends a copy to ", named(arrival.unrouted)] });
     for (const member of event.members ?? []) {
-        if (member.kind === KINDS.client && !entries.some(({ cid, outcome }) => cid === member.cid || outcome))
+        const isServed = entries.some(
+            ({ cid, queue, outcome }) => queue === member.queue && (cid === member.cid || outcome),
+        );
+        if (member.kind === KINDS.client && !isServed)
             steps.push({ text: [receiverOf(event, member), ", is not chosen this time."] });
     }
     const { id, name: node } = event.server;
