@@ -22,6 +22,7 @@ Test(api_nodes, shows_the_fields_of_a_node)
         "/nodes/a", 200,
         "{\"id\":\"a\",\"name\":\"name-a\",\"cluster\":\"shop\",\"zone\":\"east\","
         "\"version\":\"2.9.25\",\"kind\":\"nats-server\",\"state\":\"up\","
+        "\"stopping\":false,\"rebalancing\":false,"
         "\"remote_address\":\"10.0.0.1:40000\",\"encrypted\":false,"
         "\"route_url\":\"nats-route://10.0.0.1:6222/\","
         "\"client_urls\":[\"10.0.0.1:4222\"],\"ws_urls\":[\"10.0.0.1:8080\"],\"redis_urls\":[],"

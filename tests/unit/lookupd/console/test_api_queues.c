@@ -45,8 +45,8 @@ Test(api_queues, adds_up_the_parts_of_each_cluster_and_sorts_them)
                           "\"bytes\":0,\"cluster\":\"shop\",\"depth\":6,\"finished\":0,"
                           "\"group\":\"w\",\"handed_over\":0,\"in_flight\":4,\"lost\":6,"
                           "\"lost_by_reason\":{\"full\":6},\"oldest_ms\":70,\"owner\":\"name-a\","
-                          "\"perhaps_lost\":0,"
-                          "\"received\":0,\"subject\":\"jobs\",\"timed_out\":0,\"unfinished\":12,"
+                          "\"perhaps_lost\":0,\"received\":0,\"state\":\"unserved\","
+                          "\"subject\":\"jobs\",\"timed_out\":0,\"unfinished\":12,"
                           "\"workers\":0},{\"abandoned\":1,"
                           "\"bytes\":0,\"cluster\":\"web\",\"depth\":9,"),
                  1, "%s", text);
