@@ -4,8 +4,8 @@
  *
  * Ownership  Owns its rows.
  * Threads    One.
- * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or up to 8 MiB if <cid> is
- *            set. */
+ * Memory     About 400 bytes for each row, at most <max> rows. Subscriptions add about 2 KiB, or up to 8 MiB if <cid>
+ *            is set. */
 #ifndef NATTER_LOOKUPD_CONSOLE_API_CLIENT_ROWS_H
 #define NATTER_LOOKUPD_CONSOLE_API_CLIENT_ROWS_H
 

@@ -292,7 +292,8 @@ static bool has_replica(const struct values *node, const struct store *store)
         const struct server_info *info =
             exchange_is_equal(x) ? link_view(x->partner->link).info : nullptr;
 
-        if (info != nullptr && !info->unready && !info->stopping && (!info->ldm || node->is_stopping))
+        if (info != nullptr && !info->unready && !info->stopping &&
+            (!info->ldm || node->is_stopping))
             return true;
     }
     return false;
@@ -306,8 +307,8 @@ static uint64_t count_lost_on_stop(const struct shard *home)
 
     for (struct store *store = node->stores; store != nullptr; store = store->next) {
         account_lock_read(&store->lock);
-        for (const struct rule *rule = has_replica(node, store) ? nullptr : store->rules; rule != nullptr;
-             rule = rule->next) {
+        for (const struct rule *rule = has_replica(node, store) ? nullptr : store->rules;
+             rule != nullptr; rule = rule->next) {
             if (!rule_has_presence(rule) && !rule->is_revocation)
                 count += rule->sets[MESSAGES].used.count;
         }

@@ -7,8 +7,8 @@ import { plural, whole } from "./format.js";
 import { confirm, report } from "./parts.js";
 
 /**
- * @typedef {{ name: string, cluster: string, clients: number, excess: number, state: string, planned: number, moved: number,
- *     reason?: string }} Row
+ * @typedef {{ name: string, cluster: string, clients: number, excess: number, state: string, planned: number,
+ *     moved: number, reason?: string }} Row
  * @typedef {{ nodes: Row[], missing_nodes: string[] }} Answer
  */
 
