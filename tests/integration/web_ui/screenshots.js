@@ -21,7 +21,7 @@ const PICTURES = [
     { name: "services", view: "services", width: 1420, height: 530, prepare: () => pause(SERVICES_MINUTES * 60_000) },
     { name: "overview", view: "", width: 1420, height: 1330, prepare: showTraffic },
     { name: "overview-dark", view: "", width: 1420, height: 1330, theme: "dark", prepare: showTraffic },
-    { name: "subjects", view: "subjects/orders.%3E", width: 1420, height: 880, prepare: listen },
+    { name: "subjects", view: "subjects/orders.%3E", width: 1420, height: 1400, prepare: listen },
 ];
 
 // The widths of the lines need two answers of the nodes.

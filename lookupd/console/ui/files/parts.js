@@ -65,7 +65,7 @@ export function linkToNode(id, text, node = findNode(id)) {
 
 // For a cell of a table, if the daemon has several clusters.
 export const clusterLine = (row) =>
-    needsCluster(row) && h("span", { class: "sub" }, "cluster ", h("bdi", {}, row.cluster));
+    Boolean(row.cluster) && needsCluster(row) && h("span", { class: "sub" }, "cluster ", h("bdi", {}, row.cluster));
 
 export const note = (text, ...more) => h("p", { class: "empty" }, text, more);
 
