@@ -40,6 +40,25 @@ static struct losses *losses_of(struct shard *shard, struct account *account)
     return &account->losses;
 }
 
+/* An account can read this list, so it names only that account's own connections. */
+static void list_lost(struct shard *shard, const struct lost *lost)
+{
+    const struct peer *p = lost->peer;
+    struct traffic_loss loss = {.account = lost->account,
+                                .reason = lost->reason,
+                                .subject = lost->subject,
+                                .count = lost->count};
+
+    if (lost->account == nullptr)
+        return;
+    if (p != nullptr && p->kind->account_of != nullptr && p->kind->account_of(p) == lost->account) {
+        loss.peer = p;
+    } else if (p == nullptr && lost->reason == LOSS_SLOW_CONSUMER) {
+        loss.cid = lost->cid;
+    }
+    traffic_count_loss(shard, &loss);
+}
+
 static void count_and_log(struct shard *shard, const struct lost *lost)
 {
     if (lost->count == 0)
@@ -47,15 +66,7 @@ static void count_and_log(struct shard *shard, const struct lost *lost)
     add(&shard->broker->losses.by_reason[lost->reason], lost->count);
     add(&losses_of(shard, lost->account)->by_reason[lost->reason], lost->count);
     log_lost(lost, lost->peer);
-    if (lost->account != nullptr) {
-        bool is_route = lost->peer != nullptr && lost->peer->type == PEER_ROUTE;
-
-        traffic_count_loss(shard, &(struct traffic_loss){.account = lost->account,
-                                                         .reason = lost->reason,
-                                                         .subject = lost->subject,
-                                                         .peer = is_route ? nullptr : lost->peer,
-                                                         .count = lost->count});
-    }
+    list_lost(shard, lost);
     if (lost->reason == LOSS_OUT_OF_MEMORY && lost->peer == nullptr && lost->cid == 0 &&
         store_callbacks != nullptr)
         store_callbacks->delivery_failed(lost->account);

@@ -161,6 +161,7 @@ static void age_bucket(struct bucket *bucket, uint32_t period)
 /* One sample, as it is added to each list. */
 struct addition {
     const struct peer *from; /* nullptr: none */
+    uint64_t cid;            /* without <from> */
     const char *user;
     enum loss reason;
     struct bytes subject; /* as it is listed */
@@ -224,7 +225,7 @@ static void copy_text(char *out, size_t size, const char *text)
 
 static void describe_sender(struct traffic_sender *sender, const struct addition *a)
 {
-    *sender = (struct traffic_sender){};
+    *sender = (struct traffic_sender){.cid = a->cid};
     if (a->from == nullptr)
         return;
     sender->cid = a->from->cid;
@@ -354,6 +355,7 @@ static void add_sample(struct traffic *t, struct peer *from, const struct traffi
 void traffic_count_loss(struct shard *shard, const struct traffic_loss *loss)
 {
     struct addition a = {.from = loss->peer,
+                         .cid = loss->cid,
                          .user = "",
                          .reason = loss->reason,
                          .subject = loss->subject.len == 0 ? bytes_of_str("")
@@ -362,7 +364,7 @@ void traffic_count_loss(struct shard *shard, const struct traffic_loss *loss)
                          .period = (uint32_t)(shard->now_ns / SHORT_PERIOD_NS),
                          .rank = loss->count,
                          .tally = {.msgs = (uint32_t)min_of(loss->count, UINT32_MAX)}};
-    uint32_t peer_hash = loss->peer == nullptr ? 0 : peer_cid_hash(loss->peer->cid);
+    uint32_t peer_hash = peer_cid_hash(loss->peer == nullptr ? loss->cid : loss->peer->cid);
 
     /* add_to_list() ignores the lowest bit. */
     if (is_counting(shard)) {

@@ -62,6 +62,7 @@ struct traffic_loss {
     enum loss reason;        /* LOSS_NONE: a subscription to <subject> was refused */
     struct bytes subject;    /* empty: unknown */
     const struct peer *peer; /* the client or leaf node that the reason is about; nullptr: none */
+    uint64_t cid;            /* instead of <peer>, for a client that has been freed; 0: none */
     uint64_t count;
 };
 

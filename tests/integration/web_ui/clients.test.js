@@ -191,6 +191,7 @@ test("page of a closed client says why it was closed", async () => {
     await page.sees(/sleeper[^]*Slow Consumer/, "tbody");
     await page.press("sleeper", "link");
     await page.sees(/Slow Consumer \(Pending Bytes\)\. It read too slowly/, ".closed-reason");
+    await page.sees("slow_consumer", ".loss");
 });
 
 test("list and page of a client show its rule of slow_subscribers", async () => {
