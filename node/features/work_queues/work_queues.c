@@ -543,15 +543,6 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     return is_done;
 }
 
-static bool has_only_late_workers(const struct work_queue *q)
-{
-    const struct job_worker *w = q->workers;
-
-    while (w != nullptr && w->is_late)
-        w = w->next;
-    return q->workers != nullptr && w == nullptr;
-}
-
 /* Returns the rest of a sentence about the queue, or NULL. */
 static const char *find_trouble(struct work_queue *q)
 {
@@ -564,9 +555,6 @@ static const char *find_trouble(struct work_queue *q)
         return "has jobs that will soon expire. Add workers, or raise max_in_flight or max_wait.";
     if (now_ns < q->doubt_until_ns)
         return "has perhaps lost jobs in transit to a lost node. 'natter queues' counts them.";
-    if (q->owner == nullptr && has_only_late_workers(q))
-        return "has only workers whose last job has timed out. Respond to each job within "
-               "max_work.";
     return NULL;
 }
 
@@ -615,6 +603,18 @@ static uint64_t count_lost_on_stop(const struct shard *home)
     return count;
 }
 
+/* Late workers are no problem of the node, because one slow job on a quiet queue would raise an alert for hours. */
+static const char *find_late_workers(const struct work_queue *q)
+{
+    const struct job_worker *w = q->workers;
+
+    while (w != nullptr && w->is_late)
+        w = w->next;
+    if (q->owner != nullptr || q->workers == nullptr || w != nullptr)
+        return nullptr;
+    return "has only workers whose last job has timed out. Respond to each job within max_work.";
+}
+
 void work_queues_list_account(struct account *account, work_queue_visit_fn *visit, void *arg)
 {
     const struct work_account *all = work_account_of(account);
@@ -629,6 +629,8 @@ void work_queues_list_account(struct account *account, work_queue_visit_fn *visi
         stats.oldest_ns = oldest == NULL ? 0 : job_age_ns(oldest, queue_now_ns(q));
         stats.loss_age_ns = queue_now_ns(q) - q->last_loss_ns;
         stats.trouble = find_trouble(q);
+        if (stats.trouble == nullptr)
+            stats.trouble = find_late_workers(q);
         if (!q->is_removed)
             visit(&stats, arg);
     }
