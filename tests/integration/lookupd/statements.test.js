@@ -118,7 +118,10 @@ test(
     withCluster(async (cluster) => {
         const { daemon, nodes } = await startNodes(cluster, ["a", "b", "c"]);
         await Promise.all([nodes[1].kill(), nodes[2].kill()]);
-        await until(async () => (await daemon.json("/losses")).outages.length === 2, "the last node misses two");
+        await until(
+            async () => (await daemon.json("/nodes/a/config")).natter.outages?.length === 2,
+            "the last node misses two",
+        );
         await until(async () => (await daemon.post("/nodes/b/dismiss")).status === 200, "b is dismissed");
         await daemon.get("/nodes/a/config"); // the node answers in order
         await daemon.kill();
