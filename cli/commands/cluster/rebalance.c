@@ -81,8 +81,7 @@ static enum command_status print_nodes(const json_t *document, const struct tabl
     if (!output_flush())
         return COMMAND_FAILED;
     if (missing != nullptr) {
-        return report_failure(COMMAND_FAILED,
-                              "%.100s did not answer; it may be overloaded, or need an upgrade",
+        return report_failure(COMMAND_FAILED, "%.100s did not answer; it may be overloaded",
                               missing);
     }
     if (json_array_size(list_of(document, "nodes")) == 0)

@@ -41,7 +41,7 @@ function question(rows) {
 function reportEnd({ nodes, missing_nodes: missing }) {
     const stuck = findState(nodes, "clients_return");
     const end = findState(nodes, "cancelled") ? "was cancelled" : "is done";
-    if (missing.length > 0) report(`${missing[0]} did not respond. It may be overloaded, or need an upgrade.`, true);
+    if (missing.length > 0) report(`${missing[0]} did not respond. It may be overloaded.`, true);
     else if (stuck) report(`The rebalance has failed at ${fullName(stuck)}: ${stuck.reason}.`, true);
     else report(`The rebalance ${end}, and has moved ${plural(sumOf(nodes, "moved"), "client")}.`);
 }

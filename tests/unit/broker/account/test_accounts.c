@@ -2,8 +2,9 @@
 
 #include "lib/base/minmax.h"
 #include "tests/unit/broker/auth_cases.h"
-#include "tests/unit/broker/beside_b.h"
 #include "tests/unit/features/values/store_probe.h"
+// Last, because its global "b" is also the name of parameters in other headers.
+#include "tests/unit/broker/beside_b.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
