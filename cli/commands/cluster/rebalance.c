@@ -95,7 +95,7 @@ static enum command_status report_result(const json_t *document)
     enum command_status status = print_nodes(document, &result_columns);
 
     if (stuck != nullptr)
-        return report_failure(COMMAND_FAILED, "%.100s has stopped: %s",
+        return report_failure(COMMAND_FAILED, "the rebalance has failed at %.100s: %s",
                               json_read_text(stuck, "name"), json_read_text(stuck, "reason"));
     if (find_state(document, "cancelled") != nullptr)
         return report_failure(interrupt_received() ? interrupt_status() : COMMAND_FAILED,

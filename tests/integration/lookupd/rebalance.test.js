@@ -94,7 +94,7 @@ describe("natter rebalance", { concurrency: 6 }, () => {
             const { daemon, clients } = await startPair(cluster, t, 40);
             const done = await rebalance(daemon);
             assert.equal(done.status, 1);
-            assert.match(done.stderr, /old has stopped: clients come back .* fewest connections/);
+            assert.match(done.stderr, /has failed at old: clients come back .* fewest connections/);
             assert.ok(clients.disconnects() < 20, `${clients.disconnects()} disconnects`);
             assert.equal(clients.mostDisconnects(), 1);
         }),

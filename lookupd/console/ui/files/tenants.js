@@ -6,7 +6,7 @@ import { accountField, accountOf } from "./accounts.js";
 import { pageOffset, parameter, searchText, setParameters } from "./address.js";
 import { h } from "./dom.js";
 import { plural, size, whole } from "./format.js";
-import { caution, note, pager, searchField, selectField } from "./parts.js";
+import { caution, clusterLine, note, pager, searchField, selectField } from "./parts.js";
 import { watchedEvery } from "./poll.js";
 import { table } from "./table.js";
 
@@ -44,10 +44,12 @@ const columns = [
         key: "tenant",
         title: "Tenant",
         onchoose: () => sortRows("tenant"),
-        show: (/** @type {Row} */ { tenant }) =>
-            tenant === ""
+        show: (/** @type {Row} */ row) => [
+            row.tenant === ""
                 ? h("span", { class: "muted" }, "other subjects")
-                : h("span", { class: "main" }, h("bdi", {}, tenant)),
+                : h("span", { class: "main" }, h("bdi", {}, row.tenant)),
+            clusterLine(row),
+        ],
     },
     figure("msgs", "Messages"),
     figure("bytes", "Published", { format: size }),
