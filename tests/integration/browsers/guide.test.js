@@ -304,10 +304,9 @@ test("the page of the tutorial, served from this machine, shows kept and live me
     for (const [, name, text] of tutorial.matchAll(/^cat >(\S+) <<'END'\n(.*?)^END$/gms)) {
         fs.writeFileSync(`${folder}/${name}`, text.replace("8080", port));
     }
-    await startProcess(t, programs.node, ["-c", "node.conf", "--addr", "127.0.0.1", "--port", -1], {
-        cwd: folder,
-        ports: [port],
-    }).isUp();
+    const args = ["-c", "node.conf", "--addr", "127.0.0.1", "--port", -1, "--lookupd", "127.0.0.1"];
+    await startProcess(t, programs.lookupd, [], { ports: [4161] }).isUp();
+    await startProcess(t, programs.node, args, { cwd: folder, ports: [port] }).isUp();
     const publish = async (body) =>
         assert.equal(
             (await fetch(`http://127.0.0.1:${port}/publish/news.local`, { method: "POST", body })).status,

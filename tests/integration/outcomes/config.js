@@ -92,7 +92,7 @@ accounts {
         }
         exports: ${list(exported)}
         tenants: ${list(hasTenants ? channels.map(({ name }) => `${name}.{{tenant}}.*`) : [])}
-        last_value: ${list([...stored.map(storeRule), ...(node === bareNode ? [] : [ANSWER_RULE])])}
+        last_value: ${list([...stored.map(storeRule), ...(node === bareNode || hasLanes ? [] : [ANSWER_RULE])])}
         work_queues: ${list(node === "leaf" ? [] : channels.flatMap(queueRules))}
     }
     B { users: [ { user: partner, password: x } ], imports: ${list(imported)}, ${withoutLanes} }

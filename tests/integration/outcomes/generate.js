@@ -317,7 +317,8 @@ class Generator {
             ...this.newThread(focus),
         ]);
         const answer = { parts: this.pick([3, 10, 30]), isLarge: this.chance(0.2), isStopped: this.chance(0.3) };
-        return { threads, traces: [this.newTrace()], answers: [answer], holdsJobs: this.chance(0.8) };
+        const answers = this.scenario.hasLanes ? [] : [answer]; // an answer needs a store
+        return { threads, traces: [this.newTrace()], answers, holdsJobs: this.chance(0.8) };
     }
 
     // The first round has no event, and a thread that makes sure of the traffic that traffic.js requires.

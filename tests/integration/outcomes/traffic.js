@@ -21,6 +21,7 @@ function countTraffic({ scenario, record, deployment }) {
             10,
         ],
         ["stored", audits.flatMap(({ entries }) => entries), 5],
+        ["answers", record.answers, 1],
     ];
     const rows = [
         ["confirmed", confirmed, 100],
@@ -29,7 +30,6 @@ function countTraffic({ scenario, record, deployment }) {
         ["to groups", deliveries(({ role }) => role === "member"), 4],
         ...(scenario.hasLanes ? [["lanes", deployment.openedLanes, 2]] : ofStores),
         ["traces", traces, 1],
-        ["answers", record.answers, 1],
         ["tenants", record.usage, record.scenario.hasTenants ? 4 : 0],
         ...Object.keys(PUBLISHERS).map((name) => [
             `from ${name}`,

@@ -33,7 +33,8 @@ function* storedMessagesAreCounted(record) {
     const audits = record.scenario.hasTenants ? record.audits.filter((audit) => !model.isAtLeaf(audit)) : [];
     for (const [node, ofNode] of Map.groupBy(audits, ({ server }) => server.name)) {
         const stored = ofNode.flatMap(({ entries }) => entries);
-        for (const { tenant, stored_msgs: count } of record.usage.filter((row) => row.node === node)) {
+        // The tenant without a name has the streamed answers, which no audit reads.
+        for (const { tenant, stored_msgs: count } of record.usage.filter((row) => row.node === node && row.tenant)) {
             const { length } = stored.filter(({ key }) => key === tenant);
             if (count !== length)
                 yield finding(

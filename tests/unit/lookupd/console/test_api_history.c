@@ -93,7 +93,7 @@ Test(api_problems, lost_node_until_it_is_back)
         "{\"problems\":[{\"severity\":\"critical\",\"kind\":\"node_lost\","
         "\"node\":\"name-b\",\"node_id\":\"b\","
         "\"text\":\"The node disconnected without notice. Check its machine and its log.\","
-        "\"since\":\"2026-11-30T22:55:26.123Z\"}]}");
+        "\"since\":\"2026-11-30T22:55:26.123Z\",\"cluster\":\"shop\"}]}");
     server_registers_with("c", "shop", ",\"server_name\":\"name-b\"");
     expect_part("/problems", "problems.0.kind", "\"node_crashed\"");
     expect_part("/problems", "problems.0.severity", "\"warning\"");
@@ -276,7 +276,7 @@ Test(api_problems, cluster_that_is_split)
         "{\"problems\":[{\"severity\":\"critical\",\"kind\":\"split\",\"node\":\"name-b\","
         "\"node_id\":\"b\",\"text\":\"The cluster is split. Messages do not pass between "
         "these groups of nodes: name-a, name-c; "
-        "name-b.\",\"since\":\"2026-11-30T22:55:36.123Z\"}]}");
+        "name-b.\",\"since\":\"2026-11-30T22:55:36.123Z\",\"cluster\":\"shop\"}]}");
     reports_routes(b, "c");
     expect_answer("/problems", 200, "{\"problems\":[]}");
 }
