@@ -314,6 +314,7 @@ struct work_account {
         struct worker_client *newest;
     } moving;
     struct receipt_list receipts;
+    struct receipt_list inquiries; /* see receipts.c */
     struct table receipts_by_id;
     bool has_link_changed; /* since receipts_expire() */
     struct {

@@ -10,11 +10,13 @@
  * A duplicate is not queued, so its confirmation depends on an earlier attempt, which may still be on its way from any
  * node. Its own node sends AWAIT to all others. Each answers with TAKEN once the receipts that it has at that moment
  * have ended. A failed attempt is then in the table of retries (retries.c), and the duplicate fails too. Such a wait is
- * a receipt without a route: it ends when it is the oldest.
+ * a receipt without a route: it ends when it is the oldest of its list. A node's own AWAITs and duplicates are in a
+ * second list, <inquiries>, or two nodes would wait for each other.
  *
  * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
  * run on the home shard. */
 #include "lib/base/list.h"
+#include "lib/base/minmax.h"
 #include "node/auth/auth.h"
 #include "node/broker/api/protocol.h"
 #include "node/features/work_queues/queue.h"
@@ -26,7 +28,8 @@
 struct receipt {
     struct receipt *older;
     struct receipt *newer;
-    uint64_t id;
+    struct receipt_list *list;
+    uint64_t id;       /* of a duplicate: the highest one that it waits for */
     uint64_t link_cid; /* of that node, or 0 */
     uint64_t due_ns;
     uint64_t duplicate_key; /* the retry_key() of the sender's duplicate, or 0 */
@@ -79,6 +82,7 @@ static bool add_receipt(struct work_account *all, struct receipt_list *list, str
         return false;
     }
     *r = receipt;
+    r->list = list;
     r->due_ns = shard_view(all->home).now_ns + INTAKE_CONFIRM_NS;
     QUEUE_ADD(list, r);
     return true;
@@ -96,7 +100,7 @@ static void end_receipt(struct work_account *all, struct receipt *r, enum loss l
     receipts_answer(all->home, all->account, r->sender, loss);
     if (r->link_cid != 0)
         table_remove(&all->receipts_by_id, queue_hash(r->id, 0), r);
-    QUEUE_REMOVE(&all->receipts, r);
+    QUEUE_REMOVE(r->list, r);
     free(r);
 }
 
@@ -121,13 +125,15 @@ void receipts_check_duplicates(struct work_queue *q)
     for (const struct queue_node *node = q->nodes; node != nullptr; node = node->next) {
         if (queue_owner_send_await(q, node, ++all->last_id)) {
             has_asked_all &= add_receipt(
-                all, &all->receipts, (struct receipt){.id = all->last_id, .link_cid = node->cid});
+                all, &all->inquiries, (struct receipt){.id = all->last_id, .link_cid = node->cid});
         }
     }
     while ((r = q->duplicates.oldest) != nullptr) {
         QUEUE_REMOVE(&q->duplicates, r);
         r->due_ns = queue_now_ns(q) + INTAKE_CONFIRM_NS;
-        QUEUE_ADD(&all->receipts, r);
+        r->id = all->last_id;
+        r->list = &all->inquiries;
+        QUEUE_ADD(r->list, r);
         if (!has_asked_all)
             end_receipt(all, r, LOSS_UNCONFIRMED);
     }
@@ -168,28 +174,46 @@ void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words
         loss = LOSS_UNCONFIRMED;
     if (r != NULL)
         end_receipt(all, r, loss);
-    if (all->receipts.oldest != nullptr && all->receipts.oldest->link_cid == 0)
+    if (all->inquiries.oldest != nullptr ||
+        (all->receipts.oldest != nullptr && all->receipts.oldest->link_cid == 0))
         all->node->has_work = true; /* for receipts_expire() */
 }
 
-uint64_t receipts_expire(struct work_account *all, uint64_t now_ns)
+/* Whether <r> only waits for older receipts, and these have ended. */
+static bool has_waited(const struct work_account *all, const struct receipt *r)
 {
-    bool checks_all = all->has_link_changed;
+    const struct receipt *job = all->receipts.oldest;
 
-    all->has_link_changed = false;
-    for (struct receipt *r = all->receipts.oldest, *next; r != NULL; r = next) {
+    return r->link_cid == 0 && r == r->list->oldest &&
+           (job == nullptr || job == r || job->id > r->id);
+}
+
+static uint64_t expire_list(struct work_account *all, struct receipt_list *list, uint64_t now_ns,
+                            bool checks_all)
+{
+    for (struct receipt *r = list->oldest, *next; r != nullptr; r = next) {
         next = r->newer;
         if (r->due_ns <= now_ns ||
-            (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == NULL))
+            (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == nullptr))
             end_receipt(all, r, LOSS_UNCONFIRMED);
-        else if (r->link_cid == 0 && r == all->receipts.oldest)
+        else if (has_waited(all, r))
             end_receipt(all, r,
                         has_attempt_failed(all, r->duplicate_key, now_ns) ? LOSS_UNCONFIRMED
                                                                           : LOSS_NONE);
         else if (!checks_all)
             break;
     }
-    return all->receipts.oldest == NULL ? UINT64_MAX : all->receipts.oldest->due_ns;
+    return list->oldest == nullptr ? UINT64_MAX : list->oldest->due_ns;
+}
+
+uint64_t receipts_expire(struct work_account *all, uint64_t now_ns)
+{
+    bool checks_all = all->has_link_changed;
+    uint64_t due_ns;
+
+    all->has_link_changed = false;
+    due_ns = expire_list(all, &all->receipts, now_ns, checks_all); /* the inquiries depend on it */
+    return min_of(due_ns, expire_list(all, &all->inquiries, now_ns, checks_all));
 }
 
 void receipts_free(struct receipt_list *list)

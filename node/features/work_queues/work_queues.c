@@ -116,6 +116,7 @@ static void free_account(void *state)
     LIST_REMOVE(all);
     workers_move_clients(all, UINT64_MAX);
     receipts_free(&all->receipts);
+    receipts_free(&all->inquiries);
     table_fini(&all->receipts_by_id);
     retries_free(all);
     table_fini(&all->clients);
@@ -533,7 +534,8 @@ static bool drain_queues(struct shard *home, enum drain_stage stage)
     is_done = stage != DRAIN_NODE || !work->has_sent_jobs;
     work->has_sent_jobs = false;
     for (struct work_account *all = work->first; all != NULL; all = all->next) {
-        is_done &= stage != DRAIN_NODE || all->receipts.oldest == NULL;
+        is_done &= stage != DRAIN_NODE ||
+                   (all->receipts.oldest == NULL && all->inquiries.oldest == nullptr);
         for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
             is_done &= stage == DRAIN_NODE ? q->stats.depth == 0 && q->arriving.oldest == NULL &&
                                                  (q->is_removed || !q->announces)

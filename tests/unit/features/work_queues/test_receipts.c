@@ -262,3 +262,15 @@ Test(receipts, node_answers_await_after_it_has_reported_its_failed_jobs)
     cr_assert_not_null(lines);
     expect_part(lines, TAKEN "9 0 \r\n");
 }
+
+Test(receipts, nodes_with_duplicates_do_not_wait_for_each_other)
+{
+    begin_with_store();
+    post_with_id();
+    fake_route_say(owner, TAKEN "1 0\r\n");
+    post_with_id();
+    expect_part(fake_route_heard(owner), WQ "AWAIT 2 0\r\n");
+    fake_route_say(owner, WQ "AWAIT 9 0\r\n");
+    answer();
+    expect_part(fake_route_heard(owner), TAKEN "9 0 \r\n");
+}
