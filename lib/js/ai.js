@@ -5,6 +5,7 @@
 //     PREFIX.CHAT.ask               each Question. It is both a job and what other tabs follow
 //     PREFIX.CHAT.answer.ID         a streamed answer, whose parts are the SDK's chunks
 //     PREFIX.CHAT.answer.ID.stop
+//     PREFIX.CHAT.answer.ID.claim   decides which worker writes a continuation
 
 import { encodeClaim, stopAnswer, streamAnswer, watchAnswer } from "./natter.js";
 import { checkOptions } from "./src/options.js";
@@ -31,7 +32,7 @@ const ID_PATTERN = /^[\w-]{1,200}$/;
 /** @param {UIMessage[]} messages */
 const continuedMessage = (messages) => (messages.at(-1)?.role === "assistant" ? messages.at(-1) : undefined);
 
-// With sendAutomaticallyWhen, each tab asks for the continuation. They choose the same id, so only one becomes a job.
+// With sendAutomaticallyWhen, each tab asks for the continuation. They choose the same id, so they share one answer.
 /** @param {UIMessage[]} messages @param {Turn | undefined} previous */
 function questionId(messages, previous) {
     const continued = continuedMessage(messages);
@@ -235,6 +236,22 @@ export class NatterChatTransport {
     }
 }
 
+// Tabs that ask for a continuation at different nodes at once make several jobs. A node ignores a claim if it has one
+// already, and confirms it when the other nodes have it. So all workers read the same claims, and the lowest wins.
+/** @param {Client} natter @param {string} subject */
+async function claimAnswer(natter, subject) {
+    const own = newId();
+    try {
+        await natter.publish(`${subject}.claim`, own, { id: "claim" });
+        const { messages } = await natter.history(`${subject}.claim`);
+        const [lowest = own] = messages.map(({ data }) => data).sort();
+        return lowest === own;
+    } catch (error) {
+        console.error(error);
+        return true; // this is usually the only job
+    }
+}
+
 /** @type {typeof Api.serveChats<UIMessage>} */
 export function serveChats(natter, options, answer) {
     checkOptions("serveChats", options, ["prefix", "queue", "onlive", "onrefused"]);
@@ -249,7 +266,9 @@ export function serveChats(natter, options, answer) {
             // Only the job's subject decides where the answer goes, because the node has checked that.
             const tokens = job.subject.split(".");
             const [prefix, chatId] = [tokens.slice(0, -2).join("."), tokens[tokens.length - 2]];
-            await streamAnswer(natter, `${prefix}.${chatId}.answer.${id}`, (abortSignal) =>
+            const subject = `${prefix}.${chatId}.answer.${id}`;
+            if (continuedMessage(messages) && !(await claimAnswer(natter, subject))) return;
+            await streamAnswer(natter, subject, (abortSignal) =>
                 answer({ prefix, chatId, messages, trigger, body, metadata, abortSignal }),
             );
         } finally {

@@ -88,6 +88,16 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
         assert.deepEqual([prefix, chatId, body, trigger], ["chat.ann", "a~2E1", { model: "small" }, "submit-message"]);
     });
 
+    it("answers a continuation once if two nodes have accepted it", async (t) => {
+        const { client, serve } = await start(t);
+        const served = [serve(() => step(...text("a"))), serve(() => step(...text("b")))];
+        const sender = client({ user: "worker", pass: "example" });
+        // One node would drop the second copy if both had the same message id.
+        const question = JSON.stringify({ id: "m-2", messages: [{ id: "m", role: "assistant", parts: [] }] });
+        await Promise.all([1, 2].map(() => sender.request("chat.ann.a.ask", question)));
+        assert.equal(served.flat().length, 1);
+    });
+
     it("stops a question that is still queued, in both tabs", async (t) => {
         const { open, serve } = await start(t);
         const tabs = [open(), open()];
