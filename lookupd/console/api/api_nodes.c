@@ -46,11 +46,6 @@ static void put_load(struct buffer *out, const struct load *load)
     json_put_close(out, '}');
 }
 
-static bool is_stopping(const struct member *m)
-{
-    return m->is_shutting_down || (m->is_lame_duck && !m->info.drained);
-}
-
 static void put_node(struct buffer *out, const struct registry *registry, const struct member *m)
 {
     json_put_open(out, NULL, '{');
@@ -61,7 +56,7 @@ static void put_node(struct buffer *out, const struct registry *registry, const 
     json_put_str(out, "version", m->info.version);
     json_put_str(out, "kind", member_is_natter(m) ? "natter" : "nats-server");
     json_put_str(out, "state", member_state_name(member_state(registry, m)));
-    json_put_flag(out, "stopping", is_stopping(m));
+    json_put_flag(out, "stopping", member_is_stopping(m));
     json_put_flag(out, "rebalancing", m->info.rebalancing);
     json_put_str(out, "remote_address", m->remote);
     json_put_flag(out, "encrypted", m->session->is_encrypted);
@@ -193,7 +188,7 @@ static void run_command(struct api_call *call, void (*act)(struct registry *, st
 
     if (m == NULL)
         return;
-    if (act == registry_undrain && is_stopping(m)) {
+    if (act == registry_undrain && member_is_stopping(m)) {
         call_explain(call, 409, "NODE_IS_STOPPING",
                      "The node is shutting down, which cannot be undone. Start it again when it "
                      "has stopped.");

@@ -207,8 +207,8 @@ static void keep_depths(json_t **lost, const struct member *member)
 /* --- joining and leaving ---------------------------------------------------------------------- */
 
 /* Nodes disconnect from a daemon that is paused, which it notices when it resumes. If the same process then registers
- * again, it was never lost. Returns whether that is the case. */
-static bool retract_loss(struct registry *registry, const struct tombstone *t)
+ * again, it was never gone. Returns whether that is the case. */
+static bool retract_departure(struct registry *registry, const struct tombstone *t)
 {
     struct incidents *incidents = &registry->incidents;
 
@@ -217,12 +217,16 @@ static bool retract_loss(struct registry *registry, const struct tombstone *t)
         return false;
     for (size_t i = incidents->count; i-- > 0;) {
         const struct incident *incident = incidents->entries[i].incident;
+        enum incident_kind kind = incident->kind;
 
-        if (incident->kind == INCIDENT_LOST &&
-            strcmp(incident->texts[INCIDENT_NODE_ID], t->id) == 0) {
+        if (strcmp(incident->texts[INCIDENT_NODE_ID], t->id) != 0)
+            continue;
+        if (kind == INCIDENT_LOST || kind == INCIDENT_LEFT) {
             incidents_remove(incidents, i);
             return true;
         }
+        if (kind == INCIDENT_REPLACED)
+            incidents_remove(incidents, i);
     }
     return false;
 }
@@ -232,7 +236,7 @@ void lost_nodes_joined(struct registry *registry, const struct member *member)
     const struct incident returned = incident_watch_about(member, INCIDENT_RETURNED);
     const struct tombstone *own = tombstones_find(&registry->tombstones, member->info.server_id);
 
-    if (own != NULL && own->is_lost && !retract_loss(registry, own))
+    if (own != NULL && !retract_departure(registry, own) && own->is_lost)
         record_step(registry, own, INCIDENT_RETURNED, NULL);
     tombstones_forget(&registry->tombstones, member->info.server_id);
     json_object_del(registry->lost_depths, member->info.server_id);

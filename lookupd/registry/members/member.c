@@ -182,6 +182,23 @@ const char *member_state_name(enum member_state state)
     return names[state];
 }
 
+bool member_is_stopping(const struct member *member)
+{
+    return member->is_shutting_down || (member->is_lame_duck && !member->info.drained);
+}
+
+bool member_is_empty(const struct member *member)
+{
+    json_t *depths = member->depths;
+
+    for (void *at = json_object_iter(depths); at != nullptr;
+         at = json_object_iter_next(depths, at)) {
+        if (json_integer_value(json_object_iter_value(at)) > 0)
+            return false;
+    }
+    return member->load.connections == 0;
+}
+
 const char *member_name(const struct member *member)
 {
     return text_is_set(member->info.server_name) ? member->info.server_name

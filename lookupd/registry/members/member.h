@@ -120,6 +120,12 @@ static inline bool member_mark(struct member *member, uint64_t mark)
 enum member_state member_state(const struct registry *registry, const struct member *member);
 const char *member_state_name(enum member_state state); /* "up", "draining", "tombstoned" */
 
+/* Whether it has announced its shutdown. A node that is only drained has not. */
+bool member_is_stopping(const struct member *member);
+
+/* Whether it had neither clients nor waiting jobs when it last reported. */
+bool member_is_empty(const struct member *member);
+
 /* The server's name, or its ID if it has no name. */
 const char *member_name(const struct member *member);
 

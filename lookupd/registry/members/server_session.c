@@ -488,7 +488,7 @@ struct server_session *server_session_open(struct registry *registry, const char
 void server_session_part(struct server_session *session)
 {
     struct member *member = session->member;
-    bool has_left = member->is_shutting_down || member->is_lame_duck;
+    bool has_left = member_is_stopping(member) || (member->is_lame_duck && member_is_empty(member));
 
     registry_part(session->registry, member, has_left ? DEPARTURE_LEFT : session->reason);
 }

@@ -78,6 +78,34 @@ test(
     }),
 );
 
+for (const { holds, clients, jobs, departure } of [
+    { holds: "nothing", clients: 0, jobs: 0, departure: "node.left" },
+    { holds: "a client", clients: 1, jobs: 0, departure: "node.lost" },
+    { holds: "a job", clients: 0, jobs: 1, departure: "node.lost" },
+])
+    test(
+        `a drained node that is killed while it holds ${holds} is recorded as ${departure}`,
+        withCluster(async (cluster) => {
+            const { daemon, nodes } = await startNodes(cluster, ["a"], RULES);
+            const client = await connect({ servers: nodes[0].url, reconnect: false });
+            if (jobs > 0) client.publish("jobs");
+            if (clients === 0) await client.drain();
+            await daemon.post("/nodes/a/drain");
+            await nodes[0].logs("node.drained");
+            await until(async () => {
+                const [{ state, load }] = (await daemon.json("/nodes")).nodes;
+                const { queues } = await daemon.json("/queues");
+                return state === "draining" && load.connections === clients && queues[0]?.depth === jobs;
+            }, "the daemon knows what the drained node holds");
+
+            await nodes[0].kill();
+            await until(async () => (await daemon.json("/nodes")).nodes.length === 0, "the node is gone");
+            assert.deepEqual(await kindsOf(daemon, "kind=left,lost"), [departure]);
+            const { problems } = await daemon.json("/problems");
+            assert.equal(problems.filter(({ kind }) => kind === "jobs_lost").length, jobs);
+        }),
+    );
+
 test(
     "undrain shows a hidden node again",
     withCluster(async (cluster) => {
@@ -110,6 +138,27 @@ test(
             incidents.map(({ kind, node }) => `${kind} ${node}`),
             ["node.lost c"],
         );
+    }),
+);
+
+test(
+    "a drained node has not left, and no node was replaced, because the daemon was paused",
+    withCluster(async (cluster) => {
+        const { daemon, nodes } = await startNodes(cluster, ["a", "b", "c"]);
+        for (const name of ["a", "b"]) await daemon.post(`/nodes/${name}/drain`);
+        await until(async () => (await kindsOf(daemon, "kind=drained")).length === 2, "two nodes are drained");
+        const pausedAt = Date.now();
+        daemon.signal("SIGSTOP");
+        try {
+            await Promise.all(nodes.map((node) => node.logs("Stale Connection")));
+        } finally {
+            daemon.signal("SIGCONT");
+        }
+        await until(async () => {
+            const { nodes: registered } = await daemon.json("/nodes");
+            return registered.filter(({ load, since }) => load && Date.parse(since) > pausedAt).length === 3;
+        }, "all nodes have registered again");
+        assert.deepEqual(await kindsOf(daemon, "kind=left,lost,replaced,returned"), []);
     }),
 );
 
