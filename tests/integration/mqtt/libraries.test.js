@@ -186,9 +186,13 @@ const conversations = {
         await near.subscribe("+/switch");
         const qos = version === 5 ? 1 : 0; // MQTT 3 would be disconnected instead of acknowledged
         await lamp.publish("door/switch", "on", qos);
-        await lamp.publish("lamp/switch", "x".repeat(MAX_PAYLOAD + 1), qos);
+        const publishTooMuch = () => lamp.publish("lamp/switch", "x".repeat(MAX_PAYLOAD + 1), qos);
+        if (version === 5) await publishTooMuch();
         assert.ifError(await lamp.publish("lamp/switch", "on"));
         await near.receives("lamp/switch on");
+        if (version === 5) return;
+        await publishTooMuch(); // MQTT 3 has no other way to report it
+        await until(() => lamp.isClosed);
     },
 };
 
