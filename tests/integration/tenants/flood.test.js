@@ -147,10 +147,8 @@ it("10,000 quiet tenants keep their values, and their jobs pass a flood", async 
 
     // The quiet tenants are as many as the flood's equals, so they take all workers but one until they are done.
     const step = await startWorkers(site);
-    await until(
-        async () => (await step()).every((subject) => subject === "jobs.loud"),
-        "the backlog of the others ends",
-    );
+    for (let steps = 1; (await step()).some((subject) => subject !== "jobs.loud"); steps++)
+        assert.ok(steps <= queued, "the backlog of the others ends");
     for (let round = 0; round < 20; round++) {
         const subjects = await Promise.all(times(WORKERS - 1, queueOne));
         const begun = [...(await step()), ...(await step())];
