@@ -19,8 +19,10 @@ const VALUES = [
     "config.last_value={price.*}",
 ].join();
 
+const NO_USERS = ["--set", "anonymousClients=true"];
+
 const RELEASES = [
-    { name: "open", title: "without a login, and with the same values again", flags: ["--set", VALUES] },
+    { name: "open", title: "without a login, and with the same values again", flags: ["--set", VALUES, ...NO_USERS] },
     { name: "reused", title: "without a login, and with --reuse-values", flags: ["--reuse-values"] },
     {
         name: "users",
@@ -95,7 +97,7 @@ async function replaceServers(release, image, ...args) {
 describe("a release of 1.1.0 locks nobody out in an upgrade and a rollback", { concurrency: true }, () => {
     before(() => kubectl("create", "namespace", "natter"));
 
-    for (const { name, title, flags, users = [], login = [] } of RELEASES) {
+    for (const { name, title, flags, users = NO_USERS, login = [] } of RELEASES) {
         it(title, { timeout: 1_200_000 }, async () => {
             const natter = (host, ...args) => run(older.natter, ...args, "--server", `nats://${host}:4222`);
             const service = `${name}-natter.natter`;
