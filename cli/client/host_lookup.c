@@ -6,6 +6,8 @@
 #include "lib/base/minmax.h"
 #include "lib/base/url.h"
 
+#include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -15,9 +17,8 @@ struct host_lookup {
     uint64_t poll_ms;
     host_lookup_fn *done; /* nullptr: it is cancelled */
     void *arg;
-    struct addrinfo hints;
-    struct gaicb request;
-    int error;
+    struct addrinfo *addresses;
+    _Atomic int error; /* EAI_INPROGRESS while the thread uses the lookup */
     char host[URL_HOST_MAX + 1];
     char port[sizeof "65535"];
 };
@@ -26,42 +27,62 @@ static void on_poll(struct ev_loop *, ev_timer *timer, int)
 {
     struct host_lookup *lookup = timer->data;
 
-    if (lookup->error == EAI_INPROGRESS)
-        lookup->error = gai_error(&lookup->request);
     if (lookup->error == EAI_INPROGRESS) {
         lookup->poll_ms = min_of(lookup->poll_ms * 3 / 2 + 1, INTERRUPT_POLL_MS);
         loop_set_timer(timer, loop_after((int64_t)lookup->poll_ms));
         return;
     }
     if (lookup->done != nullptr)
-        lookup->done(lookup->arg, lookup->error == 0 ? lookup->request.ar_result : nullptr,
-                     lookup->error);
+        lookup->done(lookup->arg, lookup->error == 0 ? lookup->addresses : nullptr, lookup->error);
     if (lookup->error == 0)
-        freeaddrinfo(lookup->request.ar_result);
+        freeaddrinfo(lookup->addresses);
     free(lookup);
+}
+
+static int get_addresses(struct host_lookup *lookup, int flags)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags};
+
+    return getaddrinfo(lookup->host, lookup->port, &hints, &lookup->addresses);
+}
+
+static void *resolve_name(void *arg)
+{
+    struct host_lookup *lookup = arg;
+
+    lookup->error = get_addresses(lookup, 0);
+    return nullptr;
+}
+
+/* The thread of getaddrinfo_a() would end with pthread_exit(), which aborts the program where
+ * libgcc_s is missing, as in the images. Signals stay with the main thread. */
+static void start_thread(struct host_lookup *lookup)
+{
+    sigset_t all, before;
+    pthread_t thread;
+
+    lookup->error = EAI_INPROGRESS;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    if (pthread_create(&thread, nullptr, resolve_name, lookup) == 0)
+        pthread_detach(thread);
+    else
+        lookup->error = EAI_AGAIN;
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 struct host_lookup *host_lookup_start(const char *host, uint16_t port, host_lookup_fn *done,
                                       void *arg)
 {
     struct host_lookup *lookup = calloc(1, sizeof *lookup);
-    struct gaicb *request;
 
     report_need_memory(lookup != nullptr);
     lookup->done = done;
     lookup->arg = arg;
     snprintf(lookup->host, sizeof lookup->host, "%s", host);
     snprintf(lookup->port, sizeof lookup->port, "%u", port);
-    lookup->hints = (struct addrinfo){.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST};
-    request = &lookup->request;
-    *request = (struct gaicb){
-        .ar_name = lookup->host, .ar_service = lookup->port, .ar_request = &lookup->hints};
-    if (getaddrinfo(host, lookup->port, &lookup->hints, &request->ar_result) != 0) {
-        lookup->hints.ai_flags = 0;
-        lookup->error = getaddrinfo_a(GAI_NOWAIT, &request, 1, nullptr);
-        if (lookup->error == 0)
-            lookup->error = EAI_INPROGRESS;
-    }
+    if (get_addresses(lookup, AI_NUMERICHOST) != 0)
+        start_thread(lookup);
     ev_init(&lookup->timer, on_poll);
     lookup->timer.data = lookup;
     loop_set_timer(&lookup->timer, 0);

@@ -1,6 +1,6 @@
 /* host_lookup: resolves a host name while the loop runs.
  *
- * It asks the C library, so every name works that works for other programs. That library may use a thread for it. */
+ * It asks the C library, so every name works that works for other programs. A name takes a thread meanwhile. */
 #ifndef NATTER_CLI_CLIENT_HOST_LOOKUP_H
 #define NATTER_CLI_CLIENT_HOST_LOOKUP_H
 

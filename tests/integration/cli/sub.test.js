@@ -106,6 +106,14 @@ test("sub has one thread, and has not loaded libcurl", { skip: process.env.NATTE
     await sub.signalled("SIGTERM");
 });
 
+test("a host name needs no libgcc_s, which the images lack", { skip: process.env.NATTER_SANITIZED }, async () => {
+    const sub = await broker.listen(["sub", "named", "--server", `nats://localhost:${broker.port}`]);
+    const read = (name) => readFileSync(`/proc/${sub.child.pid}/${name}`, "utf8");
+    await until(() => /^Threads:\s+1$/m.test(read("status")), "the thread of the lookup ends");
+    assert.doesNotMatch(read("maps"), /libgcc_s/);
+    await sub.signalled("SIGTERM");
+});
+
 test("--json prints one object on each line, also for binary payloads", async () => {
     const sub = await broker.listen(["sub", "json.>", "-j", "-n", "5"]);
     await publish("json.text", 'line\nbreak "quoted" \\ é 😀', "-H", "K:v", "--reply", "r");
