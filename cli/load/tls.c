@@ -18,7 +18,7 @@ struct tls {
     BIO *out; /* encrypted; owned by <ssl> */
 };
 
-/* What was read from a socket. OpenSSL takes all of it at once, so it can be on the reader's stack. A buffer of the
+/* The bytes from a socket. OpenSSL takes all of it at once, so it can be on the reader's stack. A buffer of the
  * thread would be cleared at the start of every command. */
 static _Thread_local struct bytes sealed;
 

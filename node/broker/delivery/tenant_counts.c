@@ -2,7 +2,7 @@
 
 #include "node/broker/account/tenant_table.h"
 
-/* What all messages of a batch have in common. */
+/* The state that all messages of a batch share. */
 struct counting {
     struct account *account;
     const struct tenant_rules *rules;

@@ -107,7 +107,7 @@ enum life : uint8_t {
     LIFE_LINGERING /* its struct stays for a delayed will */
 };
 
-/* Who delays the output of a peer. peer_set_output() changes it. */
+/* The reason why a peer's output waits. peer_set_output() changes it. */
 enum output : uint8_t {
     OUTPUT_FLOWING,     /* nobody: its socket took the last write */
     OUTPUT_BLOCKED,     /* the peer: its socket is full */
@@ -131,7 +131,7 @@ enum history_ways : uint8_t {
     BOTH_WAYS = WAY_DIRECT | WAY_VIA_HOME
 };
 
-/* What the other side has turned out to be. */
+/* The role of the other side, once it is known. */
 enum peer_role : uint8_t {
     ROLE_ORDINARY,
     ROLE_WORKER,       /* a client that has got a message from an intake: see api/intake.h */

@@ -121,7 +121,7 @@ void fairness_count_flight(struct work_queue *q, struct queue_tenant *t, int sig
 }
 
 /* A tenant can overshoot, since the other nodes learn late that it is full, and a former owner brings its jobs along.
- * What it has beyond half of max_pending therefore takes no room from the others. */
+ * Its bytes beyond half of max_pending therefore take no room from the others. */
 static void count_bytes(struct work_queue *q, struct queue_tenant *t, const struct job *job,
                         int sign)
 {

@@ -30,7 +30,7 @@
 
 #define PROXY_HEADER_SECONDS 5 /* on a port without the timeouts of TLS and WebSocket */
 
-/* What a handshake is waiting for. Only enter_stage() changes it. */
+/* The step that a handshake waits for. Only enter_stage() changes it. */
 enum stage : uint8_t {
     STAGE_PROXY_HEADER, /* a PROXY header, or other data which shows that none will come */
     STAGE_FIRST_BYTE,   /* the byte which shows whether the other side starts TLS */

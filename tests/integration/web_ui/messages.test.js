@@ -1,5 +1,5 @@
 "use strict";
-// What the page of a subject says about subscribers and messages is what has happened.
+// The page of a subject describes its subscribers and messages correctly.
 
 const assert = require("node:assert/strict");
 const { after, before, test } = require("node:test");

@@ -1,5 +1,5 @@
 "use strict";
-// What the web UI says about a message or a request is what happened to it, for each verdict of the node.
+// The web UI reports the outcome of a message or a request correctly, for each verdict of the node.
 
 const assert = require("node:assert/strict");
 const { after, before, test } = require("node:test");

@@ -513,7 +513,7 @@ const credentialsPanel = (subject, account, scope) =>
         ),
     );
 
-// What was received or sent belongs to the scope in which that happened. The list of messages grows, so it comes last.
+// A message belongs to the scope in which it was received or sent. The list of messages grows, so it comes last.
 export function messagePanels(subject, account) {
     const scope = `${chosenCluster()} ${account} ${subject}`;
     if (listening?.scope !== scope) stopListening();
