@@ -10,6 +10,7 @@
 import { encodeClaim, stopAnswer, streamAnswer, watchAnswer } from "./natter.js";
 import { checkOptions } from "./src/options.js";
 import { newId } from "./src/protocol.js";
+import { subscribeRereading } from "./src/rereading.js";
 
 /** @import { ChatTransport, UIMessage, UIMessageChunk } from "ai" */
 /** @import * as Api from "./ai.js" */
@@ -65,7 +66,7 @@ async function* readChunks(natter, subject, waitMs, signal) {
         answer = { state, parts: /** @type {UIMessageChunk[]} */ (parts), error };
         wake();
     });
-    const stops = natter.subscribe(`${subject}.stop`, () => {
+    const stops = subscribeRereading(natter, `${subject}.stop`, {}, () => {
         hasStop = true;
         wake();
     });
@@ -153,7 +154,8 @@ export class NatterChatTransport {
     /** @param {Api.FollowedChat} chat */
     follow({ id: chatId, setMessages, sendMessage, stop }) {
         this.#followed.add(chatId);
-        const asks = this.#natter.subscribe(`${this.#subjectOf(chatId)}.ask`, { last: 1 }, async ({ data, ageMs }) => {
+        const subject = `${this.#subjectOf(chatId)}.ask`;
+        const asks = subscribeRereading(this.#natter, subject, { last: 1 }, async ({ data, ageMs }) => {
             /** @type {Turn} */
             const turn = { question: JSON.parse(data), ageMs, state: "left" };
             const { id, messages, body, metadata } = turn.question;

@@ -3,6 +3,7 @@
 import { Parts } from "./answer_format.js";
 import { PING_NODE } from "./client.js";
 import { call } from "./errors.js";
+import { subscribeRereading } from "./rereading.js";
 import { now } from "./time.js";
 
 /** @import { AnswerDetails, AnswerState, Message } from "../natter.js" */
@@ -41,7 +42,9 @@ class AnswerReader {
             this.#update();
         };
         const onrefused = (/** @type {Error} */ error) => this.#end("refused", error);
-        this.#subscription = client.subscribe(subject, { onlive, onrefused }, (message) => this.#take(message));
+        this.#subscription = subscribeRereading(client, subject, { onlive, onrefused }, (message) =>
+            this.#take(message),
+        );
     }
 
     close() {

@@ -5,6 +5,7 @@
 import { Parts } from "./answer_format.js";
 import { POST_MESSAGE } from "./client.js";
 import { newId } from "./protocol.js";
+import { subscribeRereading } from "./rereading.js";
 import { inTime } from "./time.js";
 
 /** @import { AnswerSource } from "../natter.js" */
@@ -154,7 +155,7 @@ function watchStop(client, subject, onstop) {
             subscription.id
                 ? resolve(undefined)
                 : reject(new Error(`add a last_value rule with history for ${subject}.stop`));
-        const subscription = client.subscribe(`${subject}.stop`, { onlive, onrefused: reject }, onstop);
+        const subscription = subscribeRereading(client, `${subject}.stop`, { onlive, onrefused: reject }, onstop);
         close = subscription.close;
     });
     return { ready: inTime(live, `the subscription to ${subject}.stop`), close };

@@ -55,6 +55,29 @@ describe("a streamed answer", { concurrency: 3 }, () => {
             await assert.rejects(stream("answer.ann.2", [part]), TypeError);
     });
 
+    it("finds the end and the stop that a node has reported only as a gap", async (t) => {
+        const site = await start(t);
+        const gaps = [];
+        // The first subscription gets no message, like a reader whose node fetches them after a partition.
+        function missingMessages(client) {
+            const { subscribe } = client;
+            client.subscribe = (subject, options) => {
+                client.subscribe = subscribe;
+                return client.subscribe(subject, options, () => gaps.push(options.ongap));
+            };
+            return client;
+        }
+        const answer = site.watch("answer.ann.1", missingMessages(site.connect()));
+        await answer.reaches("waiting");
+        async function* write(signal) {
+            yield "a";
+            await site.stopAnswer(site.backend, "answer.ann.1");
+            await until(() => gaps.splice(0).forEach((ongap) => ongap?.()) ?? signal.aborted, "the writer stops");
+        }
+        await site.streamAnswer(missingMessages(site.connect()), "answer.ann.1", write);
+        await until(() => gaps.splice(0).forEach((ongap) => ongap?.()) ?? answer.state === "stopped", "it ends");
+    });
+
     it("joins the parts that follow each other closely", async (t) => {
         const { backend, stream, watch } = await start(t, { constants: { ANSWER_BATCH_MS: 1000 } });
         const answer = watch("answer.ann.1");
