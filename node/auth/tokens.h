@@ -4,7 +4,7 @@
  *
  * Each connection gets a user, named by a claim. It keeps only the claims that its permissions come from
  * (templates.h), never the token. The users with one issuer and one name are an end user, and share its limits.
- * docs/guides/tokens.md explains the settings.
+ * docs/reference/tokens.md explains the settings.
  *
  * Ownership  struct auth owns the issuers, and these own their end users. A user has a reference to its struct auth.
  * Threads    Any, but one at a time in tokens_enter(): the caller does the locking.

@@ -1,8 +1,8 @@
 /* key_sources: keeps the keys of authorization.tokens current (node/auth/token_keys.h).
  *
  * It reads a file again when the file changes. It fetches a URL at the start, after a reload, at intervals, and when no
- * key verifies a token. After a failure the last good keys stay. docs/guides/tokens.md has the times. If a key has been
- * removed, it closes the connections whose tokens depend on that key.
+ * key verifies a token. After a failure the last good keys stay. docs/reference/tokens.md has the times. If a key has
+ * been removed, it closes the connections whose tokens depend on that key.
  *
  * The keys verify the signatures of JWTs with which clients log in. An *issuer* is one entry of
  * authorization.tokens. A *source* is the file or the jwks_url that its keys come from.

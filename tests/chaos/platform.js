@@ -118,10 +118,11 @@ const proxyConfig = ({ adminPort, kind, mode, binds }, hasGuideCheck) => `
         .map((bind) => proxySection(kind, mode, hasGuideCheck && mode === "http" ? GUIDE_CHECK : SERVICE_CHECK, bind))
         .join("")}\n`;
 
-// Returns the example of the guide that begins with <start>, with our addresses.
+// Returns the example of the guide or its reference page that begins with <start>, with our addresses.
 const linesOfGuide = (start) =>
-    fs
-        .readFileSync(path.join(__dirname, "../../docs/guides/service-discovery.md"), "utf8")
+    ["guides/service-discovery.md", "reference/discovery.md"]
+        .map((page) => fs.readFileSync(path.join(__dirname, "../../docs", page), "utf8"))
+        .join("\n")
         .match(new RegExp(`^${start}.*?(?=^\`\`\`)`, "ms"))[0]
         .replace(/10\.0\.0\.([12])/g, (_, number) => SEATS[number - 1])
         .replace("lookupd:", `${SEATS[0]}:`);

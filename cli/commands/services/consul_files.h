@@ -1,7 +1,7 @@
 /* consul_files: reads a directory of Consul's service definitions.
  *
  * Keys match regardless of case and underscores, and an empty value (null, false, 0, "", [] or {}) counts as absent.
- * docs/guides/service-discovery.md lists the fields.
+ * docs/reference/discovery.md lists the fields.
  *
  * Threads   The main thread. */
 #ifndef NATTER_CLI_COMMANDS_SERVICES_CONSUL_FILES_H

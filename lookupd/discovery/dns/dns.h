@@ -1,7 +1,7 @@
 /* dns: answers DNS queries for services and nodes from the registry.
  *
  * A query comes in as bytes, and its answer goes out as bytes. names.h lists the names, and
- * docs/guides/service-discovery.md describes the answers. The daemon answers only for its own domain, and never asks
+ * docs/reference/discovery.md describes the answers. The daemon answers only for its own domain, and never asks
  * another server. While it misses some nodes, has none, or distrusts silence (directory.h), it is silent in place of
  * SERVFAIL, so that resolvers ask the next daemon.
  *

@@ -1,7 +1,7 @@
 /* mqtt_properties: converts between the properties of an MQTT 5 message, and a reply subject with headers.
  *
  * The response topic is the reply subject. Each other property is a header that begins with "Mqtt-", so a device can
- * neither set nor see any other header. docs/guides/mqtt.md has the names and the escapes.
+ * neither set nor see any other header. docs/reference/mqtt.md has the names and the escapes.
  *
  * Threads    Any. Allocates nothing. Each thread remembers the properties of the headers that it has last converted. */
 #ifndef NATTER_NODE_PROTOCOLS_MQTT_MQTT_PROPERTIES_H

@@ -1,6 +1,6 @@
 /* mqtt_session: reads the packets of an MQTT client, checks their order and size, and passes them on.
  *
- * The broker calls mqtt_input() with the bytes that it has read. docs/guides/mqtt.md has the rules.
+ * The broker calls mqtt_input() with the bytes that it has read. docs/reference/mqtt.md has the rules.
  *
  * Threads    The client's shard. */
 #include "node/protocols/mqtt/mqtt_client.h"

@@ -1,7 +1,7 @@
 /* mqtt_subscribe: SUBSCRIBE and UNSUBSCRIBE, and the PUBLISH packets that subscribers receive.
  *
  * A filter is one subscription, whose sid is the filter. "foo/#" has a second one, to "foo", with the sid "foo/##".
- * "$share/<group>/<filter>" is a member of a queue group. docs/guides/mqtt.md has the rules.
+ * "$share/<group>/<filter>" is a member of a queue group. docs/reference/mqtt.md has the rules.
  *
  * Ownership  The client owns the state of an unfinished packet: one byte for each filter.
  * Threads    The client's shard.

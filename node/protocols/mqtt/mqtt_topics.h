@@ -2,7 +2,7 @@
  *
  * Each level of a topic is a token. A '.' becomes "//", and an empty level becomes "/", as in nats-server.
  * White space, DEL, and the levels "*" and ">" are escaped as in subject.h. No two topics have the same subject.
- * docs/guides/mqtt.md has the rules. The caller checks the length of a subject, and its number of tokens.
+ * docs/reference/mqtt.md has the rules. The caller checks the length of a subject, and its number of tokens.
  *
  * Threads    Any. Allocates nothing. */
 #ifndef NATTER_NODE_PROTOCOLS_MQTT_MQTT_TOPICS_H

@@ -1,7 +1,7 @@
 /* redis_names: converts between the channels of Redis and subjects, and matches Redis's patterns.
  *
  * A channel is any string of bytes. Each channel has a subject of its own, without wildcards or empty tokens.
- * docs/guides/redis.md has the rules. <separator> is '.', or the character that takes its place in channels,
+ * docs/reference/redis.md has the rules. <separator> is '.', or the character that takes its place in channels,
  * such as ':'.
  *
  * With the separator '.':

@@ -1,6 +1,6 @@
 /* redis_session: reads the commands of a Redis client, checks them, and runs them.
  *
- * The broker calls redis_input() with the bytes that it has read. docs/guides/redis.md lists the commands and the
+ * The broker calls redis_input() with the bytes that it has read. docs/reference/redis.md lists the commands and the
  * texts of errors.
  *
  * Threads    The client's shard. */

@@ -1,11 +1,16 @@
 "use strict";
-// guide: the code blocks of docs/guides/browsers.md or of another guide, and a node and tokens for their configuration.
+// guide: the code blocks of docs/guides/browsers.md and its reference pages, or of another guide, and a node and tokens
+// for their configuration.
 
 const { createHmac } = require("node:crypto");
 const fs = require("node:fs");
 const { file, startNode } = require("../../support/harness");
 
-const read = (guide) => fs.readFileSync(`${__dirname}/../../../docs/guides/${guide}.md`, "utf8");
+const BROWSER_PAGES = ["guides/browsers", "reference/browsers", "reference/proxies", "reference/javascript-react"];
+const read = (guide) =>
+    (guide === "browsers" ? BROWSER_PAGES : [`guides/${guide}`])
+        .map((page) => fs.readFileSync(`${__dirname}/../../../docs/${page}.md`, "utf8"))
+        .join("\n");
 const SECRET = "a secret of at least thirty-two bytes";
 const blocks = (language, guide = "browsers") =>
     [...read(guide).matchAll(/^```(\w+)\n(.*?)^```/gms)]

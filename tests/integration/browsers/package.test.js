@@ -10,7 +10,7 @@ const { openBrowser } = require("./browser");
 const { blocks, sign, startGuideNode } = require("./guide");
 const { newApplication } = require("./npm_package");
 
-// The components of docs/guides/browsers.md, and one with the other hooks. window.set() changes the props of both.
+// The components of docs/reference/javascript-react.md, and one with the other hooks. window.set() changes their props.
 const root = newApplication({
     "package.json": '{ "type": "module" }',
     "index.html": '<link rel="icon" href="data:,"><main></main><script type="module" src="/browser.jsx"></script>',

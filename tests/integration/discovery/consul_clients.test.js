@@ -107,8 +107,8 @@ async function checkTraefik(cluster, t, option) {
 }
 
 const readSource = (file) => fs.readFileSync(path.join(__dirname, "../../..", file), "utf8");
-const guideExample = (start) =>
-    readSource("docs/guides/service-discovery.md").match(new RegExp(`^${start}.*?(?=^\`\`\`)`, "ms"))[0];
+const manual = readSource("docs/guides/service-discovery.md") + readSource("docs/reference/discovery.md");
+const guideExample = (start) => manual.match(new RegExp(`^${start}.*?(?=^\`\`\`)`, "ms"))[0];
 
 // Starts a node, two daemons, and a load balancer for them. One daemon is 5 ms away from the node. The load balancer
 // makes the worst choice: blocking queries go to the daemon that is ahead, and all others to the one that is behind.

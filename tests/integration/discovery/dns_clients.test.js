@@ -21,7 +21,7 @@ const {
 const { dig, dnsDaemon, records, register } = require("./dns.js");
 
 const readGuide = (name) => fs.readFileSync(path.join(__dirname, `../../../docs/guides/${name}.md`), "utf8");
-const guide = readGuide("service-discovery");
+const guide = readGuide("service-discovery") + readGuide("../reference/discovery");
 
 function linesOfGuide(language, daemons) {
     return guide

@@ -1,6 +1,6 @@
 "use strict";
 // Holds the same conversations with mosquitto 2 and with a node. The last test has those that differ on purpose, and
-// docs/guides/mqtt.md lists the important ones.
+// docs/reference/mqtt.md lists the important ones.
 
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,6 +1,6 @@
 "use strict";
 // Holds random conversations of several clients with mosquitto 2, and with a cluster of three nodes. Each step must
-// cause the same packets. The steps avoid only the differences that docs/guides/mqtt.md lists.
+// cause the same packets. The steps avoid only the differences that docs/reference/mqtt.md lists.
 //
 //     NATTER_BIN=build/release/bin node tests/integration/mqtt/random.test.js 1-200     other seeds than the daily ones
 

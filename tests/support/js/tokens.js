@@ -8,9 +8,10 @@ const { file } = require("../harness");
 
 const SECRET = "a secret of at least thirty-two bytes";
 const guide = fs.readFileSync(path.join(__dirname, "../../../docs/guides/tokens.md"), "utf8");
+const reference = fs.readFileSync(path.join(__dirname, "../../../docs/reference/tokens.md"), "utf8");
 fs.writeFileSync(file("token.secret"), SECRET);
 
-const encode = new Function(`return ${guide.match(/const encode = ([^`]*)/)[1]}`)();
+const encode = new Function(`return ${reference.match(/const encode = ([^`]*)/)[1]}`)();
 
 function tokenOf(sub, more = {}) {
     const iat = Math.floor(Date.now() / 1000);
