@@ -39,6 +39,7 @@ packages_test=(
     ca-certificates            # for npm, which fetches the JavaScript clients
     gnutls-bin                 # another implementation of TLS
     bind9-dnsutils             # dig
+    jq                         # for the commands in docs/
     valgrind                   # instruction counts for the benchmarks
     iproute2 nftables          # test networks that lose packets and split
     procps                     # ps, pgrep and sysctl
