@@ -1023,7 +1023,7 @@ describe("published ports", () => {
     });
 });
 
-it("the guides name only events that the binaries log", () => {
+it("the guides and reference pages name only events that the binaries log", () => {
     const top = join(here, "../../..");
     const read = (file) => readFileSync(join(top, file), "utf8");
     const texts = execFileSync(
@@ -1034,11 +1034,11 @@ it("the guides name only events that the binaries log", () => {
     const known = new Set(texts.replaceAll('"', "").split("\n")); // events, and options
     const areas = new Set([...known].map((name) => name.split(".")[0]));
     for (const [, value] of read("deploy/helm/natter/README.md").matchAll(/^\| `(.*?)`/gm)) known.add(value);
-    const unknown = readdirSync(join(top, "docs/guides"))
-        .filter((file) => file.endsWith(".md"))
+    const unknown = readdirSync(join(top, "docs"), { recursive: true })
+        .filter((file) => /^(guides|reference)\/.*\.md$/.test(file) && !file.endsWith("options.md"))
         .flatMap((file) =>
             [
-                ...read(`docs/guides/${file}`).matchAll(
+                ...read(`docs/${file}`).matchAll(
                     /(?:\blogs?|\blog has)\s+`([a-z_]+\.[a-z_]+)[` ]|^\| `([a-z_]+\.[a-z_]+)[` ]/gm,
                 ),
             ]

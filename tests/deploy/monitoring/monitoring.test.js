@@ -146,7 +146,7 @@ describe("monitoring", { timeout: 280_000 }, () => {
     });
 
     it("the docs describe every metric", async () => {
-        const docs = read(path.resolve(__dirname, "../../../docs/guides/monitoring.md"));
+        const docs = read(path.resolve(__dirname, "../../../docs/reference/monitoring.md"));
         const isDescribed = (name) => docs.includes(name) || docs.includes(name.replace("natter_lookupd_", "natter_"));
         const names = Object.keys(await prometheus.get("metadata")).filter((name) => /^natter_(?!node_)/.test(name));
         assert.ok(names.length > 40);

@@ -139,7 +139,7 @@ describe("clients leave a hung node", { concurrency: true }, () => {
         const node = await startMember(t, ""),
             other = await startMember(t, "", [node.routePort]);
         await until(async () => (await node.page("routez")).num_routes === 1 && (await other.fetch("readyz")).ok);
-        const pingInterval = Number(readGuide("cluster").match(/`pingInterval: (\d+)`/)[1]);
+        const pingInterval = Number(readGuide("load-balancers").match(/`pingInterval: (\d+)`/)[1]);
         const client = await nats.connect({ servers: node.url, pingInterval });
         t.after(() => client.close());
         await until(() => client.info.connect_urls.includes(other.address));

@@ -244,7 +244,7 @@ test(
     withCluster(async (cluster, t) => {
         const daemons = [await dnsDaemon(cluster), await dnsDaemon(cluster)];
         await register(t, await cluster.node(), "billing", { address: "10.0.0.7" });
-        const lines = readGuide("lookup-daemons")
+        const lines = readGuide("load-balancers")
             .match(/In dnsmasq,.*?\n\n/s)[0]
             .match(/(?<=`)\S+(?=`)/g);
         const dnsmasq = await portOfPeer(t, "dnsmasq", ["--no-daemon", "-C"], (port) =>

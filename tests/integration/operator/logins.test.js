@@ -1,6 +1,6 @@
 "use strict";
-// Logins in operator mode, and changes of an account under open connections: docs/guides/operator-mode.md. The clients
-// are raw sockets, so the tests see each -ERR. They go to both shards in turn.
+// Logins in operator mode, and changes of an account under open connections: docs/reference/operator-mode.md. The
+// clients are raw sockets, so the tests see each -ERR. They go to both shards in turn.
 
 const { describe, it, before, after } = require("node:test");
 const assert = require("node:assert/strict");

@@ -1,6 +1,6 @@
 "use strict";
 // Routes and leaf connections with a backlog of many seconds: shutdown, PINGs, interest, confirmations, and the
-// remedies in "Bulk transfers and slow links" of docs/guides/cluster.md.
+// remedies in "Bulk transfers and slow links" of docs/reference/cluster.md.
 //
 // In each test, a bulk transfer goes from the node "near" to the node "far". The tests mostly wait for their links, so
 // they all run at once.

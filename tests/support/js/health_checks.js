@@ -8,7 +8,7 @@ const { freePort, pause, startProcess, writeFile } = require("../harness");
 const GRACE_SECONDS_MIN = 2; // the kubelet never waits less between SIGTERM and SIGKILL
 
 const readGuide = (name) => fs.readFileSync(`${__dirname}/../../../docs/guides/${name}.md`, "utf8");
-const [HTTP, TCP] = ["../reference/proxies", "cluster"].map(
+const [HTTP, TCP] = ["../reference/proxies", "load-balancers"].map(
     (name) => readGuide(name).match(/^```haproxy\n(.*?)^```/ms)[1],
 );
 

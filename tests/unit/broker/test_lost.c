@@ -435,9 +435,9 @@ static void check_reason(enum loss reason)
     cr_expect(file_has(log_path, text_of("message.lost reason=%s count=", name)));
     cr_expect(file_has(log_path, text_of("account=\"%s\" subject=", expected.account)));
     cr_expect(file_has(log_path, loss_text(reason)));
-    cr_expect(file_has(NATTER_SOURCE "/docs/guides/troubleshooting.md",
+    cr_expect(file_has(NATTER_SOURCE "/docs/reference/message-loss.md",
                        text_of("| `%s` | %s | %s |", name, loss_text(reason), loss_advice(reason))),
-              "the guide lacks the row of %s", name);
+              "the reference lacks the row of %s", name);
 }
 
 #define TEST_OF_REASON(reason, name, text, advice)                                                 \

@@ -1,4 +1,4 @@
-/* Which interest and which messages cross a leaf connection: docs/guides/leaf-nodes.md. */
+/* Which interest and which messages cross a leaf connection: docs/reference/leaf-nodes.md. */
 #include "tests/unit/broker/auth_cases.h"
 #include "tests/unit/broker/fake_leaf.h"
 #include "tests/unit/broker/fake_route.h"
