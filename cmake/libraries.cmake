@@ -1,5 +1,5 @@
 # The packaged libraries. Each library of the servers becomes an imported target natter::<name>. The libraries that only
-# the CLI needs are called PkgConfig::<NAME>. docs/guides/install.md lists the minimum versions.
+# the CLI needs are called PkgConfig::<NAME>. docs/reference/builds.md lists the minimum versions.
 find_package(Threads REQUIRED)
 find_package(PkgConfig)
 
@@ -90,7 +90,7 @@ if(missing_packages)
     endif()
     message(FATAL_ERROR "These libraries are missing or too old: ${names}\n"
         "On Debian, run \"deploy/install-deps build\", or:\n  apt-get install ${packages}\n"
-        "${hint}docs/guides/install.md lists all libraries and their versions.")
+        "${hint}docs/reference/builds.md lists all libraries and their versions.")
 endif()
 
 # --- The targets.

@@ -5,7 +5,7 @@
  *     cluster { name: east, routes: ["nats://a:6222", "nats://b:6222"] }
  *     include "users.conf"
  *
- * docs/guides/configuration.md describes the language. This module checks only the syntax; the caller knows
+ * docs/reference/configuration.md describes the language. This module checks only the syntax; the caller knows
  * which keys exist and what they mean. Each value has its file, line and column for error messages.
  *
  * Ownership  The tree owns all names and texts in it until conf_free().

@@ -1,6 +1,6 @@
 /* loss: the reasons why a node can lose a message.
  *
- * One table serves the log, the metrics, the monitoring endpoints, message traces and docs/guides/troubleshooting.md.
+ * One table serves the log, the metrics, the monitoring endpoints, traces and docs/reference/message-loss.md.
  * lost_count() in node/broker/shard/lost.h counts a loss. Each row needs a test in tests/unit/broker/test_lost.c.
  *
  * Threads   any. */

@@ -1,4 +1,4 @@
-/* traffic_sum: adds up the answers of several nodes to TRAFFICZ (docs/guides/monitoring.md).
+/* traffic_sum: adds up the answers of several nodes to TRAFFICZ (docs/reference/monitoring.md).
  *
  * Rows of accounts and subjects are added up. Rows of clients stay apart, and get the name of their "node", and its
  * "node_id".

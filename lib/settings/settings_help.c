@@ -282,7 +282,7 @@ void settings_write_markdown(const struct settings_program *program, FILE *out)
             program->name, program->name, program->rows);
     fprintf(out,
             "Set an option in the configuration file or with its flag. Flags take precedence.\n"
-            "[The configuration guide](../guides/configuration.md) describes the format of the "
+            "[The configuration reference](configuration.md) describes the format of the "
             "file.\n"
             "[Configuration blocks](blocks.md) lists the keys of users, accounts, rules and other "
             "blocks.\n\n"

@@ -78,7 +78,7 @@ static const struct option options_table[] = {
      FIELD(cluster_password_file), .passwords_for = "password", .is_secret = true,
      .default_label = "none", .is_reloadable = true,
      .help = "File with up to 8 passwords, one per line. Nodes may authenticate with any of them, "
-             "so you can [rotate the password](../guides/cluster.md#change-the-password) without "
+             "so you can [rotate the password](../guides/security.md#the-cluster-password) without "
              "downtime"},
     {"cluster.authorization.timeout", NULL, NULL, NULL, SECTION_NODES, OPTION_DURATION,
      FIELD(auth_timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS, .max = DAYS,
@@ -89,14 +89,14 @@ static const struct option options_table[] = {
      FIELD(cluster_allow_non_tls),
      .help = "Accept plaintext connections from nodes even though cluster.tls is set. These nodes "
              "must present the password. Set it only while you [enable or disable "
-             "TLS](../guides/cluster.md#switch-tls-on-or-off)"},
+             "TLS](cluster.md#switch-tls-on-or-off)"},
     {"system_account", "system", NULL, NULL, SECTION_NODES, OPTION_TEXT, FIELD(system_account),
      .default_text = "$SYS",
      .help = "The system account of the nats-servers that register; in operator mode its public "
              "key. natter nodes report their own"},
     {"trust_account_names", NULL, NULL, NULL, SECTION_NODES, OPTION_BOOL,
      FIELD(trust_account_names), .is_reloadable = true,
-     .help = "In [operator mode](../guides/operator-mode.md#names-and-keys): the API and DNS also "
+     .help = "In [operator mode](operator-mode.md#names-and-keys): the API and DNS also "
              "accept the "
              "name of an account in place of its key. Set it only if tenants cannot choose these "
              "names"},
@@ -176,7 +176,7 @@ static const struct option options_table[] = {
      .default_label = "only IP addresses and private names", .is_reloadable = true,
      .help = "Additional host names at which the API accepts unauthenticated requests, such as "
              "lookup.example.com or \"*.example.com\". \"*\" allows all. See [the "
-             "guide](../guides/lookup-daemons.md#host-names)"},
+             "rules](lookupd-api.md#host-names)"},
     {"relay_requires_tls", NULL, NULL, NULL, SECTION_HTTP, OPTION_BOOL, FIELD(relay_requires_tls),
      .is_reloadable = true,
      .help = "The web UI's relay connects to nodes only with TLS, so it never sends credentials in "

@@ -5,7 +5,7 @@
  * INFO, together with deny_imports and deny_exports. JetStream's subjects stay on their side, whatever the permissions.
  *
  * The rules are those of nats-server, which closes the connection if the other side breaks them, and names only the
- * permissions in INFO. docs/guides/leaf-nodes.md lists them. leaf_view_learns() in account/account.h decides which
+ * permissions in INFO. docs/reference/leaf-nodes.md lists them. leaf_view_learns() in account/account.h decides which
  * interest crosses.
  *
  * Ownership  Rules own copies of their subjects.

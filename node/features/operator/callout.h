@@ -1,4 +1,4 @@
-/* callout: asks a service whether a client or leaf node may log in (auth callout, see docs/guides/auth-callout.md).
+/* callout: asks a service whether a client or leaf node may log in (docs/reference/auth-callout.md).
  *
  *     callout_begin() --> sign_request() --> publish_request() --> the service
  *     login_answer()  <-- admit_answer() <-- read_answer() <-- receive_answer()

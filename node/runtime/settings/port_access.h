@@ -2,7 +2,7 @@
  *
  * No port may undo the protection of the NATS port. For example, if clients need a password and other nodes need none,
  * anybody could read all messages at the cluster port. Such a port listens on loopback, and a public address for it is
- * an error. docs/guides/security.md lists the rules, and "natter-node -t" prints a summary.
+ * an error. docs/reference/authentication.md lists the rules, and "natter-node -t" prints a summary.
  *
  * Threads   The main thread. */
 #ifndef NATTER_NODE_RUNTIME_SETTINGS_PORT_ACCESS_H

@@ -284,7 +284,7 @@ static const struct option options_table[] = {
      .default_label = "accounts decide", .is_reloadable = true,
      .help = "Let clients use the JetStream streams of nats-servers in the same cluster. This node "
              "stores no streams, so only one option in this block has an effect: domain, if those "
-             "servers have one. See [the JetStream guide](differences.md#join-a-nats-cluster)"},
+             "servers have one. See [mixed clusters](differences.md#mixed-clusters)"},
     {"default_js_domain", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(default_js_domain),
      .default_label = "none", .is_reloadable = true,
      .help = "Send JetStream requests that name no domain to this domain, across leaf connections: "
@@ -431,7 +431,7 @@ static const struct option options_table[] = {
      .default_label = "none", .is_reloadable = true,
      .help = "Read up to 8 cluster passwords from this file, one per line. The node accepts any of "
              "them, and tries them in order when it connects, so you can [rotate the "
-             "password](../guides/cluster.md#change-the-password) without downtime"},
+             "password](../guides/security.md#the-cluster-password) without downtime"},
     {"cluster.authorization.timeout", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_DURATION,
      FIELD(cluster_auth_timeout_ns), .default_number = 2 * SECONDS, .min = MILLISECONDS,
      .max = DURATION_MAX, .zero_is_default = true, .seconds = SECONDS_ACCEPTED,
@@ -454,7 +454,7 @@ static const struct option options_table[] = {
      FIELD(cluster_allow_non_tls),
      .help = "With cluster.tls, also allow unencrypted connections to and from nodes and lookup "
              "daemons. These require the password. Set it only while you [switch TLS on or "
-             "off](../guides/cluster.md#switch-tls-on-or-off)"},
+             "off](cluster.md#switch-tls-on-or-off)"},
     {"cluster.permissions", NULL, NULL, NULL, SECTION_CLUSTER, OPTION_TREE,
      FIELD(cluster_permissions), .default_label = "all subjects", .is_reloadable = true,
      .help = "Subjects that this node may receive from (import) and send to (export) other nodes. "
@@ -693,7 +693,7 @@ static const struct command_flag command_table[] = {
     {"sl signal", "<signal>[=<pid>]", COMMAND_SIGNAL, NULL,
      "Send a signal to a running natter-node: stop, quit, term, reopen, reload or ldm. If several "
      "are running, add a process ID or PID file. [The configuration "
-     "guide](../guides/configuration.md#signals) describes the signals"},
+     "reference](configuration.md#signals) describes the signals"},
     {"VV", NULL, COMMAND_SET, "trace trace_verbose",
      "Log protocol lines, including the system account"},
     {"DV", NULL, COMMAND_SET, "debug trace", "Enable debug logging and log protocol lines"},

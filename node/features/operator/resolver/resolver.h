@@ -5,8 +5,8 @@
  *     full     a directory, then the other servers; it stores all pushed tokens, and syncs with other full resolvers
  *     cache    a directory, then the other servers; it stores only the tokens that this node has needed
  *
- * It also answers the requests of nsc and of other servers: docs/guides/operator-mode.md. Signatures and files are the
- * work of another thread: see resolver_job.h.
+ * It also answers the requests of nsc and of other servers: docs/reference/operator-mode.md. Signatures and files are
+ * the work of another thread: see resolver_job.h.
  *
  * The listener only gets claims that are valid, signed by a trusted key, and for the right account. They may have
  * expired.
