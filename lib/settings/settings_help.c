@@ -294,7 +294,7 @@ void settings_write_markdown(const struct settings_program *program, FILE *out)
             "string with a unit: `\"90s\"`, `\"2m\"`.\n"
             "- **reload**: \"yes\" means that `%s --signal reload` (SIGHUP) changes the option in "
             "a running %s.\n"
-            "  The others need a restart.\n",
+            "  The others need a restart, and so does removing a port's login or TLS.\n",
             program->name, program->noun);
     write_sections(program, out);
     write_commands(program, out);

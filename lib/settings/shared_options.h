@@ -159,11 +159,11 @@
 #define CONFIG_COMMANDS                                                                            \
     {"c config", "<file>", COMMAND_CONFIG, NULL, "Use this configuration file"},                   \
     {"t", NULL, COMMAND_TEST, NULL,                                                                \
-     "Check the configuration file and exit. The exit status is 0 if it is valid, without "        \
-     "warnings"},                                                                                  \
+     "Check the configuration and exit. The exit status is 1 for an error, or for a warning "      \
+     "that the server would not work as intended"},                                                \
     {"healthcheck", NULL, COMMAND_HEALTHCHECK, NULL,                                               \
-     "Check whether the server running with these flags is ready, and exit with 0 or 1. "          \
-     "Intended for container health checks"}
+     "Check whether the server running with these flags has started and responds, and exit "       \
+     "with 0 or 1. Intended for container health checks"}
 
 #define HELP_COMMANDS                                                                              \
     {"h help", NULL, COMMAND_HELP, NULL, "Show this help and exit"},                               \

@@ -160,7 +160,7 @@ static const struct user *find_no_auth_user(struct auth_reading *r, const char *
         return NULL;
     user = auth_find_user(r->auth, name);
     if (user == NULL)
-        auth_report(r, place, "no_auth_user: no user \"%.100s\" with a password is defined", name);
+        auth_report(r, place, "no_auth_user: no list of users has a user named \"%.100s\"", name);
     return user;
 }
 

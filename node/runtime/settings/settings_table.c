@@ -222,7 +222,8 @@ static const struct option options_table[] = {
      .default_label = "3/4 of the container's or machine's memory", .is_reloadable = true,
      .help = "Memory limit of the whole node, such as 2gb. Near the limit, the node rejects new "
              "clients, applies backpressure to publishers, or disconnects the slowest consumers. 0 "
-             "means the default, which follows changes of that memory"},
+             "means the default, which follows changes of that memory. Any other limit must be at "
+             "least 8mb"},
     {"max_store_percent", NULL, NULL, NULL, SECTION_RESOURCES, OPTION_INTEGER,
      FIELD(max_store_percent), .default_number = STORE_PERCENT_DEFAULT, .min = 1,
      .max = STORE_PERCENT_MAX, .is_reloadable = true,
@@ -263,7 +264,7 @@ static const struct option options_table[] = {
      .help =
          "Subjects of the account $G whose last value or message history is stored in memory "
          "for new subscribers: a list of subjects, or of blocks with subject, max_age, history, "
-         "presence, grace, max_messages, max_bytes and max_bytes_per_end_user. See "
+         "presence, grace, versioned, max_messages, max_bytes and max_bytes_per_end_user. See "
          "[the accounts guide](../guides/accounts.md#retention-limits)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
@@ -292,8 +293,8 @@ static const struct option options_table[] = {
              "(../guides/leaf-nodes.md#use-streams-across-the-connection)"},
     {"no_auth_user", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TEXT, FIELD(no_auth_user),
      .default_label = "none", .is_reloadable = true,
-     .help =
-         "Treat clients that send no credentials as this user. It must be a user with a password"},
+     .help = "Treat clients that send no credentials as this user. It must be in a list of users, "
+             "with or without a password, and cannot be an NKey"},
     {"system_account", "system", NULL, NULL, SECTION_ACCESS, OPTION_TEXT, FIELD(system_account),
      .default_label = "$SYS",
      .help = "Account in which servers exchange messages. It must be one of accounts, and the same "

@@ -305,7 +305,7 @@ Test(auth, invalid_users_are_rejected)
     cr_expect(is_refused("authorization { users: [ { user: a, password: x, clients: [PIGEON] } ] }",
                          "1:60: unknown connection type"));
     cr_expect(is_refused("no_auth_user: a",
-                         "0:0: no_auth_user: no user \"a\" with a password is defined"));
+                         "0:0: no_auth_user: no list of users has a user named \"a\""));
 }
 
 Test(auth, truncated_hash_is_rejected)
