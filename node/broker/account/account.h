@@ -18,7 +18,7 @@
  *     another node    no            yes          no      that node has its own routes and its own hub connections
  *     a hub           no            yes          no
  *
- * leaf_view_learns() and local_interest.h have the exceptions. README.md defines the terms.
+ * leaf_view_learns() and local_interest.h have the exceptions. docs/glossary.md defines the terms.
  *
  * Threads    The shards share the interest table. With one shard there is no lock. With more, a shard takes the
  *            account's own lock to change the table or to build a plan, but not to deliver by a plan. Any thread may
