@@ -265,12 +265,12 @@ static const struct option options_table[] = {
          "Subjects of the account $G whose last value or message history is stored in memory "
          "for new subscribers: a list of subjects, or of blocks with subject, max_age, history, "
          "presence, grace, versioned, max_messages, max_bytes and max_bytes_per_end_user. See "
-         "[the accounts guide](../guides/accounts.md#retention-limits)"},
+         "[retention limits](stored-messages.md#retention-limits)"},
     {"queue_groups", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(queue_groups),
      .default_label = "members are chosen at random", .is_reloadable = true,
      .help = "Queue groups of the account $G that assign messages to members by key: a list of "
              "blocks with subject, group, and one of key_token, key_header and single_active. See "
-             "[the guide](../guides/work-queues.md#partitioning-by-key)"},
+             "[the reference](work-queues.md#partitioning-by-key)"},
     {"tenants", NULL, NULL, NULL, SECTION_ACCESS, OPTION_TREE, FIELD(tenants),
      .default_label = "none", .is_reloadable = true,
      .help = "Subjects of the account $G in which the token {{tenant}} names a tenant. Tenants "
