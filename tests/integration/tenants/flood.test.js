@@ -66,12 +66,13 @@ class Site {
         return pages.flatMap(({ tenants }) => tenants);
     }
 
-    // Floods at each node, until the returned function is called.
+    // Floods at each node, until the returned function is called. The flush of a new subscription waits for the other
+    // nodes, so the flood is as fast as they store it. On a busy machine, the routes would otherwise lag far behind.
     async flood() {
         let [isOver, next] = [false, 0];
         const floods = (await Promise.all(this.nodes.map((node) => this.join(node)))).map(async (client) => {
             const burst = () => times(200, () => pub(`t.loud.${next++}`, "x".repeat(1000)) + pub("jobs.loud", "x"));
-            while (!isOver && (await client.say(burst().join(""))));
+            while (!isOver && (await client.say(`${burst().join("")}SUB pace.${next} ${next}\r\n`)));
         });
         return () => {
             isOver = true;
