@@ -2,6 +2,7 @@
 
 #include "lib/base/clock.h"
 #include "lib/base/minmax.h"
+#include "node/broker/shard/broker.h"
 #include "node/broker/shard/peer.h"
 #include "node/broker/shard/shard.h"
 
@@ -221,10 +222,14 @@ void pace_end_batch(struct shard *shard, const struct source *from, size_t bytes
     bytes = count_new_bytes(hold, from, bytes);
     hold->until_ns = max_of(hold->until_ns, shard->now_ns) + bytes * hold->ns_per_byte;
     /* Under memory pressure, the rate also covers the further copies for receivers that cannot share a message. They
-     * could otherwise fill the node hundreds of times faster than the source sends. */
-    if (notes.memory_bytes != 0)
-        hold->until_ns +=
-            subtract_or_zero(shard_message_bytes(shard), notes.memory_bytes) * hold->ns_per_byte;
+     * could otherwise fill the node hundreds of times faster than the source sends. The shards divide that rate among
+     * them, because their holds run side by side. */
+    if (notes.memory_bytes != 0) {
+        uint64_t added = subtract_or_zero(shard_message_bytes(shard), notes.memory_bytes);
+        uint64_t others = broker_used_shard_count(shard->broker) - 1;
+
+        hold->until_ns += (added + others * subtract_or_zero(added, bytes)) * hold->ns_per_byte;
+    }
     hold->bytes += bytes;
     pace->held_bytes += bytes;
     hold->source = *source;

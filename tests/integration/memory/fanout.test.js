@@ -95,9 +95,16 @@ it("delivers a burst to 1,200 sids over WebSocket", (t) =>
 
 it("delivers a burst to 1,200 queue groups", (t) => burstReachesAll(t, { ...FROM_ROUTE, open: queueMember }));
 
-// Each subscription identifier needs its own copy, which makes 80 MB.
+// Each subscription identifier needs its own copy, which makes 80 MB for each 48 MiB that a shard needs.
 it("holds a publisher until slow readers have taken their own copies", (t) =>
-    burstReachesAll(t, { limitMib: 48, count: 200, open: mqttReader, bytesPerSec: 60_000, messages: 4000, size: 100 }));
+    burstReachesAll(t, {
+        limitMib: 48 * SHARDS,
+        count: 200,
+        open: mqttReader,
+        bytesPerSec: 60_000,
+        messages: 4000 * SHARDS,
+        size: 100,
+    }));
 
 // Neighbouring groups need different texts. A copy for each would take 60 MB per message.
 const LONG = { limitMib: 32, count: 300, messages: 2, size: 200_000 };
