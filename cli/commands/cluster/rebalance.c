@@ -103,12 +103,69 @@ static enum command_status report_result(const json_t *document)
     return status;
 }
 
+/* Reports the progress until no node is running. Ctrl-C stops the nodes. */
+static enum command_status follow_run(const struct rebalance_options *o, json_t **document)
+{
+    enum command_status status = COMMAND_DONE;
+    unsigned long long reported = 0;
+
+    while (status == COMMAND_DONE && find_state(*document, "running") != nullptr) {
+        if (sum_of(*document, "moved") != reported) {
+            reported = sum_of(*document, "moved");
+            report_notice("moved %llu of %llu clients", reported, sum_of(*document, "planned"));
+        }
+        poll(nullptr, 0, POLL_MS);
+        status = fetch(o, interrupt_received() ? "stop" : nullptr, document);
+    }
+    return status;
+}
+
+/* Adds the moves of the last run to <totals>, which maps node ids to numbers, and puts the sums into <document>. */
+static void add_moves(json_t *totals, const json_t *document)
+{
+    const json_t *nodes = list_of(document, "nodes");
+
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_t *node = json_array_get(nodes, i);
+        const char *id = json_read_text(node, "id");
+        json_auto_t *sum = json_integer(
+            (json_int_t)(json_read_number(totals, id) + json_read_number(node, "moved")));
+
+        json_object_set(totals, id, sum);
+        json_object_set(node, "moved", sum);
+    }
+}
+
+/* Behind a load balancer that chooses at random, some clients come back, and the nodes give up before they have reached
+ * the mean. So another run follows as long as the last one has lowered the excess. */
+static enum command_status repeat_runs(const struct rebalance_options *o, json_t **document)
+{
+    json_auto_t *totals = json_object();
+
+    for (;;) {
+        unsigned long long excess_before = sum_of(*document, "excess");
+        enum command_status status = fetch(o, "start", document);
+        unsigned long long excess = 0;
+
+        if (status == COMMAND_DONE)
+            status = follow_run(o, document);
+        if (status != COMMAND_DONE)
+            return status;
+        add_moves(totals, *document);
+        excess = sum_of(*document, "excess");
+        if (find_state(*document, "clients_return") == nullptr ||
+            find_state(*document, "cancelled") != nullptr || interrupt_received() ||
+            excess >= excess_before)
+            return COMMAND_DONE;
+        report_notice("some clients have come back; going on with the remaining %llu", excess);
+    }
+}
+
 static enum command_status run_rebalance(const void *options)
 {
     const struct rebalance_options *o = options;
     json_auto_t *document = nullptr;
     enum command_status status = fetch(o, nullptr, &document);
-    unsigned long long reported = 0;
 
     if (status == COMMAND_DONE)
         status = print_nodes(document, &plan_columns);
@@ -117,19 +174,12 @@ static enum command_status run_rebalance(const void *options)
     interrupt_catch();
     if (find_state(document, "running") != nullptr) {
         report_notice("following the rebalance that is already running");
+        status = follow_run(o, &document);
     } else if (sum_of(document, "excess") > 0) {
-        status = fetch(o, "start", &document);
+        status = repeat_runs(o, &document);
     } else {
         report_notice("no node has more clients than the mean");
         return COMMAND_DONE;
-    }
-    while (status == COMMAND_DONE && find_state(document, "running") != nullptr) {
-        if (sum_of(document, "moved") != reported) {
-            reported = sum_of(document, "moved");
-            report_notice("moved %llu of %llu clients", reported, sum_of(document, "planned"));
-        }
-        poll(nullptr, 0, POLL_MS);
-        status = fetch(o, interrupt_received() ? "stop" : nullptr, &document);
     }
     return status == COMMAND_DONE ? report_result(document) : status;
 }
@@ -151,9 +201,11 @@ const struct command command_rebalance = {
                "the mean of its cluster, up to 5% per second. Browsers that resume go first.\n"
                "Prints the result at the end. Ctrl-C stops the nodes.\n"
                "\n"
-               "Clients must reconnect through nodes.natter, or through a load balancer that\n"
-               "chooses the node with the fewest connections. A node stops if its clients come\n"
-               "back, and never disconnects more than 1.5 times its excess.\n",
+               "Clients should reconnect through nodes.natter, or through a load balancer that\n"
+               "chooses the node with the fewest connections. Otherwise some come back, as behind\n"
+               "a Kubernetes Service. A node then stops, at the latest after it has disconnected\n"
+               "1.5 times its excess. The command starts another run as long as the last one has\n"
+               "lowered the excess, so a client can move more than once.\n",
     .examples = "  natter rebalance --dry-run\n"
                 "  natter rebalance --cluster shop\n",
     .groups = {&option_group, &daemon_group},

@@ -101,6 +101,20 @@ describe("natter rebalance", { concurrency: 6 }, () => {
     );
 
     it(
+        "goes on while it makes progress, although some clients come back",
+        withCluster(async (cluster, t) => {
+            const { daemon, old, added } = await startPair(cluster, t, 0);
+            let connects = 0;
+            // The first 16 connect to the old node, and the third one that moves comes back.
+            const clients = await connectClients(t, 16, () => (++connects <= 16 || connects === 19 ? old : added).port);
+            const done = await rebalance(daemon);
+            assert.equal(done.status, 0, done.stderr);
+            assert.match(done.stdout, /MOVED\nold +shop +8 +8 +9\n/);
+            assert.deepEqual([clients.at(old), clients.at(added)], [8, 8]);
+        }),
+    );
+
+    it(
         "lets a worker finish its job",
         withCluster(async (cluster, t) => {
             const config = `work_queues: [ { subject: "jobs", group: workers, max_wait: "1m" } ]`;

@@ -58,12 +58,17 @@ async function scaleOut(cluster, t, balance) {
     const result = { status, stderr, counts: counts() };
     clients.close();
     t.diagnostic(`clients per node: ${result.counts.join(", ")}; disconnects: ${clients.disconnects()}`);
-    assert.ok(clients.disconnects() <= 1.5 * NECESSARY);
+    // With round robin, only two of five moves end at a new node.
+    assert.ok(clients.disconnects() <= 1.5 * NECESSARY * (balance === "roundrobin" ? 5 / 2 : 1));
     if (!balance) await until(async () => (await dns.resolve4("nodes.natter")).length === 5, "DNS lists all nodes");
     return result;
 }
 
-for (const [way, balance] of [["HAProxy with leastconn", "leastconn"], ["nodes.natter"]]) {
+for (const [way, balance] of [
+    ["HAProxy with leastconn", "leastconn"],
+    ["HAProxy with roundrobin", "roundrobin"],
+    ["nodes.natter"],
+]) {
     it(
         `each node ends within 20% of the mean behind ${way}`,
         withCluster(async (cluster, t) => {
@@ -73,12 +78,3 @@ for (const [way, balance] of [["HAProxy with leastconn", "leastconn"], ["nodes.n
         }),
     );
 }
-
-it(
-    "behind HAProxy with roundrobin, it stops at 1.5 times the necessary moves, and says why",
-    withCluster(async (cluster, t) => {
-        const { status, stderr } = await scaleOut(cluster, t, "roundrobin");
-        assert.equal(status, 1);
-        assert.match(stderr, /clients come back/);
-    }),
-);
