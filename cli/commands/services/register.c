@@ -183,6 +183,8 @@ static enum command_status run_register(const void *options)
     struct sidecar s = {
         .common = &o->common,
         .connection_count = o->syncs_kubernetes ? 1 : o->connections,
+        /* The syncer's pod starts before the nodes have reloaded its grant. */
+        .awaits_permission = o->syncs_kubernetes,
         .service.options = {.name = o->name, .description = o->description, .version = o->version},
         .checks = {.label = o->name,
                    .items = &checker,
@@ -282,7 +284,8 @@ const struct command command_register = {
                "\n"
                "With --kubernetes, it registers the endpoints of the Services that have the\n"
                "label natter/register=true. NAME is then its own service, which fails while\n"
-               "its list is stale. Give all replicas for one Kubernetes cluster the same NAME.\n",
+               "its list is stale. Give all replicas for one Kubernetes cluster the same NAME.\n"
+               "It keeps trying while its user may not register NAME.\n",
     .examples = "  natter register postgres --port 5432 --tag primary --check-tcp\n"
                 "  natter register redis --port 6379 --check 'redis-cli ping'\n"
                 "  natter register web --port 8080 --check-http http://localhost:8080/ \\\n"

@@ -107,9 +107,8 @@ static void start_over(struct sidecar *s, bool backs_off)
     s->registered_ns = 0;
 }
 
-/* A refusal is final only for an instance that has never been registered. A later one comes from a change of
- * permissions, which may be undone. Other denials are reported once: a user may be denied other subjects, or the
- * answers, and is still registered. */
+/* A refusal after a registration is not final, because it comes from a change of permissions, which may be undone.
+ * Other denials are reported once: a user may be denied other subjects, or the answers, and is still registered. */
 static enum command_status advance_first(struct sidecar *s)
 {
     struct sidecar_link *l = &s->links[0];
@@ -120,8 +119,8 @@ static enum command_status advance_first(struct sidecar *s)
         report_error(
             "this user may not register %s: it needs permission to subscribe to $SRV.*.%s.*", name,
             name);
-        start_over(s, !s->was_registered);
-        return s->was_registered ? COMMAND_DONE : COMMAND_FAILED;
+        start_over(s, !s->awaits_permission);
+        return s->awaits_permission ? COMMAND_DONE : COMMAND_FAILED;
     }
     if (connection_has_ended(c)) {
         start_over(s, false);
@@ -143,7 +142,7 @@ static enum command_status advance_first(struct sidecar *s)
     s->has_warned |= *c->denial != '\0';
     if (s->registered_ns == 0) {
         s->registered_ns = clock_now_ns();
-        s->was_registered = true;
+        s->awaits_permission = true;
         report_skip_repeats(false);
         report_notice("registered %s as instance %s", s->checks.label, s->service.id);
     }

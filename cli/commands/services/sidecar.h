@@ -29,6 +29,7 @@ struct sidecar {
     size_t connection_count; /* from 1 to SIDECAR_CONNECTIONS_MAX */
     struct micro_service service;
     struct health_checks checks; /* its label is that of the instance */
+    bool awaits_permission;      /* a refusal is not final. The first registration sets this, too */
 
     struct sidecar_link links[SIDECAR_CONNECTIONS_MAX]; /* the first, and the standbys */
     char name[100];                                     /* of its connections */
@@ -36,7 +37,6 @@ struct sidecar {
     uint64_t open_count;     /* of the first connection, when its subscriptions were sent */
     uint64_t ping;           /* whose PONG confirms them */
     uint64_t registered_ns;  /* 0: not yet on this connection */
-    bool was_registered;
     bool has_warned;
 };
 

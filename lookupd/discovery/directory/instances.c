@@ -303,13 +303,21 @@ static void free_instance(struct registry *registry, struct instance *instance)
 static void remove_instance(struct registry *registry, struct instance *instance, bool is_reported)
 {
     struct service *service = instance->service;
+    /* Kubernetes keeps a failing pod among the endpoints, so a Service that has none was scaled to zero or deleted. */
+    bool is_idle = service->instances.count == 1 && instance->stats.is_replicated &&
+                   instance->deregistered_ns != 0 && instance->grace_ns != INSTANCES_RESTART_NS;
 
     if (is_reported)
         report_instance(registry, instance, "service.removed");
     if (has_status(instance, DIRECTORY_HEALTHY) && instance->deregistered_ns != 0)
         service->last_loss_ns = registry->now_ns;
     free_instance(registry, instance);
-    review_service(registry, service);
+    if (is_idle) {
+        timers_cancel(&instances_of(registry)->service_timers, &service->timer);
+        directory_remove_service(directory_of(registry), service);
+    } else {
+        review_service(registry, service);
+    }
 }
 
 /* Returns its subject $SRV.PING.NAME.ID, or NULL. */

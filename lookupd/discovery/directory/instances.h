@@ -42,7 +42,8 @@
 #define INSTANCES_RECOVERY_NS INSTANCES_INTERVAL_NS /* in which every instance is asked again */
 /* Trouble that lasts so long is an incident. */
 #define INSTANCES_LASTING_NS (30 * CLOCK_NS_PER_SEC)
-/* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten. */
+/* A service without any instance is down for this time. Then it counts as stopped on purpose, and is forgotten.
+ * That happens at once if a running syncer has deregistered the last instance. */
 #define INSTANCES_MISSED_NS (600 * CLOCK_NS_PER_SEC)
 
 struct instances {

@@ -95,6 +95,32 @@ describe("the syncer", { concurrency: 6 }, () => {
     );
 
     it(
+        "waits for its permissions, and is unready meanwhile",
+        withCluster(async (cluster, t) => {
+            const config = (node, subjects = "web.>") =>
+                `authorization { users: [{ user: syncer, password: secret, permissions: { subscribe: "${subjects}" } }] }`;
+            const node = await cluster.node({ config, daemons: [] });
+            const port = await freePort();
+            const args = ["--user", "syncer", "--password", "secret", "--ready-port", String(port)];
+            const syncer = startSyncer(t, node, "Early", await startApi(t), ...args);
+            await syncer.logs("may not register Early");
+            assert.equal(await isOpen(port), false);
+            await node.reloadAndWait(">");
+            await until(() => isOpen(port), "the syncer is ready");
+        }),
+    );
+
+    it("reports a Service whose pods all fail, but not one that was scaled to zero", async (t) => {
+        const api = await startApi(t, service("idle/web"), slice("idle/web", [unready("10.0.0.1")]));
+        startSyncer(t, node, "Idle", api);
+        await until(async () => /no healthy instance/.test(await problem(daemon, "idle_web")));
+        api.put(slice("idle/web", []));
+        await lists(daemon, "idle_web");
+        assert.equal(await problem(daemon, "idle_web"), undefined);
+        assert.doesNotMatch((await daemon.get("/metrics")).body, /idle_web/);
+    });
+
+    it(
         "lists pods behind a leaf node under one name with a sidecar at the hub",
         withCluster(async (cluster, t) => {
             const [daemon, port] = [await cluster.daemon(), await freePort()];

@@ -299,3 +299,14 @@ Test(sidecars, replicated_instance_stays_until_its_last_replica_deregisters)
     ends(1);
     cr_expect_str_eq(list_of(ALL), "");
 }
+
+Test(sidecars, service_is_down_if_its_syncer_has_ended)
+{
+    starts(a, 1, "")->is_replicated = true;
+    run_for(1);
+    says(a, "RMSG $G $SYS.LOOKUPD.GOODBYE 24\r\n0 $SRV.PING.web.1 closed\r\n");
+    is_closed_by_node(1);
+    run_for(40);
+    cr_expect_str_eq(list_of(ALL), "");
+    cr_expect_eq(count_of(ask_text("/problems"), "\"service_down\""), 1);
+}
