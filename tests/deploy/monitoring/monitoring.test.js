@@ -347,7 +347,7 @@ describe("monitoring", { timeout: 280_000 }, () => {
                 ({ metric }) => metric.alertname,
             ),
         );
-        const headings = read(path.resolve(__dirname, "../../../docs/guides/alerts.md"))
+        const headings = read(path.resolve(__dirname, "../../../docs/reference/alerts.md"))
             .match(/^## \w+$/gm)
             .map((line) => line.slice(3));
         const names = [...alerts.matchAll(/- alert: (\w+)/g)].map(([, name]) => name);
@@ -362,7 +362,7 @@ describe("monitoring", { timeout: 280_000 }, () => {
         );
         assert.deepEqual(
             runbooks,
-            names.map((name) => `docs/guides/alerts.md#${name.toLowerCase()}`),
+            names.map((name) => `docs/reference/alerts.md#${name.toLowerCase()}`),
         );
     });
 });

@@ -36,7 +36,7 @@ tests:
             exp_annotations:
               summary: Node natter-a is not responding
               description: Prometheus has failed to scrape 10.0.0.1:8222 for 2 minutes. Its clients have moved to other nodes, if there are any.
-              runbook: docs/guides/alerts.md#natternodedown
+              runbook: docs/reference/alerts.md#natternodedown
 
   - name: a lookup daemon that is down for two minutes
     interval: 1m
@@ -58,7 +58,7 @@ tests:
             exp_annotations:
               summary: Lookup daemon l1:4161 is not responding
               description: Prometheus has failed to scrape l1:4161 for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
-              runbook: docs/guides/alerts.md#natterlookupddown
+              runbook: docs/reference/alerts.md#natterlookupddown
 
   - name: one node disappears, one returns, and one is still known to another daemon
     interval: 1m
@@ -88,7 +88,7 @@ tests:
             exp_annotations:
               summary: Node a has disappeared without draining
               description: The lookup daemons of cluster shop lost node a at 1970-01-01 00:06:01 +0000 UTC. It has crashed, was killed, or its network has failed.
-              runbook: docs/guides/alerts.md#natternodelost
+              runbook: docs/reference/alerts.md#natternodelost
       - alertname: NatterNodeLost
         eval_time: 22m
 
@@ -118,7 +118,7 @@ tests:
             exp_annotations:
               summary: Service a has no healthy instance
               description: The instances of a in account SHOP have stopped, are not responding, or fail their health checks.
-              runbook: docs/guides/alerts.md#natterservicedown
+              runbook: docs/reference/alerts.md#natterservicedown
       - alertname: NatterServiceDown
         eval_time: 12m
 
@@ -143,7 +143,7 @@ tests:
             exp_annotations:
               summary: Node b:8222 is not ready
               description: /readyz of b:8222 has failed for 5 minutes, and says why. The node is starting, drained, or full.
-              runbook: docs/guides/alerts.md#natternodenotready
+              runbook: docs/reference/alerts.md#natternodenotready
 
   - name: a daemon without nodes for a moment, and for a long time
     interval: 1m
@@ -170,7 +170,7 @@ tests:
             exp_annotations:
               summary: Lookup daemon l2:4161 has no node for clients
               description: For 5 minutes, the daemon has known no node that accepts clients, so nodes.natter and /connect return none.
-              runbook: docs/guides/alerts.md#natternonodeforclients
+              runbook: docs/reference/alerts.md#natternonodeforclients
 
   # --- messages that are lost ---
   - name: a client that is slow once, and one that is slow again and again
@@ -192,7 +192,7 @@ tests:
             exp_annotations:
               summary: Node b:8222 keeps disconnecting slow consumers
               description: b:8222 has disconnected 2 slow consumers in 10 minutes. They lose their pending messages.
-              runbook: docs/guides/alerts.md#natterslowconsumers
+              runbook: docs/reference/alerts.md#natterslowconsumers
 
   - name: a node that joins late, and one that others refuse
     interval: 15s
@@ -214,7 +214,7 @@ tests:
             exp_annotations:
               summary: Node b:8222 is partitioned from other nodes
               description: b:8222 cannot connect to other nodes of its cluster (refused). Its clients miss the messages published there.
-              runbook: docs/guides/alerts.md#natternodealone
+              runbook: docs/reference/alerts.md#natternodealone
 
   - name: a split raises an alert within two minutes, also with the interval of the Helm chart's PodMonitor
     interval: 30s
@@ -232,7 +232,7 @@ tests:
             exp_annotations:
               summary: Node a:8222 is partitioned from other nodes
               description: a:8222 cannot connect to other nodes of its cluster (unreachable). Its clients miss the messages published there.
-              runbook: docs/guides/alerts.md#natternodealone
+              runbook: docs/reference/alerts.md#natternodealone
 
   - name: a route that is missing for a moment, and one that stays away
     interval: 1m
@@ -261,7 +261,7 @@ tests:
             exp_annotations:
               summary: Node b:8222 is missing routes to other nodes
               description: b:8222 cannot reach 2 of the other nodes. Their clients do not receive each other's messages.
-              runbook: docs/guides/alerts.md#natterroutemissing
+              runbook: docs/reference/alerts.md#natterroutemissing
 
   - name: a dead machine that stays in DNS, and a missing route in a cluster with a server that is not scraped
     interval: 1m
@@ -300,7 +300,7 @@ tests:
             exp_annotations:
               summary: Node d:8222 is missing routes to other nodes
               description: d:8222 cannot reach 1 of the other nodes. Their clients do not receive each other's messages.
-              runbook: docs/guides/alerts.md#natterroutemissing
+              runbook: docs/reference/alerts.md#natterroutemissing
 
   - name: a hub that is away for a moment, and one that stays away
     interval: 1m
@@ -323,7 +323,7 @@ tests:
             exp_annotations:
               summary: Leaf node b:8222 is not connected to its hub
               description: b:8222 has had no connection to hub:7422 for 5 minutes. Clients of account SHOP cannot exchange messages with the hub.
-              runbook: docs/guides/alerts.md#natterleafnodedown
+              runbook: docs/reference/alerts.md#natterleafnodedown
 
   - name: a daemon that is full for a moment, and one that stays full
     interval: 1m
@@ -344,7 +344,7 @@ tests:
             exp_annotations:
               summary: Lookup daemon b:4161 cannot store all subjects
               description: b:4161 ignores subjects of 3 of the nodes. Its responses about subscribers and services are incomplete.
-              runbook: docs/guides/alerts.md#natterlookupdfull
+              runbook: docs/reference/alerts.md#natterlookupdfull
 
   - name: a route that is too slow
     interval: 1m
@@ -366,7 +366,7 @@ tests:
             exp_annotations:
               summary: Node a:8222 keeps losing messages (route_full)
               description: a:8222 has lost 500 messages in 5 minutes. The reason is route_full; "natter server report lost" says what to do.
-              runbook: docs/guides/alerts.md#nattermessageslost
+              runbook: docs/reference/alerts.md#nattermessageslost
 
   # --- early warnings ---
   - name: memory at 85%, and without a limit
@@ -390,7 +390,7 @@ tests:
             exp_annotations:
               summary: Node a:8222 uses 85% of its memory
               description: From 85% the node applies backpressure to publishers, and at 100% it disconnects clients.
-              runbook: docs/guides/alerts.md#nattermemorynearlyusedup
+              runbook: docs/reference/alerts.md#nattermemorynearlyusedup
 
   - name: a node that is full for a moment, and then for good
     interval: 15s
@@ -407,7 +407,7 @@ tests:
             exp_annotations:
               summary: Node a:8222 rejects new clients
               description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
-              runbook: docs/guides/alerts.md#natternodefull
+              runbook: docs/reference/alerts.md#natternodefull
 
   - name: jobs that keep waiting, also when another node becomes the owner
     interval: 1m
@@ -426,7 +426,7 @@ tests:
             exp_annotations:
               summary: Jobs on jobs are waiting for workers
               description: The oldest job for group workers in account SHOP has waited 25s. Jobs are lost after max_wait.
-              runbook: docs/guides/alerts.md#natterjobswait
+              runbook: docs/reference/alerts.md#natterjobswait
 
   - name: certificates that expire in less than a week
     interval: 1m
@@ -450,7 +450,7 @@ tests:
             exp_annotations:
               summary: The certificate for clients on a:8222 expires soon
               description: It is valid for another 6d 23h 54m 0s. After that, clients cannot connect to this port.
-              runbook: docs/guides/alerts.md#nattercertificateexpires
+              runbook: docs/reference/alerts.md#nattercertificateexpires
           - exp_labels:
               severity: critical
               instance: l1:4161
@@ -458,7 +458,7 @@ tests:
             exp_annotations:
               summary: The certificate for clients on l1:4161 expires soon
               description: It is valid for another 6d 23h 54m 0s. After that, clients cannot connect to this port.
-              runbook: docs/guides/alerts.md#nattercertificateexpires
+              runbook: docs/reference/alerts.md#nattercertificateexpires
 
   - name: a certificate that is written in two steps, and one that stays invalid
     interval: 1m
@@ -479,7 +479,7 @@ tests:
             exp_annotations:
               summary: l1:4161 cannot read its new certificate
               description: The certificate files have changed, but they are invalid. l1:4161 continues with the old certificate, and would fail to restart.
-              runbook: docs/guides/alerts.md#nattercertificaterefused
+              runbook: docs/reference/alerts.md#nattercertificaterefused
 
   - name: a configuration file that stays invalid for a minute
     interval: 15s
@@ -500,4 +500,4 @@ tests:
             exp_annotations:
               summary: The configuration file of a:8222 is invalid
               description: a:8222 continues with its old configuration, and would fail to restart.
-              runbook: docs/guides/alerts.md#natterreloadrefused
+              runbook: docs/reference/alerts.md#natterreloadrefused

@@ -1,6 +1,6 @@
 # Alerts for Prometheus: rule_files in prometheus.yaml, or the Helm chart's PrometheusRule.
 #
-# docs/guides/alerts.md has a section for each alert: what it means, how to check, what to do. `runbook` is its path
+# docs/reference/alerts.md has a section for each alert: what it means, how to check, what to do. `runbook` is its path
 # in natter's repository.
 #
 #   critical   clients cannot connect or miss messages, or soon will: act now
@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding
           description: Prometheus has failed to scrape {{ $labels.instance }} for 2 minutes. Its clients have moved to other nodes, if there are any.
-          runbook: docs/guides/alerts.md#natternodedown
+          runbook: docs/reference/alerts.md#natternodedown
 
       - alert: NatterNodeLost
         # Lookup daemons show a lost node until its cluster has as many nodes as before. It is back if another daemon
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} has disappeared without draining
           description: The lookup daemons of cluster {{ $labels.cluster }} lost node {{ $labels.node }} at {{ $value | humanizeTimestamp }}. It has crashed, was killed, or its network has failed.
-          runbook: docs/guides/alerts.md#natternodelost
+          runbook: docs/reference/alerts.md#natternodelost
 
       - alert: NatterNodeCrashed
         # The process has not ended if another daemon still has it.
@@ -43,7 +43,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} has crashed or was killed
           description: Node {{ $labels.node }} of cluster {{ $labels.cluster }} exited unexpectedly in the last 10 minutes, and was restarted or replaced. Messages that only this node held are lost.
-          runbook: docs/guides/alerts.md#natternodecrashed
+          runbook: docs/reference/alerts.md#natternodecrashed
 
       - alert: NatterServiceDown
         # A service works if any daemon says so. Daemons forget a service ten minutes after its last instance has ended.
@@ -54,7 +54,7 @@ groups:
         annotations:
           summary: Service {{ $labels.service }} has no healthy instance
           description: The instances of {{ $labels.service }} in account {{ $labels.account }} have stopped, are not responding, or fail their health checks.
-          runbook: docs/guides/alerts.md#natterservicedown
+          runbook: docs/reference/alerts.md#natterservicedown
 
       - alert: NatterLookupdDown
         expr: up == 0 and on (job, instance) last_over_time(natter_lookupd_build_info[1d])
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding
           description: Prometheus has failed to scrape {{ $labels.instance }} for 2 minutes. Without any lookup daemon, new nodes do not find the cluster.
-          runbook: docs/guides/alerts.md#natterlookupddown
+          runbook: docs/reference/alerts.md#natterlookupddown
 
       # --- nodes that take no clients ---
       - alert: NatterNodeNotReady
@@ -75,7 +75,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not ready
           description: /readyz of {{ $labels.instance }} has failed for 5 minutes, and says why. The node is starting, drained, or full.
-          runbook: docs/guides/alerts.md#natternodenotready
+          runbook: docs/reference/alerts.md#natternodenotready
 
       - alert: NatterNoNodeForClients
         # Every daemon has the first metric, even if no node has registered.
@@ -86,7 +86,7 @@ groups:
         annotations:
           summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no node for clients
           description: For 5 minutes, the daemon has known no node that accepts clients, so nodes.natter and /connect return none.
-          runbook: docs/guides/alerts.md#natternonodeforclients
+          runbook: docs/reference/alerts.md#natternonodeforclients
 
       # --- messages that are lost ---
       - alert: NatterSlowConsumers
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} keeps disconnecting slow consumers
           description: '{{ $labels.instance }} has disconnected {{ printf "%.0f" $value }} slow consumers in 10 minutes. They lose their pending messages.'
-          runbook: docs/guides/alerts.md#natterslowconsumers
+          runbook: docs/reference/alerts.md#natterslowconsumers
 
       - alert: NatterNodeAlone
         expr: natter_cluster_alone == 1
@@ -108,7 +108,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is partitioned from other nodes
           description: "{{ $labels.instance }} cannot connect to other nodes of its cluster ({{ $labels.reason }}). Its clients miss the messages published there."
-          runbook: docs/guides/alerts.md#natternodealone
+          runbook: docs/reference/alerts.md#natternodealone
 
       - alert: NatterRouteMissing
         # A dead machine can stay in DNS. So the node must also have fewer routes than there are other scraped nodes, or
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is missing routes to other nodes
           description: "{{ $labels.instance }} cannot reach {{ $value }} of the other nodes. Their clients do not receive each other's messages."
-          runbook: docs/guides/alerts.md#natterroutemissing
+          runbook: docs/reference/alerts.md#natterroutemissing
 
       - alert: NatterLeafNodeDown
         expr: natter_leafnode_up == 0
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: Leaf node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not connected to its hub
           description: "{{ $labels.instance }} has had no connection to {{ $labels.remote }} for 5 minutes. Clients of account {{ $labels.account }} cannot exchange messages with the hub."
-          runbook: docs/guides/alerts.md#natterleafnodedown
+          runbook: docs/reference/alerts.md#natterleafnodedown
 
       - alert: NatterMessagesLost
         # Slow consumers have their own alert. The other reasons that are left out are configured, or caused by clients.
@@ -149,7 +149,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} keeps losing messages ({{ $labels.reason }})
           description: '{{ $labels.instance }} has lost {{ printf "%.0f" $value }} messages in 5 minutes. The reason is {{ $labels.reason }}; "natter server report lost" says what to do.'
-          runbook: docs/guides/alerts.md#nattermessageslost
+          runbook: docs/reference/alerts.md#nattermessageslost
 
       # --- early warnings ---
       - alert: NatterJobsWait
@@ -161,7 +161,7 @@ groups:
         annotations:
           summary: Jobs on {{ $labels.subject }} are waiting for workers
           description: The oldest job for group {{ $labels.group }} in account {{ $labels.account }} has waited {{ $value | humanizeDuration }}. Jobs are lost after max_wait.
-          runbook: docs/guides/alerts.md#natterjobswait
+          runbook: docs/reference/alerts.md#natterjobswait
 
       - alert: NatterMemoryNearlyUsedUp
         expr: natter_memory_used_bytes / natter_memory_limit_bytes > 0.8
@@ -171,7 +171,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} uses {{ $value | humanizePercentage }} of its memory
           description: From 85% the node applies backpressure to publishers, and at 100% it disconnects clients.
-          runbook: docs/guides/alerts.md#nattermemorynearlyusedup
+          runbook: docs/reference/alerts.md#nattermemorynearlyusedup
 
       - alert: NatterNodeFull
         expr: natter_memory_full == 1
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} rejects new clients
           description: Connections and subscriptions fill its memory. More nodes add room for connections and fan-out. History, presence and other distinct subjects need more memory per node.
-          runbook: docs/guides/alerts.md#natternodefull
+          runbook: docs/reference/alerts.md#natternodefull
 
       - alert: NatterLookupdFull
         expr: natter_lookupd_nodes_incomplete > 0
@@ -191,7 +191,7 @@ groups:
         annotations:
           summary: Lookup daemon {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot store all subjects
           description: '{{ $labels.instance }} ignores subjects of {{ $value }} of the nodes. Its responses about subscribers and services are incomplete.'
-          runbook: docs/guides/alerts.md#natterlookupdfull
+          runbook: docs/reference/alerts.md#natterlookupdfull
 
       - alert: NatterCertificateExpires
         expr: |
@@ -202,7 +202,7 @@ groups:
         annotations:
           summary: The certificate for {{ $labels.port }} on {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} expires soon
           description: It is valid for another {{ $value | humanizeDuration }}. After that, clients cannot connect to this port.
-          runbook: docs/guides/alerts.md#nattercertificateexpires
+          runbook: docs/reference/alerts.md#nattercertificateexpires
 
       - alert: NatterCertificateRefused
         expr: (natter_certificates_stale or natter_lookupd_certificates_stale) == 1
@@ -212,7 +212,7 @@ groups:
         annotations:
           summary: '{{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot read its new certificate'
           description: The certificate files have changed, but they are invalid. {{ $labels.instance }} continues with the old certificate, and would fail to restart.
-          runbook: docs/guides/alerts.md#nattercertificaterefused
+          runbook: docs/reference/alerts.md#nattercertificaterefused
 
       - alert: NatterReloadRefused
         expr: (natter_reload_refused or natter_lookupd_reload_refused) == 1
@@ -222,7 +222,7 @@ groups:
         annotations:
           summary: The configuration file of {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is invalid
           description: '{{ $labels.instance }} continues with its old configuration, and would fail to restart.'
-          runbook: docs/guides/alerts.md#natterreloadrefused
+          runbook: docs/reference/alerts.md#natterreloadrefused
 
       # --- features and protocols; NatterJobsWait and NatterServiceDown are above ---
       - alert: NatterNoKeys
@@ -233,7 +233,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has no keys for tokens
           description: Clients cannot authenticate at this node with the tokens of one issuer. "natter status" names the issuer and the reason.
-          runbook: docs/guides/alerts.md#natternokeys
+          runbook: docs/reference/alerts.md#natternokeys
 
       - alert: NatterLoginsAtRisk
         expr: natter_problem{kind="logins"} == 1
@@ -243,7 +243,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot verify some credentials
           description: It cannot refresh an issuer's keys, or an auth callout service or resolver is not responding. "natter status" has the details.
-          runbook: docs/guides/alerts.md#natterloginsatrisk
+          runbook: docs/reference/alerts.md#natterloginsatrisk
 
       - alert: NatterAccountsFail
         expr: natter_problem{kind="operator"} == 1
@@ -253,7 +253,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot use an account JWT
           description: The resolver is failing, or a JWT has an unusable part. "natter status" has the details.
-          runbook: docs/guides/alerts.md#natteraccountsfail
+          runbook: docs/reference/alerts.md#natteraccountsfail
 
       - alert: NatterValuesNotStored
         expr: natter_problem{kind="values"} == 1
@@ -263,7 +263,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is missing last values or history
           description: A limit is reached, messages are missing, or a clock is wrong. "natter status" names the account.
-          runbook: docs/guides/alerts.md#nattervaluesnotstored
+          runbook: docs/reference/alerts.md#nattervaluesnotstored
 
       - alert: NatterProtocolFails
         expr: natter_problem{kind=~"http|mqtt|redis"} == 1
@@ -273,7 +273,7 @@ groups:
         annotations:
           summary: Node {{ with $labels.pod }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot serve its {{ $labels.kind }} clients properly
           description: It rejects most requests, publishes wills early, or uses a different separator from other nodes. "natter status" says what to do.
-          runbook: docs/guides/alerts.md#natterprotocolfails
+          runbook: docs/reference/alerts.md#natterprotocolfails
 
       - alert: NatterClientsCutOff
         # Some phones and devices always lose their network, so this needs many clients, and a large part of them.
@@ -286,4 +286,4 @@ groups:
         annotations:
           summary: Nodes keep disconnecting {{ $labels.protocol }} clients
           description: They have closed {{ printf "%.0f" $value }} connections in 10 minutes. The web UI shows the reasons among the closed clients.
-          runbook: docs/guides/alerts.md#natterclientscutoff
+          runbook: docs/reference/alerts.md#natterclientscutoff
