@@ -7,10 +7,10 @@ metadata:
   namespace: "natter"
   name: natter-node
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   podSelector:
     matchLabels:
@@ -63,10 +63,10 @@ metadata:
   namespace: "natter"
   name: natter-lookupd
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   podSelector:
     matchLabels:
@@ -106,10 +106,10 @@ metadata:
   namespace: "natter"
   name: natter-node
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -125,10 +125,10 @@ metadata:
   namespace: "natter"
   name: natter-lookupd
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -143,11 +143,11 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-7706fec6ed
+  name: natter-access-22e3be109a
   labels:
-    app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
@@ -165,12 +165,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-7706fec6ed
+  name: natter-node-22e3be109a
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -198,12 +198,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-73084431c2
+  name: natter-lookupd-b6d516131d
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -240,9 +240,9 @@ metadata:
   namespace: "natter"
   name: natter-deployed
   labels:
-    app.kubernetes.io/name: natter
     app.kubernetes.io/instance: natter
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 data:
   cluster: "clusterName=natter,tls.cluster=off"
   clients: authenticated
@@ -254,10 +254,10 @@ metadata:
   namespace: "natter"
   name: natter
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     config.linkerd.io/opaque-ports: "4222"
 spec:
@@ -275,10 +275,10 @@ metadata:
   namespace: "natter"
   name: natter-api
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -294,10 +294,10 @@ metadata:
   namespace: "natter"
   name: natter-lookupd
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     config.linkerd.io/opaque-ports: "4160"
 spec:
@@ -319,10 +319,10 @@ metadata:
   namespace: "natter"
   name: natter-nodes
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
   annotations:
     config.linkerd.io/opaque-ports: "6222"
 spec:
@@ -341,10 +341,10 @@ metadata:
   namespace: "natter"
   name: natter-lookupd
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: lookupd
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   replicas: 2
   strategy:
@@ -399,7 +399,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-73084431c2}
+          configMap: {name: natter-lookupd-b6d516131d}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -422,7 +422,6 @@ spec:
               memory: 256Mi
             requests:
               cpu: 50m
-              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -462,7 +461,6 @@ spec:
               memory: 256Mi
             requests:
               cpu: 50m
-              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -477,10 +475,10 @@ metadata:
   namespace: "natter"
   name: natter
   labels:
-    app.kubernetes.io/name: natter
-    app.kubernetes.io/instance: natter
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "1.1.0"
+    app.kubernetes.io/instance: natter
+    app.kubernetes.io/name: natter
+    app.kubernetes.io/version: 1.1.0
 spec:
   replicas: 3
   strategy:
@@ -537,13 +535,13 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-7706fec6ed}
+          configMap: {name: natter-node-22e3be109a}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-7706fec6ed}
+          secret: {secretName: natter-access-22e3be109a}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
@@ -568,7 +566,6 @@ spec:
               memory: 512Mi
             requests:
               cpu: 250m
-              memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -621,7 +618,6 @@ spec:
               memory: 512Mi
             requests:
               cpu: 250m
-              memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

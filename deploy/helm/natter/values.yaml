@@ -6,10 +6,10 @@
 replicas: 3
 # natter-node options in YAML: see docs/reference/options.md. `authorization` and `accounts` are stored in a Secret, and
 # the rest in a ConfigMap. Write `<< $NAME >>` to use a variable from `env`. `include` loads additional options from a
-# file in `extraVolumes`.
+# file in `extraVolumes`. Quote keys that look like numbers, such as the account `007`.
 config: {}
-# When a Job validates the configuration before Helm applies it: `upgrade`, `never`, or `always` for Argo CD, which
-# cannot distinguish upgrades from installations.
+# When Jobs validate the configuration before Helm applies it, and wait for the reload afterwards: `upgrade`, `never`, or
+# `always` for Argo CD, which cannot distinguish upgrades from installations.
 checkConfig: upgrade
 # Existing Secret with the keys `NATS_USER` and `NATS_PASSWORD`, for a user that may do everything. If empty, a new
 # release without another login generates one. The values must not contain single quotes.
@@ -30,9 +30,10 @@ zone: ""
 env: []
 # ConfigMaps and Secrets with additional variables, such as `[{secretRef: {name: shop}}]`.
 envFrom: []
-# CPU and memory per node. A node uses at most 3/4 of the memory limit for messages and connections.
+# CPU and memory per node. A node uses at most 3/4 of the memory limit for messages and connections. Without a memory
+# request, Kubernetes reserves the limit.
 resources:
-  requests: {cpu: 250m, memory: 512Mi}
+  requests: {cpu: 250m}
   limits: {memory: 512Mi}
 
 autoscaling:
@@ -89,7 +90,7 @@ lookupd:
   envFrom: []
   # CPU and memory per lookup daemon.
   resources:
-    requests: {cpu: 50m, memory: 256Mi}
+    requests: {cpu: 50m}
     limits: {memory: 256Mi}
 
 ## External access
@@ -175,7 +176,7 @@ syncer:
   secretName: ""
   # CPU and memory per syncer.
   resources:
-    requests: {cpu: 50m, memory: 128Mi}
+    requests: {cpu: 50m}
     limits: {memory: 128Mi}
 
 ## Leaf nodes
@@ -211,7 +212,7 @@ tls:
     # Use TLS between nodes and lookup daemons.
     enabled: false
     # Also accept servers without TLS. This is the intermediate step for enabling or disabling TLS on a running release:
-    # see docs/guides/kubernetes.md.
+    # see docs/reference/helm.md.
     allowNonTLS: false
     # Existing Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate has to contain the name of the lookup
     # daemons' Service.
@@ -261,7 +262,7 @@ monitoring:
     # Scrape interval.
     interval: 30s
   alerts:
-    # Create a PrometheusRule with the alerts of docs/guides/alerts.md.
+    # Create a PrometheusRule with the alerts of docs/reference/alerts.md.
     enabled: false
     # Labels by which your Prometheus selects it.
     labels: {}
@@ -297,6 +298,8 @@ global:
     registry: ""
     # Names of pull secrets to use in addition to `imagePullSecrets`.
     pullSecretNames: []
+  # Labels of all objects, in addition to `labels`.
+  labels: {}
 # Secrets with registry credentials, such as `[{name: registry}]`.
 imagePullSecrets: []
 

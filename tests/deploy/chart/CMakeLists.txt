@@ -7,7 +7,7 @@ foreach(name ${names})
 endforeach()
 # A Kubernetes needs most of a machine with two CPUs.
 set_tests_properties(deploy/chart/kubernetes deploy/chart/streams deploy/chart/syncer deploy/chart/live_upgrade
-    PROPERTIES RESOURCE_LOCK kubernetes)
+    deploy/chart/pipeline PROPERTIES RESOURCE_LOCK kubernetes)
 # Clients that get no CPU time would miss their own time limits.
 set_tests_properties(deploy/chart/chaos PROPERTIES RUN_SERIAL ON)
 # These take longest, so they start first.

@@ -9,7 +9,7 @@ const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { after, describe, it } = require("node:test");
 const { isDeepStrictEqual, promisify } = require("node:util");
-const { chart, find, here, parse, pods } = require("./render.js");
+const { chart, find, parse, pods, readDocument } = require("./render.js");
 
 const work = mkdtempSync(join(tmpdir(), "natter-changes-"));
 const kinds = {
@@ -108,7 +108,9 @@ async function refused(reason, ...values) {
     assert.match(Array.isArray(refusal) ? "accepted" : refusal, reason);
 }
 
-const isHook = ({ metadata }) => Boolean(metadata.annotations?.["helm.sh/hook"]);
+const hookOf = ({ metadata }) => metadata.annotations?.["helm.sh/hook"];
+/** Of the hooks, only the Secrets with generated passwords stay. */
+const stays = (object) => hookOf(object)?.includes("pre-install") ?? true;
 const servers = (objects) =>
     pods(objects).filter(({ metadata }) => /^(node|lookupd)$/.test(metadata.labels["app.kubernetes.io/component"]));
 const pem = (...names) =>
@@ -141,19 +143,18 @@ const podsOf = (objects, ready = "True") =>
         status: { phase: "Running", conditions: [{ type: "Ready", status: ready }] },
     }));
 
-/** Kubernetes now has the objects of a release, and these pods. */
+/** Kubernetes now has the objects of a release, and these pods. Generated Secrets stay, unless there are no objects. */
 function apply(objects, running = podsOf(objects)) {
-    live = [...existing, ...objects.filter((object) => !isHook(object)), ...running].map(
-        ({ stringData, ...object }) => ({
-            ...object,
-            ...(stringData && {
-                data: Object.fromEntries(
-                    Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString("base64")]),
-                ),
-            }),
-            metadata: { namespace: "trade", ...object.metadata },
+    const generated = objects.length > 0 ? live.filter(hookOf) : [];
+    live = [...existing, ...generated, ...objects.filter(stays), ...running].map(({ stringData, ...object }) => ({
+        ...object,
+        ...(stringData && {
+            data: Object.fromEntries(
+                Object.entries(stringData).map(([key, text]) => [key, Buffer.from(text).toString("base64")]),
+            ),
         }),
-    );
+        metadata: { namespace: "trade", ...object.metadata },
+    }));
     return objects;
 }
 
@@ -401,7 +402,36 @@ describe("an upgrade", () => {
         assert.deepEqual(await waits(plain), []);
     });
 
-    it("switches it off in two steps", async () => {
+    it("waits for the kubelet if it changes the files of running servers, and so does each rollback", async () => {
+        const users = (password) => ({ config: { authorization: { users: [{ user: "ann", password }] } } });
+        const hook = async (values) =>
+            hookOf(find(await accepted(plain, users("a"), values), "Job", "shop-natter-reload"));
+        await install(plain, users("a"));
+        for (const values of [{ replicas: 5 }, { image: { tag: "next" } }])
+            assert.equal(await hook(values), "post-rollback", JSON.stringify(values));
+        for (const values of [
+            users("b"),
+            { config: { max_payload: "2mb" } },
+            { config: { max_payload: "2mb" }, image: { tag: "next" } },
+            { lookupd: { config: { max_nodes: 9 } } },
+        ])
+            assert.equal(await hook(values), "post-upgrade,post-rollback", JSON.stringify(values));
+    });
+
+    it("generates no passwords in place of deleted ones while a server is ready", async () => {
+        const old = await install({});
+        await accepted({});
+        for (const name of ["shop-natter-passwords", "shop-natter-client"]) {
+            const others = old.filter(({ metadata }) => metadata.name !== name);
+            apply([]);
+            apply(others);
+            await refused(new RegExp(`the Secret ${name} is missing.* Restore the Secret, or stop all servers`), {});
+            apply(others, podsOf(old, "False"));
+            find(await accepted({}), "Secret", name);
+        }
+    });
+
+    it("switches TLS off in two steps", async () => {
         await install(required);
         await refused(
             /tls\.cluster: .* switch TLS off in two steps\. 1\. .*allowNonTLS=true.* 2\. .*enabled=false/,
@@ -557,8 +587,8 @@ it("a rollback is refused by a Job if it needs steps", async () => {
     assert.deepEqual(targets(undefined), Object.keys(revisions), "without a record");
 });
 
-describe("the table of the guide", () => {
-    const guide = readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8");
+describe("the table of the reference", () => {
+    const guide = readDocument("reference/helm.md");
     const claims = Object.fromEntries(
         [...guide.matchAll(/^\| (`.*?) \| (at once|reload|rolling update|steps|refused) \|/gm)].flatMap(
             ([, names, claim]) => names.split(", ").map((name) => [name.replaceAll("`", ""), claim]),
@@ -710,11 +740,7 @@ describe("the table of the guide", () => {
             const next = await upgrade(base, before ?? {}, change);
             let effect = "at once";
             if (!Array.isArray(next))
-                effect = !next.includes("docs/guides/kubernetes")
-                    ? next
-                    : / 1\. .* 2\. /.test(next)
-                      ? "steps"
-                      : "refused";
+                effect = !next.includes("docs/reference/helm") ? next : / 1\. .* 2\. /.test(next) ? "steps" : "refused";
             else if (!isDeepStrictEqual(servers(next), servers(old))) effect = "rolling update";
             else if (!isDeepStrictEqual(files(next), files(old))) effect = "reload";
             if (effect !== claimOf(name)) wrong.push(`${name}: ${effect}`);

@@ -34,6 +34,7 @@ const {
     render,
     sets,
     template,
+    valuesIn,
 } = require("./render.js");
 
 const work = mkdtempSync(join(tmpdir(), "natter-chart-"));
@@ -42,10 +43,10 @@ after(() => rmSync(work, { recursive: true }));
 const rendered = Object.fromEntries(sets.map((set) => [set, render(set)]));
 rendered.kubernetes = parse(readFileSync(manifests, "utf8"));
 
-/** The objects of each example in the guide, on top of its first installation. */
-const examples = [
-    ...readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8").matchAll(/^```yaml\n(.*?)^```/gms),
-].map(([, values]) => render("service-accounts", ...withValues(values)));
+/** The objects of each example in the documents, on top of the guide's first installation. */
+const examples = ["guides/kubernetes.md", "guides/kubernetes-discovery.md", "reference/helm.md"]
+    .flatMap(valuesIn)
+    .map((values) => render("service-accounts", ...withValues(values)));
 
 /** Options of helm for more values, written as YAML. */
 function withValues(text) {
@@ -97,6 +98,59 @@ describe("values", () => {
     it("with an empty entry in permissions are refused", () => {
         const values = "config: {authorization: {users: [{user: a, password: b, permissions: {publish: {allow: ~}}}]}}";
         assert.match(refusal(...withValues(values)), /permissions.publish.allow: it is empty/);
+    });
+    it("without entries are the same as without the key, or are refused in one sentence", () => {
+        const defaults = parse(readFileSync(join(chart, "files/defaults.yaml"), "utf8"))[0];
+        const ambiguous = ["resources", "lookupd.resources", "syncer.resources", "podSecurityContext"];
+        const withEmpty = (...paths) => {
+            const values = {};
+            for (const keys of paths.map((path) => path.split(".")))
+                keys.slice(0, -1).reduce((group, key) => (group[key] ??= {}), values)[keys.at(-1)] = null;
+            return refusal(...withValues(stringify(values)));
+        };
+        const expected = template("default", ...withSecret);
+        const names = Object.keys(defaults).filter((name) => !ambiguous.includes(name));
+        for (const depth of [1, 2, 3])
+            assert.equal(withEmpty(...names.map((name) => name.split(".").slice(0, depth).join("."))), expected);
+        const blocks = ["accounts", "cluster", "leafnodes", "mqtt", "redis", "tls", "websocket"];
+        const options = [...blocks.map((name) => `config.${name}`), "lookupd.config.http", "lookupd.config.cluster"];
+        assert.equal(withEmpty(...options), expected);
+        for (const name of ambiguous) assert.ok(withEmpty(name).includes(`): ${name}: it has no entries; `), name);
+    });
+    it("add to the lists that the chart fills", () => {
+        const conf = (component, values) =>
+            find(render("default", ...withValues(values)), "ConfigMap", `shop-natter-${component}`).data[
+                `${component}.conf`
+            ];
+        const users = (list) =>
+            conf("lookupd", `lookupd: {config: {http: {users: ${list}}}}`).match(/(?<=^http: [^]*(user|role): ")\w+/gm);
+        assert.match(
+            conf("lookupd", "lookupd: {config: {http: {allowed_hosts: [a.example.org]}}}"),
+            /allowed_hosts: \["a.example.org", "shop-natter-api.trade", /,
+        );
+        assert.match(
+            conf("node", "config: {lookupd: [other:4160]}"),
+            /lookupd: \["other:4160", "shop-natter-lookupd:4160"\]/,
+        );
+        assert.deepEqual(users("[{user: keda, token: << $A >>}]"), ["keda", "operator", "operator"]);
+        assert.deepEqual(users("[{user: operator, token: << $A >>, role: viewer}]"), ["viewer", "operator"]);
+    });
+    it("may lower only the memory limit, because there is no request that could exceed it", () => {
+        const values = ["", "lookupd.", "syncer."].map((group) => `${group}resources.limits.memory=100Mi`);
+        const objects = render("syncer", "--set", values.join());
+        for (const name of ["shop-natter", "shop-natter-lookupd", "shop-natter-syncer"]) {
+            const { requests, limits } = find(objects, "Deployment", name).spec.template.spec.containers[0].resources;
+            assert.deepEqual([requests.memory, limits.memory], [undefined, "100Mi"], name);
+        }
+    });
+    it("in global.labels label all objects, but do not replace other labels", () => {
+        const values = "{global: {labels: {a: global, b: global, app.kubernetes.io/name: global}}, labels: {b: own}}";
+        for (const { metadata } of render("syncer", ...withValues(values)))
+            assert.partialDeepStrictEqual(metadata.labels, {
+                a: "global",
+                b: "own",
+                "app.kubernetes.io/name": "natter",
+            });
     });
     it("that are unknown are refused by name", () => {
         assert.match(refusal("--set", "replica=4"), /additional properties 'replica' not allowed/);
@@ -213,6 +267,20 @@ describe("manifests", () => {
         const wrong = structuredClone(find(rendered.default, "Deployment", "shop-natter"));
         wrong.spec.template.spec.tolerations = [{ keys: "pool" }];
         assert.match(typeErrors([wrong])[0], /keys.* does not exist in type 'Toleration'/);
+    });
+
+    it("have no empty lists in their policies, which Kubernetes would drop and tools would report as a change", () => {
+        for (const [set, objects] of Object.entries(rendered))
+            for (const policy of objects.filter(({ kind }) => kind === "NetworkPolicy"))
+                assert.doesNotMatch(JSON.stringify(policy), /\[\]/, `${set}: ${policy.metadata.name}`);
+    });
+
+    it("give each certificate a subject, also with the longest name", () => {
+        const values = `fullnameOverride=${"a".repeat(63)},leafnodes.port=7422,tls.leafnodes.enabled=true,external.publish={nats}`;
+        const certificates = render("certificates", "--set", values).filter(({ kind }) => kind === "Certificate");
+        assert.equal(certificates.length, 3);
+        for (const { spec } of certificates)
+            assert.ok(spec.dnsNames.includes(spec.commonName) && spec.commonName.length <= 64);
     });
 
     it("give a hung server no time to drain", () => {
@@ -404,7 +472,7 @@ describe("manifests", () => {
                 ),
             ),
         );
-        assert.equal(all.length, 7);
+        assert.equal(all.length, 8);
         for (const { name, metadata, spec } of all) {
             assert.deepEqual(
                 [
@@ -592,7 +660,7 @@ describe("manifests", () => {
                 ({ kind, metadata }) => kind === "NetworkPolicy" && !metadata.name.endsWith("-pods"),
             )) {
                 const [pod] = selected(objects, policy.spec.podSelector);
-                const allowed = policy.spec.ingress.flatMap((rule) => rule.ports.map((port) => port.port));
+                const allowed = (policy.spec.ingress ?? []).flatMap((rule) => rule.ports.map((port) => port.port));
                 const ports = portsOf(pod).filter(
                     ({ name }) => ["monitoring", "users"].includes(set) || !["monitoring", "http"].includes(name),
                 );
@@ -602,7 +670,8 @@ describe("manifests", () => {
                     `${set}: ${policy.metadata.name}`,
                 );
             }
-            for (const pod of pods(objects)) {
+            // The probe of the Job that waits for the reload is meant to fail.
+            for (const pod of pods(objects).filter(({ name }) => name !== "shop-natter-reload")) {
                 for (const container of pod.spec.containers) {
                     for (const probe of [
                         container.startupProbe,

@@ -18,7 +18,9 @@ const { separateNamespaces } = require("./service-accounts.js");
 
 const [repository, tag] = process.env.NATTER_IMAGE.split(":");
 const small = "resources.requests.cpu=50m,resources.requests.memory=64Mi"; // for machines with two cores
-const image = `image.repository=${repository},image.tag=${tag},${small}`;
+// updateFiles() takes the place of the Job that waits for the kubelet. --reset-then-reuse-values would drop a null.
+const noWait = "merge.Job/reload.metadata.annotations.helm\\.sh/hook=post-delete";
+const image = `image.repository=${repository},image.tag=${tag},${small},${noWait}`;
 const work = mkdtempSync(join(tmpdir(), "natter-kubernetes-"));
 after(() => rmSync(work, { recursive: true }));
 

@@ -1,7 +1,7 @@
 "use strict";
 // Renders the chart, and lays out the files and variables of its pods as Kubernetes would.
 const { execFileSync } = require("node:child_process");
-const { mkdirSync, readdirSync, writeFileSync } = require("node:fs");
+const { mkdirSync, readdirSync, readFileSync, writeFileSync } = require("node:fs");
 const { join } = require("node:path");
 const { parseAllDocuments } = require("yaml");
 
@@ -20,6 +20,16 @@ function parse(text) {
         })
         .filter((object) => object !== null);
 }
+
+/** @param {string} file below docs/ */
+const readDocument = (file) => readFileSync(join(here, "../../../docs", file), "utf8");
+
+/** The texts of the values in a document. @param {string} file */
+const valuesIn = (file) => [...readDocument(file).matchAll(/^```yaml\n(.*?)^```/gms)].map(([, values]) => values);
+
+/** The first object of this kind that a document shows. @param {string} file @param {string} kind */
+const objectIn = (file, kind) =>
+    parse(readDocument(file).match(new RegExp(`^ {4}apiVersion: .*\\n {4}kind: ${kind}\\n(.+\\n)+`, "m"))[0])[0];
 
 /** Returns what `helm template` prints for the release "shop". Throws if helm refuses the values; `stderr` says why. */
 function template(set, ...args) {
@@ -101,4 +111,20 @@ function mount(objects, pod, root, missing, seen = root) {
     }
 }
 
-module.exports = { chart, downwardApi, environment, find, here, manifests, mount, parse, pods, render, sets, template };
+module.exports = {
+    chart,
+    downwardApi,
+    environment,
+    find,
+    here,
+    manifests,
+    mount,
+    objectIn,
+    parse,
+    pods,
+    readDocument,
+    render,
+    sets,
+    template,
+    valuesIn,
+};

@@ -2,12 +2,11 @@
 // A part of kubernetes.test.js: pods of two namespaces log in with their ServiceAccounts, and attack each other.
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
-const { readFileSync } = require("node:fs");
 const { connect } = require("node:net");
 const { join } = require("node:path");
 const { connectLine, natsClient } = require("../../support/harness");
 const harness = require("../../support/harness");
-const { chart, here, parse } = require("./render.js");
+const { chart, here, objectIn } = require("./render.js");
 
 const until = (condition) => harness.until(condition, String(condition), 120_000);
 const attempt = (program, args, input) => spawnSync(program, args, { input, encoding: "utf8", timeout: 300_000 });
@@ -19,10 +18,8 @@ function run(...args) {
 
 /** Starts the pod of the guide with these arguments. Returns a function that runs the command line in it. */
 function startPod(namespace, name, args) {
-    const guide = readFileSync(join(here, "../../../docs/guides/kubernetes.md"), "utf8");
-    const [pod] = parse(
-        guide.match(/^ {4}apiVersion: v1\n {4}kind: Pod\n(.+\n)+/m)[0].replace("shop-natter.natter", "natter.pods"),
-    );
+    const pod = objectIn("guides/kubernetes.md", "Pod");
+    pod.spec.containers[0].env.find(({ name }) => name === "NATS_URL").value = "nats://natter.pods:4222";
     pod.metadata = { namespace, name };
     pod.spec.serviceAccountName = name;
     Object.assign(pod.spec.containers[0], { image: process.env.NATTER_CLI_IMAGE, args });

@@ -3,6 +3,7 @@
 {{/* Prints the objects that a template defines. Takes (list $ NAME). Objects without changes keep their comments. */}}
 {{- define "natter.objects" -}}
 {{- $root := first . -}}
+{{- include "natter.restoreDefaults" $root -}}
 {{- $values := $root.Values -}}
 {{- range $text := regexSplit "(?m)^---$" (include (last .) $root) -1 -}}
 {{- $text = regexReplaceAllLiteral "(?m)^metadata:$" $text (printf "metadata:\n  namespace: %q" (include "natter.namespace" $root)) -}}

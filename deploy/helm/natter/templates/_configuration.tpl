@@ -212,16 +212,27 @@ websocket:
 {{- end }}
 {{- end }}
 
+{{/* Appends the chart's own list to the list or single item in the values. Takes (list OPTIONS KEY OWN_OPTIONS). */}}
+{{- define "natter.join" -}}
+{{- $key := index . 1 -}}
+{{- $wanted := get (first .) $key -}}
+{{- $_ := set (first .) $key (concat (kindIs "slice" $wanted | ternary $wanted (list $wanted)) (get (last .) $key) | compact | uniq) -}}
+{{- end }}
+
 {{/* All options of a component, as YAML. Takes (dict "root" $ "component" "node"), or "lookupd". */}}
 {{- define "natter.options" -}}
 {{- $values := eq .component "node" | ternary (omit .root.Values.config "authorization" "accounts") .root.Values.lookupd.config -}}
-{{- $options := include (printf "natter.%s.options" .component) .root | fromYaml -}}
-{{- if $options.Error }}{{ fail $options.Error }}{{ end -}}
-{{- $routes := dig "cluster" "routes" list $options -}}
-{{- $options = mergeOverwrite $options (deepCopy $values) -}}
-{{- with $routes -}}
-{{- $wanted := $options.cluster.routes -}}
-{{- $_ := set $options.cluster "routes" (concat (kindIs "slice" $wanted | ternary $wanted (list $wanted)) . | uniq) -}}
+{{- $own := include (printf "natter.%s.options" .component) .root | fromYaml -}}
+{{- if $own.Error }}{{ fail $own.Error }}{{ end -}}
+{{- $options := mergeOverwrite (deepCopy $own) (deepCopy $values) -}}
+{{- if eq .component "node" -}}
+{{- include "natter.join" (list $options "lookupd" $own) -}}
+{{- include "natter.join" (list $options.cluster "routes" $own.cluster) -}}
+{{- else -}}
+{{- include "natter.join" (list $options.http "allowed_hosts" $own.http) -}}
+{{- if not (regexMatch `"user(name)?":"operator"` (toJson $options.http.users)) -}}
+{{- include "natter.join" (list $options.http "users" $own.http) -}}
+{{- end -}}
 {{- end -}}
 {{- /* tls.clients gives these ports their own block. Other certificates apply to them only with no_tls: false. */ -}}
 {{- range $block := pick $options "redis" "mqtt" -}}
@@ -279,4 +290,15 @@ websocket:
 {{- $access := eq .component "node" | ternary (pick .root.Values.config "authorization" "accounts") dict -}}
 {{- $variables := regexFindAll "<< *[$][A-Za-z0-9_]+" (toRawJson (list $options $access)) -1 | uniq | sortAlpha -}}
 {{- toJson (list $needed $variables (include "natter.protection" .)) | sha256sum | trunc 16 -}}
+{{- end }}
+
+{{/* The texts of node.conf, lookupd.conf and access.conf after `merge` and `patch`, as YAML. Takes the root. */}}
+{{- define "natter.newFiles" -}}
+{{- $files := dict -}}
+{{- range $template := list "natter.configuration" "natter.access" -}}
+{{- range regexSplit "(?m)^---$" (include "natter.objects" (list $ $template)) -1 -}}
+{{- with fromYaml . }}{{ $files = merge $files (.data | default .stringData) }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $files -}}
 {{- end }}

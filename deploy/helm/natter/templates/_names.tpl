@@ -59,9 +59,10 @@ app.kubernetes.io/component: {{ . }}
 
 {{/* Labels of an object. Takes the same, or no component. */}}
 {{- define "natter.labels" -}}
-{{- with .root.Values.labels }}
-{{- toYaml . }}
-{{ end -}}
+{{- merge (include "natter.ownLabels" . | fromYaml) .root.Values.labels .root.Values.global.labels | toYaml -}}
+{{- end }}
+
+{{- define "natter.ownLabels" -}}
 {{ include "natter.selector" . }}
 app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .root.Release.Service }}

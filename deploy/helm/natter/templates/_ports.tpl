@@ -185,7 +185,7 @@ accessSecret has no users with a password
 {{- end -}}
 {{- if and $operators (not $users) (eq (len $config.accounts) 1) (not (omit ($config.authorization | default dict) "limits" "confirm_subscriptions")) -}}
 only the system account has users
-{{- else if and $users .Values.mqtt.enabled (dig "mqtt" "tls" "verify_and_map" false $config | toString | eq "true") -}}
+{{- else if and $users .Values.mqtt.enabled ((($config.mqtt).tls).verify_and_map | toString | eq "true") -}}
 {{- /* A user without a password then needs its certificate. */ -}}
 {{- else -}}
 {{- include "natter.openUsers" (concat $users $operators) -}}

@@ -128,7 +128,7 @@ existingSecret: the {{ $new.source }} has no cluster-password in common with the
 {{- $new := regexFindAll "BEGINCERTIFICATE-+[^-]+" (nospace .new_ca_file.text) -1 | uniq | sortAlpha -}}
 {{- $keepsCertificate := eq (toString .old_cert_file.text) (toString .new_cert_file.text) -}}
 {{- if not (or (eq (toJson $old) (toJson $new)) (and $keepsCertificate (include "natter.overlap" (list $old $new)))) -}}
-tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificates as the {{ .old_ca_file.source }}, which the running servers use. 1. Put the old and the new CA certificate into both. 2. Upgrade. 3. Remove the old CA certificate
+tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificates as the {{ .old_ca_file.source }}, which the running servers use. 1. Put the old and the new CA certificate into both. 2. Upgrade. 3. Remove the old CA certificate when all old pods have gone. If cert-manager should create the new Secret, switch TLS off and on again instead
 {{- end -}}
 {{- end -}}
 {{- end }}
@@ -138,8 +138,31 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- range .spec.volumes }}{{ if eq .name "configuration" }}{{ dig "configMap" "name" "" . }}{{ end }}{{ end -}}
 {{- end }}
 
+{{/* Whether a pod has other configuration files than those of this revision. Takes the root. */}}
+{{- define "natter.changesFiles" -}}
+{{- $new := include "natter.newFiles" . | fromYaml -}}
+{{- $pods := dict -}}
+{{- range get . "natter.pods" }}{{ $_ := set $pods (include "natter.configMapOfPod" .) . }}{{ end -}}
+{{- range $pod := $pods -}}
+{{- range $path := list (printf "/etc/natter/configuration/%s.conf" $pod.component) "/etc/natter/access/access.conf" -}}
+{{- $old := (include "natter.fileOfPod" (dict "pod" $pod "path" $path) | fromJson).text -}}
+{{- if and $old (hasKey $new (base $path)) (ne (trim $old) (get $new (base $path) | trim)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "natter.refuse" -}}
-{{- if . }}{{ fail (printf "%s. See docs/guides/kubernetes.md" .) }}{{ end -}}
+{{- if . }}{{ fail (printf "%s. See docs/reference/helm.md" .) }}{{ end -}}
+{{- end }}
+
+{{/* Refuses to generate a Secret again while servers use its passwords. Takes (list $ NAME). */}}
+{{- define "natter.checkUnused" -}}
+{{- include "natter.findPods" (first .) -}}
+{{- range get (first .) "natter.pods" | default list -}}
+{{- if and (include "natter.isServing" .) (contains (last $ | quote) (toJson .spec)) -}}
+{{- include "natter.refuse" (printf "the Secret %s is missing, and the pod %s would refuse new passwords. Restore the Secret, or stop all servers first" (last $) .metadata.name) -}}
+{{- end -}}
+{{- end -}}
 {{- end }}
 
 {{/* Refuses an upgrade that cannot work. Takes the root. */}}

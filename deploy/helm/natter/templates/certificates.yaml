@@ -16,6 +16,8 @@ spec:
     {{- toYaml $.Values.tls.issuerRef | nindent 4 }}
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   usages: [digital signature, server auth, client auth]
+  # Without it, a SelfSigned issuer makes a certificate with an empty subject and issuer, which the servers refuse.
+  commonName: {{ $name }}{{ if eq $for "cluster" }}-lookupd{{ end }}
   dnsNames:
     {{- if eq $for "cluster" }}
     {{- include "natter.serviceNames" (dict "root" $ "service" (printf "%s-lookupd" $name)) | nindent 4 }}

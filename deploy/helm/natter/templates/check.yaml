@@ -17,13 +17,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 type: Opaque
 stringData:
-  {{- range $template := list "natter.configuration" "natter.access" }}
-  {{- range regexSplit "(?m)^---$" (include "natter.objects" (list $ $template)) -1 }}
-  {{- with fromYaml . }}
-  {{- .data | default .stringData | toYaml | nindent 2 }}
-  {{- end }}
-  {{- end }}
-  {{- end }}
+  {{- include "natter.newFiles" . | nindent 2 }}
 {{- range $component, $template := dict "node" "natter.nodes" "lookupd" "natter.lookupd" }}
 {{- $pod := dig "spec" "template" dict (include "natter.objects" (list $ $template) | fromYaml) }}
 

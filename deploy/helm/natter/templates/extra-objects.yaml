@@ -1,3 +1,4 @@
+{{- include "natter.restoreDefaults" . }}
 {{- range .Values.extraObjects }}
 ---
 {{ tpl (kindIs "string" . | ternary . (toYaml .)) $ }}

@@ -1,6 +1,7 @@
 {{/* Helm deletes the objects that an upgrade no longer contains. But pods of an earlier template still need their
      configuration, and so do the pods that replace them during the update. So the release keeps these objects
      unchanged, until an upgrade finds no pod that uses them. */}}
+{{- include "natter.restoreDefaults" . }}
 {{- include "natter.findPods" . }}
 {{- $pattern := printf "^%s-(node|lookupd|access)-[0-9a-f]{10}$" (include "natter.name" . | regexQuoteMeta) }}
 {{- $seen := list (include "natter.accessSecretName" .) }}

@@ -5,6 +5,7 @@
 {{- if not (lookup "v1" "Secret" $namespace "") }}{{/* Kubernetes returns a list, even an empty one */}}
 {{- fail "existingSecret: name a Secret with the keys cluster-password and operator-password. The chart generates them only if Helm can look up the existing Secret: not in Argo CD, and not with `helm template` or `--dry-run=client`" }}
 {{- end }}
+{{- include "natter.checkUnused" (list . $name) }}
 # A hook, so that only the first installation creates it. Upgrades, rollbacks and an uninstallation leave it alone.
 apiVersion: v1
 kind: Secret
@@ -21,6 +22,7 @@ stringData:
   operator-password: {{ randAlphaNum 32 | quote }}
 {{- end }}
 {{- with include "natter.newClientSecret" . }}
+{{- include "natter.checkUnused" (list $ .) }}
 ---
 apiVersion: v1
 kind: Secret

@@ -3,9 +3,14 @@
      with its own revision. The image has no shell, so the Job lets natter-node check a file that is named after the
      record. Only the files of records that can precede this revision exist.
 
-     `helm upgrade --wait` returns while the last old pod still has clients, when the second step of switching TLS would
-     cut them off. So the first step ends with a Job that lasts as long as a pod may need to stop. It runs an idle node,
-     which a failing probe ends with the status 0. */}}
+     `helm upgrade --wait` waits only for new pods, so two more Jobs keep it from returning too early. Each runs an idle
+     node, which a failing probe ends with the status 0:
+
+     old-pods   ends the first step of switching TLS, and lasts as long as a pod may need to stop. Otherwise the second
+                step would cut off the clients of the last old pod.
+     reload     lasts until the servers have reloaded changed files. A kubelet updates the files of each pod every 60 to
+                90 seconds. Only a change of the pod would make it do so earlier, and Helm cannot change running pods. */}}
+{{- include "natter.restoreDefaults" . }}
 {{- include "natter.check" . }}
 {{- include "natter.checkChange" . }}
 {{- define "natter.steps" }}
@@ -29,9 +34,12 @@ data:
 {{- if and $pod (or (eq .Values.checkConfig "always") (and $seesPods (eq .Values.checkConfig "upgrade"))) }}
 {{- $container := include "natter.container" $node | fromYaml }}
 {{- $excluded := get (dict "off" "required" "required" "off") $login.tls }}
-{{- $stopSeconds := $pod.spec.terminationGracePeriodSeconds | default 30 | int }}
-{{- range $job := eq $login.tls "optional" | ternary (list "check-steps" "old-pods") (list "check-steps") }}
-{{- $isWait := eq $job "old-pods" }}
+{{- $waitSeconds := dict "old-pods" ($pod.spec.terminationGracePeriodSeconds | default 30 | int) "reload" 100 }}
+{{- $hooks := dict "check-steps" ($seesPods | ternary "pre-rollback" "pre-upgrade") "reload" "post-rollback" }}
+{{- if or (not $seesPods) (include "natter.changesFiles" .) }}{{ $_ := set $hooks "reload" "post-upgrade,post-rollback" }}{{ end }}
+{{- if eq $login.tls "optional" }}{{ $_ := set $hooks "old-pods" "post-upgrade" }}{{ end }}
+{{- range $job, $hook := $hooks }}
+{{- $seconds := get $waitSeconds $job | default 0 }}
 {{- with $ }}
 ---
 apiVersion: batch/v1
@@ -41,12 +49,12 @@ metadata:
   labels:
     {{- include "natter.labels" (dict "root" . "component" "check") | nindent 4 }}
   annotations:
-    helm.sh/hook: {{ $isWait | ternary "post-upgrade" ($seesPods | ternary "pre-rollback" "pre-upgrade") }}
+    helm.sh/hook: {{ $hook }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
-  activeDeadlineSeconds: {{ add 240 $stopSeconds }}
+  activeDeadlineSeconds: {{ add 240 $seconds }}
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
@@ -62,9 +70,9 @@ spec:
       containers:
         - name: {{ $job }}
           {{- pick $container "image" "imagePullPolicy" "command" "securityContext" | toYaml | nindent 10 }}
-          {{- if $isWait }}
+          {{- if $seconds }}
           args: [--addr, 127.0.0.1]
-          livenessProbe: {tcpSocket: {port: 1}, initialDelaySeconds: {{ $stopSeconds }}, periodSeconds: 1, failureThreshold: 1}
+          livenessProbe: {tcpSocket: {port: 1}, initialDelaySeconds: {{ $seconds }}, periodSeconds: 1, failureThreshold: 1}
           {{- else }}
           args: [-t, -c, /this-change-needs-steps/from/$(DEPLOYED)]
           {{- end }}

@@ -122,8 +122,7 @@ spec:
   podSelector:
     matchLabels:
       {{- include "natter.selector" $args | nindent 6 }}
-  policyTypes: [Ingress, Egress]
-  ingress: [] # the probes of Kubernetes are always allowed
+  policyTypes: [Ingress, Egress] # there is no rule for ingress, since the probes of Kubernetes are always allowed
   egress:
     {{- include "natter.dnsRule" . | nindent 4 }}
     - ports:

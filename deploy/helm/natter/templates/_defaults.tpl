@@ -1,0 +1,25 @@
+{{/* Helm removes a key that has no value, such as `config:` with its entries commented out, together with its default.
+     This puts the defaults back. Every file includes it first, most of them through "natter.objects". Takes the root. */}}
+{{- define "natter.restoreDefaults" -}}
+{{- if not (hasKey . "natter.hasDefaults") -}}
+{{- $_ := set . "natter.hasDefaults" true -}}
+{{- /* Here, null may be meant to remove all limits, so neither reading is safe. */ -}}
+{{- range $path, $group := dict "resources" .Values "podSecurityContext" .Values "lookupd.resources" .Values.lookupd "syncer.resources" .Values.syncer -}}
+{{- if and $group (not (hasKey $group (splitList "." $path | last))) -}}
+{{- fail (printf "%s: it has no entries; remove the key to get the defaults, or set each entry to null to remove it" $path) -}}
+{{- end -}}
+{{- end -}}
+{{- range $path, $default := .Files.Get "files/defaults.yaml" | fromYaml -}}
+{{- $group := $.Values -}}
+{{- $keys := splitList "." $path -}}
+{{- range initial $keys }}{{ $group = get (set $group . (get $group . | default dict)) . }}{{ end -}}
+{{- if kindIs "invalid" (index $group (last $keys)) }}{{ $_ = set $group (last $keys) $default }}{{ end -}}
+{{- end -}}
+{{- /* An empty block of options must not remove the one that the chart writes. */ -}}
+{{- range $options := list .Values.config .Values.lookupd.config -}}
+{{- range list "cluster" "dns" "http" "leafnodes" "mqtt" "redis" "websocket" -}}
+{{- if kindIs "invalid" (index $options .) }}{{ $_ = unset $options . }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
