@@ -8,8 +8,8 @@ replicas: 3
 # the rest in a ConfigMap. Write `<< $NAME >>` to use a variable from `env`. `include` loads additional options from a
 # file in `extraVolumes`. Quote keys that look like numbers, such as the account `007`.
 config: {}
-# When Jobs validate the configuration before Helm applies it, and wait for the reload afterwards: `upgrade`, `never`, or
-# `always` for Argo CD, which cannot distinguish upgrades from installations.
+# When Jobs validate the configuration before Helm applies it, and wait for the reload afterwards: `upgrade`, `never`,
+# or `always` for Argo CD, which cannot distinguish upgrades from installations.
 checkConfig: upgrade
 # Existing Secret with the keys `NATS_USER` and `NATS_PASSWORD`, for a user that may do everything. If empty, a new
 # release without another login generates one. The values must not contain single quotes.

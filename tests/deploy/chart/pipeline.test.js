@@ -1,6 +1,6 @@
 "use strict";
-// What a deployment pipeline relies on, on a real Kubernetes whose kubelet has its normal delays: ./kubernetes runs this
-// script inside. Each case builds on the release that the previous one has left.
+// What a deployment pipeline relies on, on a real Kubernetes whose kubelet has its normal delays: ./kubernetes runs
+// this script inside. Each case builds on the release that the previous one has left.
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { Resolver } = require("node:dns/promises");
@@ -34,7 +34,8 @@ const withValues = (values) => ["--values", writeFile("values.json", JSON.string
 /** @param {() => unknown} condition */
 const eventually = (condition) => until(condition, String(condition), 120_000);
 
-/** Installs or changes the release. Values of earlier calls stay. @type {(values: object, ...args: string[]) => Promise<string>} */
+/** Installs or changes the release. Values of earlier calls stay.
+ * @type {(values: object, ...args: string[]) => Promise<string>} */
 const deploy = (values, ...args) =>
     helm(
         "upgrade",

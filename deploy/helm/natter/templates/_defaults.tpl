@@ -1,5 +1,5 @@
 {{/* Helm removes a key that has no value, such as `config:` with its entries commented out, together with its default.
-     This puts the defaults back. Every file includes it first, most of them through "natter.objects". Takes the root. */}}
+     This puts the defaults back. Each file includes it first, mostly through "natter.objects". Takes the root. */}}
 {{- define "natter.restoreDefaults" -}}
 {{- if not (hasKey . "natter.hasDefaults") -}}
 {{- $_ := set . "natter.hasDefaults" true -}}

@@ -9,7 +9,7 @@
      old-pods   ends the first step of switching TLS, and lasts as long as a pod may need to stop. Otherwise the second
                 step would cut off the clients of the last old pod.
      reload     lasts until the servers have reloaded changed files. A kubelet updates the files of each pod every 60 to
-                90 seconds. Only a change of the pod would make it do so earlier, and Helm cannot change running pods. */}}
+                90 seconds. It does so earlier only if the pod changes, and Helm cannot change running pods. */}}
 {{- include "natter.restoreDefaults" . }}
 {{- include "natter.check" . }}
 {{- include "natter.checkChange" . }}
