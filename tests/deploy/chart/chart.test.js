@@ -671,7 +671,7 @@ describe("manifests", () => {
                 );
             }
             // The probe of the Job that waits for the reload is meant to fail.
-            for (const pod of pods(objects).filter(({ name }) => name !== "shop-natter-reload")) {
+            for (const pod of pods(objects).filter(({ name }) => !name.endsWith("-reload"))) {
                 for (const container of pod.spec.containers) {
                     for (const probe of [
                         container.startupProbe,
