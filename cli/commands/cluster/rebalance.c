@@ -128,8 +128,8 @@ static void add_moves(json_t *totals, const json_t *document)
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         json_t *node = json_array_get(nodes, i);
         const char *id = json_read_text(node, "id");
-        json_auto_t *sum = json_integer(
-            (json_int_t)(json_read_number(totals, id) + json_read_number(node, "moved")));
+        uint64_t moved = json_read_number(totals, id) + json_read_number(node, "moved");
+        json_auto_t *sum = json_integer((json_int_t)moved);
 
         json_object_set(totals, id, sum);
         json_object_set(node, "moved", sum);
