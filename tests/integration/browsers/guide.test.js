@@ -305,7 +305,7 @@ test("the page of the tutorial, served from this machine, shows kept and live me
         fs.writeFileSync(`${folder}/${name}`, text.replace("8080", port));
     }
     const args = ["-c", "node.conf", "--addr", "127.0.0.1", "--port", -1, "--lookupd", "127.0.0.1"];
-    await startProcess(t, programs.lookupd, [], { ports: [4161] }).isUp();
+    await startProcess(t, programs.daemon, [], { ports: [4161] }).isUp();
     await startProcess(t, programs.node, args, { cwd: folder, ports: [port] }).isUp();
     const publish = async (body) =>
         assert.equal(
