@@ -7,6 +7,7 @@ const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { httpHead, mqtt, natsPublish, resp, times } = require("./clients.js");
 const { answers, dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits } = require("./loads.js");
 const { DOMAIN } = require("./servers.js");
+const { addStoreCases } = require("./store_cases.js");
 
 const DEFAULTS = {
     load: flow,
@@ -261,14 +262,12 @@ add("subscribe/redis", {
     operation: (i) => resp("SUBSCRIBE", `bench.${i}`) + resp("UNSUBSCRIBE", `bench.${i}`),
     peers: { valkey: {} },
 });
-add(
-    "subscribe/rules-200",
-    subscribing,
-    permissions({
-        writer: `subscribe { allow: [ ${otherSubjects(200)}, "bench.*" ], deny: [ ${secrets(200)} ] }`,
-    }),
-    NATS_SERVER,
-);
+const subscribeRules = (allowed) =>
+    permissions({ writer: `subscribe { allow: [ ${otherSubjects(200)}, "${allowed}" ], deny: [ ${secrets(200)} ] }` });
+add("subscribe/rules-200", subscribing, subscribeRules("bench.*"), NATS_SERVER);
+add("subscribe/wildcards-rules-200", subscribing, subscribeRules("bench.>"), NATS_SERVER, {
+    operation: (i) => `SUB bench.${i % 1000}.${i % 2 ? ">" : "*.x"} 1\r\nUNSUB 1\r\n`,
+});
 add(
     "subscribe/imports-400",
     subscribing,
@@ -446,6 +445,7 @@ for (const [name, size] of Object.entries(SIZES)) {
     });
 }
 add("store/write-value/4k", VALUES, { size: 4096 });
+addStoreCases(add);
 add("store/retain", thousandSubjects, peersOf("mqtt"), { isRetained: true, readers: 0, peers: { mosquitto: {} } });
 
 const replay = {

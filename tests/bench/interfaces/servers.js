@@ -43,7 +43,7 @@ function brokerConfig(side, ports, first) {
 const SERVERS = {
     natter({ side, ports, first, start, bin, isCounted }) {
         // The node samples a fixed number of messages per second, so their share would depend on valgrind's speed.
-        const config = `shards: 1, no_traffic_stats: ${isCounted}
+        const config = `shards: ${side.shards ?? 1}, no_traffic_stats: ${isCounted}
             websocket { ${listen(ports.web)}, no_tls: true, http: true, compression: ${side.isCompressed ?? false} }
             redis { ${listen(ports.redis)} }
             ${brokerConfig(side, ports, first)}`;
@@ -54,7 +54,7 @@ const SERVERS = {
     "nats-server"({ side, ports, first, start }) {
         const config = `server_name: n${ports.nats}
             websocket { ${listen(ports.web)}, no_tls: true, compression: ${side.isCompressed ?? false} }
-            ${uses(side, "mqtt") ? `jetstream { store_dir: "${newFolder()}" }` : ""}
+            ${uses(side, "mqtt") || side.hasJetStream ? `jetstream { store_dir: "${newFolder()}" }` : ""}
             ${brokerConfig(side, ports, first)}`;
         const clientPorts = [ports.nats, ports.web, ...(uses(side, "mqtt") ? [ports.mqtt] : [])];
         return start([find("bench/find-nats-server"), "-c", writeFile(`${ports.nats}.conf`, config)], clientPorts);
@@ -117,7 +117,8 @@ async function passingInstances(ports) {
     return (await (await fetch(`http://${HOST}:${ports.http}/v1/health/service/web?passing`)).json()).length;
 }
 
-// Starts the servers of <side>, and returns their <pids>, the <ports> for the writer and the <readerPorts>.
+// Starts the servers of <side>, and returns their <pids>, the <ports> for the writer, the <readerPorts>, and the ports
+// of all <members>.
 // <context> has <bin>, <isCounted>, atEnd(function), and wrap(command), which may put valgrind in front.
 async function startServers(side, context) {
     const pids = [];
@@ -134,7 +135,9 @@ async function startServers(side, context) {
         return ports;
     };
     const ports = await startOne();
-    return { pids, ports, readerPorts: side.link ? await startOne(ports) : ports };
+    const members = [ports];
+    while (members.length < (side.nodes ?? (side.link ? 2 : 1))) members.push(await startOne(ports));
+    return { pids, ports, readerPorts: members.at(-1), members };
 }
 
 const isServer = (name) => name in SERVERS;
