@@ -15,8 +15,9 @@
  *
  * Ownership  Copies the patterns. NULL is an empty index.
  * Threads    Any number of searches, or one writer.
- * Limits     A search returns the whole list if <subject> has a wildcard or an empty token, or if more than
- *            SUBJECT_SEARCH_MAX patterns match it. */
+ * Limits     If <subject> has a wildcard, the search compares only the tokens before the first wildcard of either
+ *            side. It returns the whole list if <subject> is no valid pattern, or if it finds more than
+ *            SUBJECT_SEARCH_MAX patterns. */
 #ifndef NATTER_LIB_NATS_SUBJECT_INDEX_H
 #define NATTER_LIB_NATS_SUBJECT_INDEX_H
 

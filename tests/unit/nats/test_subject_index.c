@@ -111,6 +111,24 @@ Test(subject_index, search_of_a_long_list_returns_only_the_matching_entries)
     subject_index_free(index);
 }
 
+Test(subject_index, search_for_a_wildcard_skips_the_entries_with_another_prefix)
+{
+    struct subject_index *index = nullptr;
+    struct subject_search s;
+
+    for (uint32_t i = 0; i < LIST_MAX; i++)
+        snprintf(patterns[i], TEXT_SIZE, "a.%u.x.>", i);
+    strcpy(patterns[5], "*.150.y");
+    strcpy(patterns[1900], "a.>");
+    subject_index_update(&index, nullptr, LIST_MAX, pattern_at);
+    subject_search_begin(&s, index, LIST_MAX, bytes_of_str("a.150.>"));
+    cr_expect(subject_search_next(&s) && s.at == 5);
+    cr_expect(subject_search_next(&s) && s.at == 150);
+    cr_expect(subject_search_next(&s) && s.at == 1900);
+    cr_expect_not(subject_search_next(&s));
+    subject_index_free(index);
+}
+
 enum comparison { MATCHES, COVERS, OVERLAPS };
 
 /* The definitions, token by token. */
