@@ -1,5 +1,6 @@
 #include "lib/nats/headers.h"
 
+#include "lib/base/minmax.h"
 #include "lib/base/text.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
@@ -40,22 +41,29 @@ typedef int8_t chunk [[gnu::vector_size(16)]];
 
 enum field { FIELD_NAME, FIELD_TEXT };
 
-/* Returns a bit for each byte of the chunk at <at> that ends the field. The first byte has the lowest. */
+/* Returns a bit for each byte of a comparison that is true. The first byte has the lowest. */
+static inline unsigned mark_true(chunk c)
+{
+#ifdef __SSE2__
+    return (unsigned)_mm_movemask_epi8((__m128i)c);
+#else
+    unsigned marks = 0;
+
+    for (unsigned i = 0; i < sizeof c; i++)
+        marks |= (unsigned)(c[i] & 1) << i;
+    return marks;
+#endif
+}
+
+/* Returns a bit for each byte of the chunk at <at> that ends the field. */
 static inline unsigned mark_ends(const char *at, enum field field)
 {
-    unsigned marks = 0;
     chunk c;
 
     memcpy(&c, at, sizeof c);
     /* The bytes above 127 are negative. */
-    c = field == FIELD_NAME ? (c <= ' ') | (c == 0x7f) | (c == ':') : (c == '\r') | (c == '\n');
-#ifdef __SSE2__
-    marks = (unsigned)_mm_movemask_epi8((__m128i)c);
-#else
-    for (unsigned i = 0; i < sizeof c; i++)
-        marks |= (unsigned)(c[i] & 1) << i;
-#endif
-    return marks;
+    return mark_true(field == FIELD_NAME ? (c <= ' ') | (c == 0x7f) | (c == ':')
+                                         : (c == '\r') | (c == '\n'));
 }
 
 /* Returns the first byte from <at> on that ends the field. There must be one in the block's <last> chunk. */
@@ -110,6 +118,32 @@ enum headers_verdict headers_check(struct bytes block)
 
 /* --- searching -------------------------------------------------------------------------------- */
 
+/* False if <block> certainly lacks <name>, because it has its first and its last character nowhere at that distance.
+ * For a typical block, this takes less time than headers_find() needs to prepare its search. */
+static bool may_mention(struct bytes block, const char *name)
+{
+    constexpr int8_t lower = 'a' - 'A';
+    size_t distance = strlen(name) - 1;
+    size_t places = block.len - min_of(block.len, distance);
+    int8_t first = (int8_t)(name[0] | lower);
+    int8_t last = (int8_t)(name[distance] | lower);
+    bool is_found = false;
+
+    for (size_t at = 0; places < sizeof(chunk) && at < places; at++)
+        is_found |=
+            (block.data[at] | lower) == first && (block.data[at + distance] | lower) == last;
+    for (size_t at = 0; places >= sizeof(chunk) && at < places && !is_found; at += sizeof(chunk)) {
+        const char *text = block.data + min_of(at, places - sizeof(chunk));
+        chunk firsts;
+        chunk lasts;
+
+        memcpy(&firsts, text, sizeof firsts);
+        memcpy(&lasts, text + distance, sizeof lasts);
+        is_found = mark_true(((firsts | lower) == first) & ((lasts | lower) == last)) != 0;
+    }
+    return is_found;
+}
+
 /* This is the shift-and algorithm, which no text makes slow. Each character of the names has a bit. */
 size_t headers_find(struct bytes block, const char *const *names)
 {
@@ -141,7 +175,7 @@ size_t headers_find(struct bytes block, const char *const *names)
 
 bool headers_mention(struct bytes block, const char *name)
 {
-    return block.len >= strlen(name) &&
+    return may_mention(block, name) &&
            headers_find(block, (const char *const[]){name, NULL}) < block.len;
 }
 
@@ -244,7 +278,7 @@ struct bytes headers_read(struct bytes headers, const char *name)
     struct bytes key;
     struct bytes value;
 
-    if (headers.len == 0 || !headers_mention(headers, name))
+    if (!may_mention(headers, name))
         return bytes_of("", 0);
     while (headers_take_line(&headers, &line)) {
         if (headers_split(line, &key, &value) && bytes_equal_nocase(key, name))
@@ -338,11 +372,23 @@ size_t headers_rewrite_room(struct bytes block, const struct headers_change *cha
 
 static const struct headers_field no_fields[] = {{0}};
 
+/* Whether headers_rewrite() would certainly copy the block unchanged, as it does with nearly all. */
+static bool is_clean(struct bytes block, const char *const *dropped)
+{
+    while (*dropped != nullptr && !may_mention(block, *dropped))
+        dropped++;
+    return *dropped == nullptr && bytes_start_with(block, bytes_of_str(HEADERS_VERSION "\r\n")) &&
+           headers_check(block) != HEADERS_MALFORMED;
+}
+
 size_t headers_clean(struct bytes block, const char *const *dropped, char *out)
 {
     struct headers_change change = {no_fields, dropped};
-    size_t len = (size_t)(headers_rewrite(block, &change, out) - out);
+    size_t len;
 
+    if (is_clean(block, dropped))
+        return (size_t)(text_append(out, block) - out);
+    len = (size_t)(headers_rewrite(block, &change, out) - out);
     if (len > block.len)
         len = (size_t)(headers_rewrite(bytes_of("", 0), &change, out) - out);
     return len > block.len ? 0 : len;

@@ -18,6 +18,21 @@ Test(headers, mention_finds_a_name_in_any_case_up_to_the_edges)
     cr_expect_not(headers_mention(bytes_of_str("b-c ab-"), "ab-c"));
 }
 
+Test(headers, mention_finds_a_name_at_each_offset_of_blocks_of_each_length)
+{
+    const struct bytes name = bytes_of_str("nATS-mSG-iD");
+    char text[80];
+
+    for (size_t len = name.len; len <= sizeof text; len++) {
+        for (size_t at = 0; at + name.len <= len; at++) {
+            memset(text, 'x', sizeof text);
+            memcpy(text + at, name.data, name.len);
+            cr_assert(headers_mention(bytes_of(text, len), MESSAGE_ID_HEADER));
+            cr_assert_not(headers_mention(bytes_of(text, at + name.len - 1), MESSAGE_ID_HEADER));
+        }
+    }
+}
+
 Test(headers, cleaned_block_is_never_longer)
 {
     static const char *const dropped[] = {"A-A", "B-B", NULL};
