@@ -2,6 +2,7 @@
 
 #include "lib/base/text.h"
 
+#include <endian.h>
 #include <stdlib.h>
 
 #define XXH_INLINE_ALL
@@ -67,14 +68,27 @@ char *bytes_dup(struct bytes b)
     return copy;
 }
 
+/* Long numbers, such as the times of stored messages, are handled four digits at a time. */
 size_t bytes_put_u64(char *out, uint64_t value)
 {
+    uint64_t rest = value;
     size_t n = 1;
+    char *at;
 
-    for (uint64_t rest = value; rest >= 10; rest /= 10)
-        n++;
-    for (char *at = out + n - 1; at > out; value /= 10)
-        *at-- = (char)('0' + value % 10);
+    for (; rest >= 10000; rest /= 10000)
+        n += 4;
+    n += (size_t)(rest >= 10) + (rest >= 100) + (rest >= 1000);
+    for (at = out + n; value >= 10000; value /= 10000) {
+        uint32_t four = (uint32_t)(value % 10000);
+        /* Two digits in each half of the word, and then one in each byte. 103 / 1024 is close enough to a tenth. */
+        uint32_t pairs = four / 100 | four % 100 << 16;
+        uint32_t tens = pairs * 103 >> 10 & 0x000f000f;
+        uint32_t digits = htole32(tens | (pairs - 10 * tens) << 8 | 0x30303030);
+
+        memcpy(at -= sizeof digits, &digits, sizeof digits);
+    }
+    for (; value >= 10; value /= 10)
+        *--at = (char)('0' + value % 10);
     *out = (char)('0' + value);
     return n;
 }

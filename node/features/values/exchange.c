@@ -44,7 +44,7 @@
 void exchange_begin_line(const struct exchange *x, const char *word, struct buffer *out)
 {
     out->max = SIZE_MAX / 2;
-    buffer_printf(out, "LVSYNC %s %s", x->store->name, word);
+    BUFFER_FORMAT(out, "LVSYNC % %", bytes_of_str(x->store->name), bytes_of_str(word));
 }
 
 void exchange_send_line(const struct exchange *x, struct buffer *line)

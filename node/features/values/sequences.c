@@ -3,7 +3,6 @@
 #include "lib/base/array.h"
 #include "node/features/values/dispatch.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #define EARLY_MAX 4096 /* spans of one sequence; the messages of further ones are fetched again */
@@ -250,8 +249,13 @@ bool sequence_is_stuck(const struct sequence *sequence, uint64_t now_ns)
 
 void progress_write(struct progress progress, struct buffer *out)
 {
-    buffer_printf(out, " %" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%" PRIu64, progress.id,
-                  progress.complete_ns, progress.settled_ns, progress.forgotten_ns);
+    const uint64_t numbers[] = {progress.id, progress.complete_ns, progress.settled_ns,
+                                progress.forgotten_ns};
+
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        buffer_put_str(out, i == 0 ? " " : ":");
+        buffer_put_u64(out, numbers[i]);
+    }
 }
 
 bool progress_parse(struct bytes *words, struct progress *progress)

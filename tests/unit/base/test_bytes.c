@@ -113,6 +113,20 @@ Test(bytes, to_u64_reads_what_put_u64_writes)
     }
 }
 
+Test(bytes, put_u64_writes_each_group_of_digits_as_printf_does)
+{
+    for (uint64_t group = 0; group < 10000; group++) {
+        for (uint64_t value = group, round = 0; round < 4; round++, value = value * 10000 + group) {
+            char out[BYTES_U64_MAX];
+            char expected[BYTES_U64_MAX + 1];
+
+            snprintf(expected, sizeof expected, "%" PRIu64, value);
+            if (!bytes_equal_str(bytes_of(out, bytes_put_u64(out, value)), expected))
+                cr_assert_fail("%s", expected);
+        }
+    }
+}
+
 Test(bytes, hash_depends_only_on_content)
 {
     char copy[] = "orders.paid";
