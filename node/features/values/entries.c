@@ -88,26 +88,33 @@ struct entry *entry_next_to_expire(const struct store *store)
     return node == NULL ? NULL : (struct entry *)(node - IN_HISTORY);
 }
 
-static int compare_id(const void *digest, const struct tree_node *node)
+/* The ids of a subject are a doubly linked list. They are in no history, so the list uses that node: <left> is the
+ * previous entry, and <right> the next. */
+static struct entry *next_id(const struct entry *e)
 {
-    uint64_t key = *(const uint64_t *)digest;
-    const struct entry *e = (const struct entry *)(node - IN_HISTORY);
-
-    return key < e->id_digest ? -1 : key > e->id_digest;
+    return (struct entry *)e->nodes[IN_HISTORY].right;
 }
 
-static struct entry *id_after(const struct subject *s, uint64_t digest)
+static void link_id(struct entry *e)
 {
-    struct tree_node *node = tree_after(s->ids, compare_id, &digest);
+    struct entry *next = e->subject->ids;
 
-    return node == nullptr ? nullptr : (struct entry *)(node - IN_HISTORY);
+    e->nodes[IN_HISTORY] = (struct tree_node){.right = (struct tree_node *)next};
+    if (next != nullptr)
+        next->nodes[IN_HISTORY].left = e->nodes;
+    e->subject->ids = e;
 }
 
-struct entry *subject_find_id(const struct subject *s, uint64_t digest)
+static void unlink_id(const struct entry *e)
 {
-    struct entry *e = id_after(s, digest - 1);
+    struct entry *previous = (struct entry *)e->nodes[IN_HISTORY].left;
 
-    return e != nullptr && e->id_digest == digest ? e : nullptr;
+    if (previous != nullptr)
+        previous->nodes[IN_HISTORY].right = e->nodes[IN_HISTORY].right;
+    else
+        e->subject->ids = next_id(e);
+    if (next_id(e) != nullptr)
+        next_id(e)->nodes[IN_HISTORY].left = e->nodes[IN_HISTORY].left;
 }
 
 const struct entry *subject_entry_to_beat(const struct subject *s)
@@ -283,7 +290,7 @@ static void index_subject(struct store *store, struct subject *s, int sign)
         index_entry(store, e, sign);
     if (s->value != NULL && !s->value->is_history)
         index_entry(store, s->value, sign);
-    for (struct entry *e = id_after(s, 0); e != nullptr; e = id_after(s, e->id_digest))
+    for (struct entry *e = s->ids; e != nullptr; e = next_id(e))
         index_entry(store, e, sign);
 }
 
@@ -324,7 +331,7 @@ void entry_add(struct store *store, struct entry *e, bool is_value)
         link_entry(store, &s->history, IN_HISTORY, e, 1);
         s->history_count++;
     } else if (e->is_id) {
-        tree_add(&s->ids, &e->nodes[IN_HISTORY], compare_id, &e->id_digest);
+        link_id(e);
     } else if (e->expiry_s > 0) {
         tree_add(&store->expiring, &e->nodes[IN_HISTORY], compare_ends, e);
     }
@@ -343,7 +350,8 @@ void entry_detach(struct store *store, struct entry *e)
         s->history_count--;
         tombstone_add(store, s, e->sequence_id, e->time_ns);
     } else if (e->is_id) {
-        tree_remove(&s->ids, compare_id, &e->id_digest);
+        unlink_id(e);
+        message_id_forget(store, e);
     } else if (e->expiry_s > 0) {
         tree_remove(&store->expiring, compare_ends, e);
     }
@@ -376,8 +384,8 @@ void entries_free(struct store *store)
             link_entry(store, &s->history, IN_HISTORY, e, -1);
             free(e);
         }
-        while ((e = id_after(s, 0)) != nullptr) {
-            tree_remove_if_first(&s->ids, &e->nodes[IN_HISTORY]);
+        while ((e = s->ids) != nullptr) {
+            s->ids = next_id(e);
             free(e);
         }
         for (struct tombstone *tombstone = s->tombstones, *next; tombstone != NULL;
@@ -389,6 +397,7 @@ void entries_free(struct store *store)
         free(s);
     }
     table_fini(&store->by_name);
+    table_fini(&store->ids);
     free(store->spare_node);
 }
 

@@ -31,11 +31,40 @@ uint64_t message_id_digest(const struct event *message, uint64_t end_user)
     return le64toh(digest[0]) % STAMP_NS_MAX + 1;
 }
 
+struct id_key {
+    const struct subject *subject;
+    uint64_t digest;
+};
+
+static uint32_t hash_id(const struct subject *s, uint64_t digest)
+{
+    return bytes_hash_number(digest ^ (uintptr_t)s);
+}
+
+static bool is_same_id(const void *item, const void *key)
+{
+    const struct entry *e = item;
+    const struct id_key *id = key;
+
+    return e->subject == id->subject && e->id_digest == id->digest;
+}
+
+struct entry *message_id_lookup(const struct store *store, const struct subject *s, uint64_t digest)
+{
+    return table_find(&store->ids, hash_id(s, digest), is_same_id, &(struct id_key){s, digest});
+}
+
+void message_id_forget(struct store *store, const struct entry *e)
+{
+    table_remove(&store->ids, hash_id(e->subject, e->id_digest), e);
+}
+
 /* Maintenance removes an id only some time after it has expired. */
 const struct entry *message_id_find(const struct store *store, const struct subject *s,
                                     uint64_t digest)
 {
-    const struct entry *e = s == nullptr || digest == 0 ? nullptr : subject_find_id(s, digest);
+    const struct entry *e =
+        s == nullptr || digest == 0 ? nullptr : message_id_lookup(store, s, digest);
 
     return e != nullptr && entry_age_ns(e, store->now_ns) < MESSAGE_ID_NS ? e : nullptr;
 }
@@ -43,14 +72,15 @@ const struct entry *message_id_find(const struct store *store, const struct subj
 void message_id_add(struct store *store, const struct addition *a)
 {
     struct subject *s = store->pinned;
-    struct entry *e = subject_find_id(s, a->id_digest);
+    struct entry *e = message_id_lookup(store, s, a->id_digest);
 
     if (a->age_ns >= MESSAGE_ID_NS || (e != nullptr && e->time_ns >= a->stamp.time_ns))
         return;
     if (e != nullptr)
         entry_remove(store, e);
     e = malloc(sizeof *e);
-    if (e == nullptr) {
+    if (e == nullptr || !table_add(&store->ids, hash_id(s, a->id_digest), e)) {
+        free(e);
         s->rule->lacks_ids_until_ns = store->now_ns + MESSAGE_ID_NS;
         return;
     }

@@ -207,7 +207,7 @@ void rules_review(struct store *store, struct subject *s)
         while ((e = s->value) != NULL || (e = entry_first(s->history, IN_HISTORY)) != NULL)
             entry_remove(store, e);
         while (s->ids != nullptr)
-            entry_remove(store, entry_first(s->ids, IN_HISTORY));
+            entry_remove(store, s->ids);
     }
     if (shares_review(store, s) || rule != s->rule)
         subject_move(store, s, rule);

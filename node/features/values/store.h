@@ -36,6 +36,7 @@
 
 #define ENTRY_BYTES 112
 #define SUBJECT_BYTES 104
+constexpr uint64_t ID_SLOT_BYTES = 16; /* of an id in the store's table, which is about 3/4 full */
 /* How long a deletion is stored. Meanwhile a server that has missed it cannot bring the old value back. */
 #define DELETION_NS (3600 * CLOCK_NS_PER_SEC)
 #define TICK_NS (100 * CLOCK_NS_PER_MS) /* the interval of maintenance while a store changes */
@@ -112,7 +113,7 @@ struct subject {
     struct rule *rule;     /* NULL: it has none any more, and no entries */
     struct entry *value;   /* the one with the highest version, or NULL */
     struct tree_node *history;
-    struct tree_node *ids; /* by digest. They are in no history, so the tree uses that node */
+    struct entry *ids; /* a list: see next_id() in entries.c */
     struct tombstone *tombstones;
     struct tenant_share *tenant_share; /* NULL without tenants, or for lack of memory */
     struct held *held;                 /* see presence.h */
@@ -258,6 +259,7 @@ struct store {
     struct tenant_node *spare_node; /* an update frees one, and then needs one; or NULL */
 
     struct table by_name;
+    struct table ids; /* by subject and digest: see message_ids.c */
     struct tree_node *subjects;
     uint64_t latest_entry_ns; /* the highest time of all entries that were ever added */
     struct subject *pinned;   /* the subject that is being changed, or NULL */
@@ -357,7 +359,8 @@ enum note_kind { NOTE_REWIND, NOTE_ID, NOTE_FLUSH, NOTE_FLUSHED, NOTE_CONFIRMED,
 /* Returns the memory that counts towards the node's budget. */
 static inline uint64_t store_bytes(const struct store *store)
 {
-    return store->figures.bytes + store->tombstone_bytes + store->tenant_bytes;
+    return store->figures.bytes + store->tombstone_bytes + store->tenant_bytes +
+           ID_SLOT_BYTES * store->ids.count;
 }
 
 /* Returns NULL if <account> is NULL, or has never had rules. This function and the next two need no lock. */
@@ -458,7 +461,6 @@ struct entry *entry_first(struct tree_node *root, enum order order);
 struct entry *entry_after(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_before(struct tree_node *root, enum order order, struct entry_key key);
 struct entry *entry_next_to_expire(const struct store *store);
-struct entry *subject_find_id(const struct subject *s, uint64_t digest);
 struct subject *subject_find(const struct store *store, struct bytes name);
 struct tombstone *tombstone_after(const struct store *store, uint64_t change);
 
@@ -659,12 +661,19 @@ bool store_clean(struct store *store);
 /* Returns a digest of the message's id and of its end user, which is the same at all nodes; 0 if it has no id. */
 uint64_t message_id_digest(const struct event *message, uint64_t end_user);
 
+/* Returns the id of <s> with this digest, even if it has expired, or NULL. */
+struct entry *message_id_lookup(const struct store *store, const struct subject *s,
+                                uint64_t digest);
+
 /* Returns the id of a message that is younger than MESSAGE_ID_NS, or NULL. <s> may be NULL, and <digest> 0. */
 const struct entry *message_id_find(const struct store *store, const struct subject *s,
                                     uint64_t digest);
 
 /* Adds the id of a message to the pinned subject, unless it is too old. The caller makes room. */
 void message_id_add(struct store *store, const struct addition *addition);
+
+/* For entry_detach(): takes an id out of the store's table. */
+void message_id_forget(struct store *store, const struct entry *e);
 
 /* Removes an id before its time, for the quota of its end user or for a wider limit. */
 void message_id_evict(struct store *store, struct entry *e, bool is_for_share);

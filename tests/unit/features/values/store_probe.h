@@ -79,7 +79,8 @@ static inline void probe_count_subject(const struct subject *s, struct figures *
 }
 
 /* Returns the bytes on the set, and adds those of its ids to *id_bytes. */
-static inline uint64_t probe_check_set(const struct entry_set *set, uint64_t *id_bytes)
+static inline uint64_t probe_check_set(const struct store *store, const struct entry_set *set,
+                                       uint64_t *id_bytes)
 {
     struct entry_key key = entry_key_behind(0);
     struct amount sum = {0};
@@ -87,7 +88,7 @@ static inline uint64_t probe_check_set(const struct entry_set *set, uint64_t *id
     for (const struct entry *e; (e = entry_after(set->entries, IN_RULE, key)) != NULL;
          key = entry_key_of(e)) {
         assert(entry_set_of(e) == set);
-        assert(!e->is_id || subject_find_id(e->subject, e->id_digest) == e);
+        assert(!e->is_id || message_id_lookup(store, e->subject, e->id_digest) == e);
         *id_bytes += e->is_id ? entry_bytes(e) : 0;
         sum = (struct amount){sum.count + 1, sum.bytes + entry_bytes(e)};
     }
@@ -102,6 +103,7 @@ static inline void probe_check(const struct account *account)
     struct subject_key key = {0};
     struct figures sum = {0};
     uint64_t indexed_bytes = 0;
+    uint64_t id_bytes = 0;
 
     if (store == NULL)
         return;
@@ -111,8 +113,10 @@ static inline void probe_check(const struct account *account)
     }
     for (const struct rule *rule = store->rules; rule != NULL; rule = rule->next) {
         for (int i = 0; i < ENTRY_SETS; i++)
-            indexed_bytes += probe_check_set(&rule->sets[i], &sum.bytes);
+            indexed_bytes += probe_check_set(store, &rule->sets[i], &id_bytes);
     }
+    assert(id_bytes == (uint64_t)ENTRY_BYTES * table_count(&store->ids));
+    sum.bytes += id_bytes;
     assert(sum.values == store->figures.values && sum.deletions == store->figures.deletions);
     assert(sum.history == store->figures.history);
     assert(sum.bytes == store->figures.bytes && sum.bytes == indexed_bytes);
