@@ -183,7 +183,8 @@ struct store_callbacks {
 
     /* A plain subscription is new, or wants its stored messages again. Sends nothing yet. */
     bool (*subscribed)(struct subscription *sub, bool is_repeated);
-    /* A request to LAST_VALUE_REQUEST_SUBJECT for <pattern>, which may be any bytes. <inbox> gets the answers. */
+    /* A request to LAST_VALUE_REQUEST_SUBJECT for <pattern>, which may be any bytes. <inbox> gets the answers.
+     * It may send them at once, as refill() does, if client_has_room(). */
     bool (*request)(struct subscription *inbox, struct bytes reply, struct bytes pattern);
     /* Refuses the request at once, or leaves the answer to refill(). */
     bool (*count)(struct client *client, const struct count_request *request);

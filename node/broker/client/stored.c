@@ -318,6 +318,21 @@ static size_t find_outbox_limit(const struct client *c)
     return end < half ? end : half;
 }
 
+/* Remembers where a chunk ends in the output, and charges it to the allowance. The outbox had <pending> bytes before. */
+static void charge_chunk(struct client *c, size_t pending)
+{
+    const struct refill_allowance *refills = &c->waiting->shard->refills;
+    struct stored_chunk *chunk = &c->waiting->chunk;
+    size_t bytes = chunk->charged_bytes + c->peer.outbox.pending - pending;
+
+    if (c->peer.outbox.pending <= pending || chunk->pending_max == 0)
+        return;
+    chunk->end_mark = waiting_mark_outbox(c);
+    if (refills->bytes >= refills->bytes_max && chunk->reserved_for == nullptr)
+        overcommit(c, bytes);
+    set_charged_bytes(c->waiting, bytes);
+}
+
 /* Lets the store send a chunk. Returns how long to wait before the next one; UINT64_MAX: no timer is needed.
  *
  * An end user is charged for the time, and so cannot keep the shard busy by asking again and again. */
@@ -331,17 +346,37 @@ static uint64_t send_chunk(struct client *c)
     wait_ns = store_callbacks->refill(c);
     if (is_measured)
         end_user_end_work(&c->peer);
-    /* Remember where the chunk ends in the output, and charge it to the allowance. */
-    if (c->peer.outbox.pending > pending && c->waiting->chunk.pending_max > 0) {
-        const struct refill_allowance *refills = &c->waiting->shard->refills;
-        size_t bytes = c->waiting->chunk.charged_bytes + c->peer.outbox.pending - pending;
-
-        c->waiting->chunk.end_mark = waiting_mark_outbox(c);
-        if (refills->bytes >= refills->bytes_max && c->waiting->chunk.reserved_for == nullptr)
-            overcommit(c, bytes);
-        set_charged_bytes(c->waiting, bytes);
-    }
+    charge_chunk(c, pending);
     return wait_ns;
+}
+
+/* Unless the client would have to wait for a chunk, the store has room for an answer, and need not queue the request. */
+void stored_request(struct subscription *inbox, struct bytes reply, struct bytes pattern)
+{
+    struct client *c = client_of(inbox->peer);
+    const struct shard *shard = c->peer.shard;
+    size_t pending = c->peer.outbox.pending;
+    bool must_wait = shard->broker->is_joining || shard->refills.oldest != nullptr ||
+                     shard->refills.bytes >= shard->refills.bytes_max ||
+                     end_user_wait_ns(&c->peer, shard->now_ns) > 0;
+    struct stored_chunk *chunk;
+
+    if (!waiting_begin(c)) {
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    chunk = &c->waiting->chunk;
+    chunk->pending_max = must_wait ? 0 : find_outbox_limit(c);
+    chunk->ending_sub = nullptr;
+    if (!store_callbacks->request(inbox, reply, pattern) || chunk->has_failed) {
+        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        return;
+    }
+    charge_chunk(c, pending);
+    if (chunk->ending_sub != nullptr)
+        subscriber_note_delivered(chunk->ending_sub, false);
+    if (stored_knows(c))
+        peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
 }
 
 bool stored_is_unwritten(const struct client *c)

@@ -69,6 +69,10 @@ void stored_follow_client(struct client *c);
 void stored_refuse_reader(struct client *c, struct bytes sid, struct bytes pattern,
                           enum status why);
 
+/* Passes a request for the values of <pattern> to the store. The answers go to <inbox>, with the subject <reply>. No
+ * batch may be pending. Closes the client if memory runs out. */
+void stored_request(struct subscription *inbox, struct bytes reply, struct bytes pattern);
+
 /* Passes the request to the store. No batch may be pending. Closes the client if memory runs out. */
 void stored_count(struct client *c, const struct count_request *request);
 

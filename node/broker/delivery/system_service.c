@@ -4,7 +4,6 @@
 #include "lib/nats/server_event.h"
 #include "node/broker/client/client.h"
 #include "node/broker/client/stored.h"
-#include "node/broker/client/waiting.h"
 #include "node/broker/delivery/no_responders.h"
 #include "node/broker/delivery/tracing.h"
 #include "node/broker/shard/broker.h"
@@ -136,10 +135,8 @@ static void request_values(struct client *c, struct subscription *inbox, const s
     if (bytes_equal_str(e->subject, COUNT_REQUEST_SUBJECT)) {
         stored_count(
             c, &(struct count_request){.pattern = pattern, .address = e->reply, .inbox = inbox});
-    } else if (waiting_begin(c) && store_callbacks->request(inbox, e->reply, pattern)) {
-        peer_refill(&c->peer, REFILL_SOME); /* so requests in a row do not pile up */
     } else {
-        peer_close(&c->peer, STATUS_OUT_OF_MEMORY);
+        stored_request(inbox, e->reply, pattern);
     }
 }
 

@@ -7,7 +7,7 @@
  *   meanwhile. A value that changes before it was sent is left out, because the new value is among the paused
  *   messages.
  * - A request to $SYS.REQ.LAST_VALUE gets the values in the order of their subjects, and then a status:
- *   send_by_subject().
+ *   send_by_subject(). A request for one subject needs no replay, unless the client has to wait: answer_at_once().
  * - A snapshot reader (see struct reader) gets no live messages, which could make up for a value that was left out.
  *   It is served like a request, but without a reply subject or a status.
  *
@@ -263,14 +263,44 @@ static const char *last_status(struct bytes pattern)
     return subject_has_wildcard(pattern) ? END_OF_VALUES : NO_VALUE;
 }
 
+/* Answers a request for one subject without a replay. Does nothing if the inbox has had its maximum. */
+static void answer_at_once(struct store *store, struct subscription *inbox, struct bytes reply,
+                           struct bytes subject)
+{
+    struct client *client = subscription_view(inbox).client;
+    uint64_t now_ns = shard_view(client_view(client).shard).now_ns;
+    struct sub_interest interest;
+    const struct subject *s;
+
+    if (!client_find_interest(client, inbox, copy_interest, &interest))
+        return;
+    account_lock_read(&store->lock);
+    s = subject_find(store, subject);
+    if (subject_is_visible(store, s, now_ns, false) &&
+        sub_interest_accepts(&interest, subject, &(uint64_t){})) {
+        store_client_send_entry(inbox, (struct outgoing){.subject = reply}, s->value, now_ns,
+                                (struct headers_field){LAST_VALUE_SUBJECT_HEADER, subject});
+    } else {
+        subscription_send_stored(
+            inbox, (struct outgoing){.subject = reply, .headers = bytes_of_str(NO_VALUE)}, nullptr);
+    }
+    account_lock_read_end(&store->lock);
+}
+
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern)
 {
     struct client *client = subscription_view(inbox).client;
     struct store *store = store_of(client_view(client).account);
+    const struct store_client *sc = store_client_of(client);
     enum status refusal = store_client_check_request(client, pattern);
 
     if (refusal != STATUS_OK) {
         store_client_refuse_request(inbox, reply, refusal);
+        return true;
+    }
+    if (store != nullptr && (sc == nullptr || !replay_is_running(sc, nullptr)) &&
+        client_has_room(client) && !subject_has_wildcard(pattern)) {
+        answer_at_once(store, inbox, reply, pattern);
         return true;
     }
     if ((rules_overlapped(store, pattern) & ~(1U << SEQUENCE_RETAINED)) == 0 ||

@@ -138,8 +138,8 @@ bool arrivals_accept_time(struct store *store, struct link *link, uint64_t time_
  * subscription is not new, but wants the values again. Sends nothing yet. False when out of memory. */
 bool replay_begin(struct subscription *sub, bool is_repeated);
 
-/* Queues the answers to a request for the values that match <pattern>, or refuses it at once with a status. The
- * answers go to the subscription <inbox>, with the subject <reply>. False when out of memory. */
+/* Sends or queues the answers to a request for the values that match <pattern>, or refuses it at once with a status.
+ * The answers go to the subscription <inbox>, with the subject <reply>. False when out of memory. */
 bool replay_request(struct subscription *inbox, struct bytes reply, struct bytes pattern);
 
 /* Whether values are still queued for <sub>, or for any subscription if <sub> is NULL. */
