@@ -481,8 +481,8 @@ static void rewind_readers(struct store *store, struct shard *home)
 }
 
 /* Unlocks the store, and publishes one batch: <n>, and the next messages while they have the same subject. The reply
- * subject of each message is its event id. */
-static void release_messages(struct store *store, struct shard *home, struct sequence *sequence,
+ * subject of each message is its event id. Returns whether more could be released. */
+static bool release_messages(struct store *store, struct shard *home, struct sequence *sequence,
                              struct queued_message *n)
 {
     struct event messages[RELEASED_MAX];
@@ -512,6 +512,7 @@ static void release_messages(struct store *store, struct shard *home, struct seq
     store_write_end(store, home);
     delivery_publish_stored(home, store->account, STORED_FOR_READERS, number, messages, count);
     dispatch_free(taken);
+    return sequence != nullptr;
 }
 
 /* Publishes BATCHES_MIN batches even if the shard's step is over. Otherwise publishers could fill the queues faster
@@ -526,7 +527,8 @@ void dispatch_publish(struct store *store, struct shard *home, bool with_notices
         store_write(store, home);
         sequence = store->reader_count == 0 ? NULL : find_next(store, &n);
         if (sequence != NULL && n != NULL) {
-            release_messages(store, home, sequence, n);
+            if (!release_messages(store, home, sequence, n) && !with_notices)
+                return;
         } else if (sequence != NULL) {
             rewind_readers(store, home);
         } else if (with_notices && store->notices != NULL) {
