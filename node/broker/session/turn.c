@@ -66,13 +66,25 @@ size_t turn_input(struct peer *p, struct bytes in, struct block *input_block, ui
 /* Messages for other shards wait this long at most. */
 #define PUBLISH_NS (CLOCK_NS_PER_MS / 10)
 
+static uint64_t modules_due(const struct shard *shard)
+{
+    uint64_t first_ns = UINT64_MAX;
+
+    MODULES_WITH (entry, due_ns)
+        first_ns = min_of(first_ns, entry->module->due_ns(shard, shard->index == SHARD_HOME));
+    return first_ns;
+}
+
 /* Returns the peer whose turn it is, or NULL. If none is left, it first sends the changes of interest, so that the
- * routes are written in this turn, too. */
+ * routes are written in this turn, too. Before a route is written, the modules do what is due, so that their lines
+ * share the write: a store's request for a confirmation follows each confirmed message. */
 static struct peer *next_peer(struct shard *shard)
 {
     struct peer *p = flows_next(&shard->ready);
+    bool writes_route = p != nullptr && p->type == PEER_ROUTE && p->is_dirty;
 
-    if (p != NULL || !shard->has_new_interest)
+    if (writes_route ? shard->index != SHARD_HOME || modules_due(shard) != 0
+                     : p != nullptr || !shard->has_new_interest)
         return p;
     turn_end(shard);
     return flows_next(&shard->ready);
@@ -178,15 +190,6 @@ bool turn_goes_on(struct shard *shard)
 }
 
 /* --- the rest of a turn ------------------------------------------------------------------------ */
-
-static uint64_t modules_due(const struct shard *shard)
-{
-    uint64_t first_ns = UINT64_MAX;
-
-    MODULES_WITH (entry, due_ns)
-        first_ns = min_of(first_ns, entry->module->due_ns(shard, shard->index == SHARD_HOME));
-    return first_ns;
-}
 
 /* Gives the modules the new options of accounts, if there are any, and calls their turn_end(). */
 static void run_modules(struct shard *home)
