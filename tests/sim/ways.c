@@ -56,6 +56,13 @@ static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes
     sender->ways->waiting++;
 }
 
+static bool is_way_drained(void *arg, unsigned to)
+{
+    const struct ways_sender *sender = arg;
+
+    return sender->ways->ways[sender->from][to].first == nullptr;
+}
+
 static void visit_all(struct shard *home, void (*visit)(void *context, struct shard *shard),
                       void *context)
 {
@@ -70,6 +77,7 @@ void ways_connect(struct ways *ways, unsigned from)
     ways->shards[from]->callbacks = (struct shard_callbacks){.arg = &ways->senders[from],
                                                              .reserve = reserve_record,
                                                              .commit = commit_record,
+                                                             .is_drained = is_way_drained,
                                                              .visit_all = visit_all};
 }
 

@@ -72,6 +72,9 @@ const struct lock_callbacks *module_lock_callbacks(const struct shard *shard);
 /* Lets the home shard end a turn soon, if due_ns() of a module then returns 0. */
 void shard_wake_home(struct shard *shard);
 
+/* Returns a bit for each other shard that has yet to handle messages or notes from this one. */
+uint64_t shard_find_lagging(const struct shard *shard);
+
 /* Counts work, in items that were visited. True if the step is over, and other connections must have their turn. */
 #define STEP_VISITS_PER_OPERATION 16
 bool shard_count_work(struct shard *shard, uint64_t visits);

@@ -61,6 +61,17 @@ void shard_wake_home(struct shard *shard)
     shard->has_new_interest = true;
 }
 
+uint64_t shard_find_lagging(const struct shard *shard)
+{
+    uint64_t lagging = 0;
+
+    for (unsigned to = 0; to < shard->shard_messages.count; to++) {
+        if (to != shard->index && !shard_messages_are_handled(shard, to))
+            lagging |= UINT64_C(1) << to;
+    }
+    return lagging;
+}
+
 bool shard_count_work(struct shard *shard, uint64_t visits)
 {
     return step_is_over(shard, visits);

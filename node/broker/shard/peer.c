@@ -447,8 +447,8 @@ void peer_close(struct peer *p, enum status why)
 }
 
 /* Sends a fence record to each of the other <shards>. Rings keep their order, so the answer proves two things: that
- * shard has handled our earlier records, and its earlier records have arrived here. With <via_home>, the same holds for
- * the records that ours have caused at the home shard. */
+ * shard has handled our earlier records, and its earlier records have arrived here. With <via_home>, it proves that the
+ * shard has handled the records that ours have caused at the home shard. */
 static void send_fences(struct peer *p, uint64_t shards, bool via_home)
 {
     struct client_ref ref = {.cid = p->cid, .shard = (uint8_t)p->shard->index};

@@ -47,6 +47,8 @@ struct shard_callbacks {
      * receives it by delivery_receive(), at the latest when this shard's turn ends. */
     char *(*reserve)(void *arg, unsigned to, size_t len);
     void (*commit)(void *arg, unsigned to, size_t len, size_t block_bytes);
+    /* Whether delivery_receive() on shard <to> has finished all records that this shard has committed. */
+    bool (*is_drained)(void *arg, unsigned to);
     /* task_send() and task_work() of api/task.h */
     void (*post)(struct shard *from, struct task *task, unsigned to);
     void (*work)(struct shard *from, struct slow_task *slow);

@@ -435,6 +435,12 @@ bool shard_messages_must_wait(const struct shard_messages *shard_messages,
     return false;
 }
 
+bool shard_messages_are_handled(const struct shard *shard, unsigned to)
+{
+    return backlog_is_empty(&shard->shard_messages.backlogs[to]) &&
+           shard->callbacks.is_drained(shard->callbacks.arg, to);
+}
+
 /* Sends a record without messages. <subject> may be empty. Returns false if memory runs out. */
 static bool send_short_record(struct shard *shard, unsigned to, struct record_head head,
                               struct bytes subject)
@@ -482,7 +488,8 @@ void shard_messages_answer_fence(struct shard *shard, const struct shard_message
     const struct client_ref *client_ref = &fence->source.client_ref;
     unsigned to = (uint8_t)fence->subject.data[0];
 
-    if (to != shard->index && shard_messages_send_fence(shard, to, to, client_ref))
+    if (to != shard->index && !shard_messages_are_handled(shard, to) &&
+        shard_messages_send_fence(shard, to, to, client_ref))
         return;
     send_short_record(
         shard, client_ref->shard,

@@ -80,8 +80,12 @@ bool shard_messages_send_hold(struct shard *shard, const struct client_ref *sour
 void shard_messages_send_no_responders(struct shard *shard, const struct client_ref *client_ref,
                                        struct bytes reply);
 
-/* Asks shard <to> for an answer. When it arrives, so has everything that <to> had sent before.
- * The question passes through shard <via>, which may be the same. Returns false if memory runs out. */
+/* Whether the other shard <to> has handled all records of this one. This is much cheaper than waking it to ask. */
+bool shard_messages_are_handled(const struct shard *shard, unsigned to);
+
+/* Asks shard <to> for an answer. The question passes through shard <via>, which may be the same. When the answer
+ * arrives, so has everything that <via> had sent before it got the question, and <to> has handled the earlier records
+ * of <via>. Returns false if memory runs out. */
 bool shard_messages_send_fence(struct shard *shard, unsigned via, unsigned to,
                                const struct client_ref *client_ref);
 
@@ -118,7 +122,7 @@ struct shard_messages_record {
 /* Reads a complete record from the ring. */
 void shard_messages_read(struct bytes bytes, struct shard_messages_record *out);
 
-/* Answers a SHARD_MESSAGES_FENCE, or passes it on if it is for another shard. */
+/* Answers a SHARD_MESSAGES_FENCE, or passes it on if it is for another shard that still has records to handle. */
 void shard_messages_answer_fence(struct shard *shard, const struct shard_messages_record *fence);
 
 /* Reads the contents of SHARD_MESSAGES_NOTE. The caller adds the data of the payload. */

@@ -375,6 +375,8 @@ void arrivals_put(struct shard *shard, struct arrival *arrival)
         if (rule_has_presence(rule) || arrival->is_awaited)
             note_publisher(store, rule, arrival);
         store->must_wake |= store->confirmations.awaits_messages;
+        if (!arrival->enters_cluster && store->writer != SHARD_HOME)
+            store->confirmations.has_lanes = true;
         arrival->revokes = rule->is_revocation;
     }
     /* The messages have no stamp, that of a node without this history, or a subject too long for a tombstone. */

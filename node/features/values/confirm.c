@@ -41,7 +41,7 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
          pub = pub->sibling) {
         if (is_confirmed(pub))
             continue;
-        pub->store->confirmations.is_wanted = true;
+        pub->store->confirmations.wanting_shards |= UINT64_C(1) << view.index;
         store_wake(pub->store, shard);
         LIST_ADD(&node->waiters[view.index], sc);
         client_sleep(client, 2 * CONFIRM_NS);
@@ -59,6 +59,22 @@ enum confirmation confirm_await(struct client *client, struct buffer *id)
         return CONFIRMATION_DONE;
     node->confirmed_alone++;
     return CONFIRMATION_ALONE;
+}
+
+void confirm_follow_client(struct store_client *sc)
+{
+    struct shard *shard = client_view(sc->client).shard;
+    struct values *node = module_state(shard, values_slot);
+    unsigned index = client_shard_index(sc->client);
+
+    if (sc->back == nullptr)
+        return;
+    LIST_REMOVE(sc);
+    LIST_ADD(&node->waiters[index], sc);
+    for (const struct publisher *pub = sc->publishers; pub != nullptr; pub = pub->sibling) {
+        pub->store->confirmations.wanting_shards |= UINT64_C(1) << index;
+        store_wake(pub->store, shard);
+    }
 }
 
 static void wake_waiters(const struct store *store, unsigned shard_index)
@@ -121,6 +137,7 @@ static void begin_check(struct store *store, struct shard *home)
     struct confirmations *c = &store->confirmations;
 
     store_write(store, home);
+    c->waiting_shards = atomic_exchange(&c->wanting_shards, 0);
     c->checked_ns = ++store->sequences.clock_ns;
     c->due_ns = store->now_ns + CONFIRM_NS;
     c->is_answered = false;
@@ -161,7 +178,8 @@ static bool end_check(struct store *store, struct shard *home)
     c->is_alone = misses_nodes && !c->is_answered;
     c->confirmed_ns = c->checked_ns;
     c->checked_ns = 0;
-    store_send_notes(store, home, shard_view(home).used_shards,
+    /* The check may also cover clients that have begun to wait while it ran. */
+    store_send_notes(store, home, c->waiting_shards | c->wanting_shards,
                      (struct note){.kind = NOTE_CONFIRMED});
     return true;
 }
@@ -235,8 +253,21 @@ static void answer_flushed_checks(struct store *store)
     }
 }
 
-/* Finds the checks whose messages have arrived, and sends NOTE_FLUSH to the other shards. A note stays in order with
- * messages, so a shard answers only after it has delivered those before the note. */
+/* Returns the shards that may not have delivered the messages of the partner's check yet. These messages usually come
+ * from the home shard. But they can also have arrived on a lane, or be this node's own if a publisher has repeated one. */
+static uint64_t find_unflushed_shards(const struct exchange *x, struct shard *home)
+{
+    bool are_from_home = !x->store->confirmations.has_lanes;
+
+    for (size_t i = 0; i < CHECK_SEQUENCES; i++)
+        are_from_home &=
+            (x->check_progress[i].id & SEQUENCE_NODE_MASK) != x->store->sequences.node_id;
+    return are_from_home ? shard_find_lagging(home)
+                         : shard_view(home).used_shards & ~(UINT64_C(1) << SHARD_HOME);
+}
+
+/* Finds the checks whose messages have arrived, and sends NOTE_FLUSH to the shards that may still have some. A note
+ * stays in order with messages, so a shard answers only after it has delivered those before the note. */
 static void flush_shards(struct store *store, struct shard *home)
 {
     struct confirmations *c = &store->confirmations;
@@ -247,7 +278,7 @@ static void flush_shards(struct store *store, struct shard *home)
     for (struct exchange *x = store->exchanges; x != NULL; x = x->next) {
         if (x->check_stage == CHECK_AWAITS_MESSAGES && has_checked_messages(x)) {
             x->check_stage = CHECK_AWAITS_SHARDS;
-            shards = shard_view(home).used_shards & ~(UINT64_C(1) << SHARD_HOME);
+            shards |= find_unflushed_shards(x, home);
         }
         c->awaits_messages |= x->check_stage == CHECK_AWAITS_MESSAGES;
     }
@@ -267,7 +298,7 @@ void confirm_maintain(struct store *store, struct shard *home)
         flush_shards(store, home);
         answer_flushed_checks(store);
     }
-    if ((c->checked_ns == 0 || end_check(store, home)) && atomic_exchange(&c->is_wanted, false)) {
+    if ((c->checked_ns == 0 || end_check(store, home)) && c->wanting_shards != 0) {
         begin_check(store, home);
         end_check(store, home);
     }

@@ -26,6 +26,10 @@
 /* Implements client_await_stored() of api/history.h. */
 enum confirmation confirm_await(struct client *client, struct buffer *id);
 
+/* Call it when the client has moved to another shard, which then has to wake it. */
+struct store_client;
+void confirm_follow_client(struct store_client *sc);
+
 /* Handles CHECK and GOT, and ignores other lines. */
 enum status confirm_on_line(struct exchange *x, struct bytes words);
 

@@ -206,10 +206,13 @@ struct subject_key {
 
 /* See confirm.h. The atomics are for any shard, and the rest for the home shard. */
 struct confirmations {
-    _Atomic bool is_wanted;        /* somebody needs another check */
-    _Atomic uint64_t confirmed_ns; /* the other nodes have this node's messages up to this time */
-    _Atomic bool awaits_messages;  /* for the check of another node */
+    _Atomic uint64_t wanting_shards; /* a bit for each shard that needs another check */
+    _Atomic uint64_t confirmed_ns;   /* the other nodes have this node's messages up to this time */
+    _Atomic bool awaits_messages;    /* for the check of another node */
     _Atomic bool is_alone; /* no node has answered the last check, although some should have */
+    _Atomic bool
+        has_lanes; /* messages of other nodes have arrived at another shard than the home shard */
+    uint64_t waiting_shards; /* the <wanting_shards> when the running check began */
     uint64_t checked_ns; /* the number of the running check, and the next <confirmed_ns>; 0: none */
     bool is_answered;    /* a node with rules has answered that check */
     uint64_t due_ns;     /* when that check stops waiting */

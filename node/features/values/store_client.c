@@ -1,6 +1,7 @@
 #include "node/features/values/store_client.h"
 
 #include "node/config/permissions.h"
+#include "node/features/values/confirm.h"
 #include "node/features/values/reader.h"
 
 #include <stdlib.h>
@@ -71,16 +72,8 @@ void store_client_end_sid(struct client *client, struct bytes sid)
 
 void store_client_moved(struct client *client)
 {
-    struct values *node = module_state(client_view(client).shard, values_slot);
-    unsigned index = client_shard_index(client);
-    struct store_client *sc = store_client_of(client);
-
-    readers_follow_client(sc);
-    /* A client that awaits a confirmation is woken by its own shard. */
-    if (sc->back != NULL) {
-        LIST_REMOVE(sc);
-        LIST_ADD(&node->waiters[index], sc);
-    }
+    readers_follow_client(store_client_of(client));
+    confirm_follow_client(store_client_of(client));
 }
 
 size_t store_client_bytes(const struct client *client)

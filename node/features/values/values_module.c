@@ -258,10 +258,10 @@ static bool hand_over(struct shard *home, enum drain_stage stage)
         return true;
     for (struct store *store = node->stores; store != NULL; store = store->next) {
         if (!node->is_stopping && (store->charged_bytes > 0 || store->markers != nullptr)) {
-            store->confirmations.is_wanted = true;
+            store->confirmations.wanting_shards |= UINT64_C(1) << SHARD_HOME;
             confirm_maintain(store, home);
         }
-        is_done &= !store->confirmations.is_wanted && store->confirmations.checked_ns == 0;
+        is_done &= store->confirmations.wanting_shards == 0 && store->confirmations.checked_ns == 0;
     }
     node->is_stopping = true;
     return is_done;

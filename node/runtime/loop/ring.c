@@ -179,10 +179,15 @@ static void note_use(struct ring *ring)
         ring->used_bytes = bytes < ring->capacity ? bytes : ring->capacity;
 }
 
-static void restart_if_empty(struct ring *ring)
+bool ring_is_drained(struct ring *ring)
 {
     load_released(ring);
-    if (ring->released_seen != ring->committed)
+    return ring->released_seen == ring->committed;
+}
+
+static void restart_if_empty(struct ring *ring)
+{
+    if (!ring_is_drained(ring))
         return;
     note_use(ring);
     ring->origin = ring->origin_copy = ring->committed;

@@ -81,6 +81,9 @@ void ring_commit(struct ring *ring, size_t len, uint32_t weight);
 /* Makes all committed records visible, in order. True if the caller must wake the reader. */
 bool ring_publish(struct ring *ring);
 
+/* Whether the reader has released all committed records. The writer then also sees what the reader did before. */
+bool ring_is_drained(struct ring *ring);
+
 /* Call this when ring_reserve() found no room for <len> bytes, after publishing everything.
  *   true   the writer must wait; a later ring_release() makes the reader wake it
  *   false  there is room now: try again */

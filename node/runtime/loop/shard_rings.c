@@ -98,6 +98,13 @@ static void commit_record(void *arg, unsigned to, size_t len, size_t block_bytes
     end->has_sent |= UINT64_C(1) << to;
 }
 
+static bool is_ring_drained(void *arg, unsigned to)
+{
+    struct shard_rings_end *end = arg;
+
+    return ring_is_drained(ring_between(end->shard_rings, end->shard->index, to));
+}
+
 /* Nothing to do: the wake-up alone starts a turn, and on_turn_end() in worker.c reads the rings. */
 static void ignore_wake_up(struct ev_loop *loop, ev_async *watcher, int events)
 {
@@ -134,6 +141,7 @@ struct shard_rings_end *shard_rings_attach(struct shard_rings *shard_rings, stru
     shard->callbacks.arg = end;
     shard->callbacks.reserve = reserve_record;
     shard->callbacks.commit = commit_record;
+    shard->callbacks.is_drained = is_ring_drained;
     ev_async_init(&end->rung, ignore_wake_up);
     ev_async_start(loop, &end->rung);
     ev_timer_init(&end->trimmer, trim_rings, 0, TRIM_SECONDS);

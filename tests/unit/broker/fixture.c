@@ -252,6 +252,11 @@ const char *fixture_log(void)
     return text;
 }
 
+static bool fake_ring_is_drained(void *arg, unsigned to)
+{
+    return fixture.rings[((const struct shard *)arg)->index][to].first == nullptr;
+}
+
 static bool open_shard(unsigned index)
 {
     struct shard *shard = &fixture.shard_memory[index];
@@ -267,6 +272,7 @@ static bool open_shard(unsigned index)
     shard->callbacks = (struct shard_callbacks){.arg = shard,
                                                 .reserve = fake_ring_reserve,
                                                 .commit = fake_ring_commit,
+                                                .is_drained = fake_ring_is_drained,
                                                 .post = send_task,
                                                 .work = begin_work,
                                                 .visit_all = visit_all};
