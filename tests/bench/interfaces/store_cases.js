@@ -9,9 +9,8 @@ const { until } = require("../../support/harness");
 const { INTERFACES, dependency, natsPublish, open, times } = require("./clients.js");
 
 const ROOMS = 997;
-const HISTORY = 5; // short, so that the warm-up fills it
+const HISTORY = 5; // short, so that the warm-up with full rounds fills it
 const SIZES = [40, 60, 90, 120, 180, 250, 400, 600, 900, 3000];
-const ROUND = 1024;
 
 /** @param {string} seed @returns {string} */
 const uuidOf = (seed) =>
@@ -118,13 +117,13 @@ async function confirmedPublishes(side, context) {
     }
     let next = 0;
     async function publish(publisher) {
-        for (let left = ROUND / side.publishers; left > 0; left -= side.window) {
+        for (let left = side.round / side.publishers; left > 0; left -= side.window) {
             const text = write(times(side.window, () => messageOf(next++)));
             await publisher.connection.ask(text, ...confirmation(side.window, (publisher.total += side.window)));
         }
     }
     return {
-        round: () => Promise.all(publishers.map(publish)).then(() => ROUND),
+        round: () => Promise.all(publishers.map(publish)).then(() => side.round),
         pids: side.measured === undefined ? context.pids : [context.pids[side.measured]],
     };
 }
@@ -138,6 +137,7 @@ function addStoreCases(add) {
         nodes,
         publishers: 1,
         window: 1,
+        round: 1024,
         warmRounds: HISTORY + 1,
     });
     const jetStream = { "nats-server": { config: "", hasJetStream: true, publisher: "jetstream" } };
@@ -146,7 +146,7 @@ function addStoreCases(add) {
         add(`confirm/ids/${nodes}-nodes`, chat(nodes), { publisher: "acks", window: 256, peers: jetStream });
 
     const loads = {
-        "post-1": { publisher: "post" },
+        "post-1": { publisher: "post", round: 64 },
         "post-64": { publisher: "post", publishers: 64 },
         bulk: { publisher: "batch", publishers: 8, window: 128 },
     };
