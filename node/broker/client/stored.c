@@ -318,7 +318,7 @@ static size_t find_outbox_limit(const struct client *c)
     return end < half ? end : half;
 }
 
-/* Remembers where a chunk ends in the output, and charges it to the allowance. The outbox had <pending> bytes before. */
+/* Remembers where a chunk ends in the output, and charges it to the allowance. <pending> bytes preceded it. */
 static void charge_chunk(struct client *c, size_t pending)
 {
     const struct refill_allowance *refills = &c->waiting->shard->refills;
@@ -350,7 +350,7 @@ static uint64_t send_chunk(struct client *c)
     return wait_ns;
 }
 
-/* Unless the client would have to wait for a chunk, the store has room for an answer, and need not queue the request. */
+/* Unless the client would have to wait for a chunk, the store has room to answer at once. */
 void stored_request(struct subscription *inbox, struct bytes reply, struct bytes pattern)
 {
     struct client *c = client_of(inbox->peer);

@@ -254,7 +254,7 @@ static void answer_flushed_checks(struct store *store)
 }
 
 /* Returns the shards that may not have delivered the messages of the partner's check yet. These messages usually come
- * from the home shard. But they can also have arrived on a lane, or be this node's own if a publisher has repeated one. */
+ * from the home shard. But they can also have come on a lane, or be this node's own after a retry. */
 static uint64_t find_unflushed_shards(const struct exchange *x, struct shard *home)
 {
     bool are_from_home = !x->store->confirmations.has_lanes;

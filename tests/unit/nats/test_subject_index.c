@@ -118,8 +118,8 @@ Test(subject_index, search_for_a_wildcard_skips_the_entries_with_another_prefix)
 
     for (uint32_t i = 0; i < LIST_MAX; i++)
         snprintf(patterns[i], TEXT_SIZE, "a.%u.x.>", i);
-    strcpy(patterns[5], "*.150.y");
-    strcpy(patterns[1900], "a.>");
+    snprintf(patterns[5], TEXT_SIZE, "*.150.y");
+    snprintf(patterns[1900], TEXT_SIZE, "a.>");
     subject_index_update(&index, nullptr, LIST_MAX, pattern_at);
     subject_search_begin(&s, index, LIST_MAX, bytes_of_str("a.150.>"));
     cr_expect(subject_search_next(&s) && s.at == 5);
