@@ -41,12 +41,9 @@ static bool grow_capacity(struct buffer *buffer, size_t need)
     return true;
 }
 
-char *buffer_reserve(struct buffer *buffer, size_t len)
+/* The part of buffer_reserve() that is seldom needed. Inlined, it would make each call save registers. */
+[[gnu::noinline]] static char *make_room(struct buffer *buffer, size_t len)
 {
-    if (buffer->has_failed || len > buffer->max - buffer->len) {
-        buffer->has_failed = true;
-        return NULL;
-    }
     if (buffer->begin > buffer->cap / 2)
         move_content_to_front(buffer);
     if (buffer->cap - buffer->begin - buffer->len < len &&
@@ -55,6 +52,17 @@ char *buffer_reserve(struct buffer *buffer, size_t len)
         return NULL;
     }
     return buffer->data + buffer->begin + buffer->len;
+}
+
+char *buffer_reserve(struct buffer *buffer, size_t len)
+{
+    if (buffer->has_failed || len > buffer->max - buffer->len) {
+        buffer->has_failed = true;
+        return NULL;
+    }
+    if (buffer->begin > 0 || buffer->cap - buffer->len < len)
+        return make_room(buffer, len);
+    return buffer->data + buffer->len;
 }
 
 void buffer_commit(struct buffer *buffer, size_t len)
@@ -72,8 +80,8 @@ void buffer_put(struct buffer *buffer, struct bytes bytes)
     room = buffer_reserve(buffer, bytes.len);
     if (room == NULL)
         return;
-    memcpy(room, bytes.data, bytes.len);
     buffer->len += bytes.len;
+    memcpy(room, bytes.data, bytes.len);
 }
 
 void buffer_put_str(struct buffer *buffer, const char *text)

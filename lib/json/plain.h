@@ -1,46 +1,84 @@
-/* json_plain: copies the bytes that are the same in a JSON string and in its text. For put.c and scan.c, through which
- * each payload of the HTTP API passes. */
+/* json_plain: finds the bytes that differ between a JSON string and its text. These are *special*, and all others are
+ * *plain*. For put.c and scan.c, through which each payload of the HTTP API passes.
+ *
+ * A payload that is itself JSON has a quote in every few bytes. So both directions work in *blocks*: one search finds
+ * all special bytes of a block, and the rest of the block is copied again behind each of them. These copies have a
+ * fixed size, which makes them fast, and also makes them reach beyond the block. */
 #ifndef NATTER_LIB_JSON_PLAIN_H
 #define NATTER_LIB_JSON_PLAIN_H
 
 #include "lib/base/bytes.h"
 
 #include <endian.h>
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
-#define JSON_PLAIN_BYTES_MAX ((size_t)16)
+typedef int8_t json_vector [[gnu::vector_size(16)]];
 
-/* Moves the plain bytes at the front of *text to *out, but JSON_PLAIN_BYTES_MAX at most, for which it needs room. Bytes
- * above 127 are plain only if the caller has checked that the text <is_utf8>. Returns whether it has stopped at a byte
- * that is not plain. */
-static inline bool json_copy_plain(struct bytes *text, bool is_utf8, char **out)
+constexpr size_t JSON_BLOCK_BYTES = 2 * sizeof(json_vector);
+/* How many bytes the work on a block may read, and write, from the beginning of the block. */
+constexpr size_t JSON_READ_BYTES = 2 * JSON_BLOCK_BYTES + 1;
+constexpr size_t JSON_WRITE_BYTES = 3 * JSON_BLOCK_BYTES;
+
+static inline json_vector json_load(const char *at)
 {
-    typedef int8_t block [[gnu::vector_size(JSON_PLAIN_BYTES_MAX)]];
+    json_vector v;
+
+    memcpy(&v, at, sizeof v);
+    return v;
+}
+
+/* Returns one bit for each byte of a comparison's result, the lowest for the first. */
+static inline uint32_t json_gather_bits(json_vector marks)
+{
+#ifdef __SSE2__
+    return (uint32_t)_mm_movemask_epi8((__m128i)marks);
+#else
+    /* Each byte keeps another bit, and the multiplication adds them up in the highest byte. */
+    constexpr uint64_t bits = 0x8040201008040201;
+    constexpr uint64_t ones = 0x0101010101010101;
+    uint64_t halves[2];
+
+    memcpy(halves, &marks, sizeof halves);
+    return (uint32_t)((le64toh(halves[0]) & bits) * ones >> 56 |
+                      (le64toh(halves[1]) & bits) * ones >> 56 << 8);
+#endif
+}
+
+static inline uint32_t json_find_in_vector(json_vector v, bool is_utf8)
+{
     int8_t plain_below = is_utf8 ? 0 : INT8_MIN; /* the bytes above 127 are negative */
-    size_t len = 0;
 
-    if (text->len >= sizeof(block)) {
-        uint64_t halves[2];
-        block b;
+    return json_gather_bits(((v < ' ') ^ (v < plain_below)) | (v == 0x7f) | (v == '"') |
+                            (v == '\\'));
+}
 
-        memcpy(&b, text->data, sizeof b);
-        memcpy(*out, &b, sizeof b);
-        b = ((b < ' ') ^ (b < plain_below)) | (b == 0x7f) | (b == '"') | (b == '\\');
-        memcpy(halves, &b, sizeof halves);
-        len = halves[0] != 0   ? (size_t)__builtin_ctzll(le64toh(halves[0])) / 8
-              : halves[1] != 0 ? (size_t)__builtin_ctzll(le64toh(halves[1])) / 8 + 8
-                               : sizeof b;
-    } else {
-        for (; len < text->len; len++) {
-            int8_t c = (int8_t)text->data[len];
+/* Returns one bit for each special byte of a block. Bytes above 127 are plain only if the caller has checked that the
+ * text <is_utf8>. */
+static inline uint32_t json_find_special(const char *block, bool is_utf8)
+{
+    return json_find_in_vector(json_load(block), is_utf8) |
+           json_find_in_vector(json_load(block + sizeof(json_vector)), is_utf8)
+               << sizeof(json_vector);
+}
 
-            if ((c < ' ' && c >= plain_below) || c == 0x7f || c == '"' || c == '\\')
-                break;
-            (*out)[len] = (char)c;
-        }
-    }
-    *text = bytes_after(*text, len);
-    *out += len;
-    return len < sizeof(block) && text->len > 0;
+/* Room for the end of a text. */
+struct json_tail {
+    char text[2 * JSON_READ_BYTES];
+    bool is_used; /* set it to false at first */
+};
+
+/* For json_prepare_blocks(). */
+struct bytes json_move_to_tail(struct bytes text, struct json_tail *tail);
+
+/* Moves the end of *text to <tail>, where plain bytes follow it, so that no block reads beyond the memory of the text.
+ * Blocks may follow while the text is longer than the result. Then call it again, unless the text is empty. */
+static inline size_t json_prepare_blocks(struct bytes *text, struct json_tail *tail)
+{
+    if (text->len < JSON_READ_BYTES && !tail->is_used)
+        *text = json_move_to_tail(*text, tail);
+    return tail->is_used ? 0 : JSON_READ_BYTES - 1;
 }
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "lib/base/base64.h"
 #include "lib/base/clock.h"
+#include "lib/base/minmax.h"
 #include "lib/base/utf8.h"
 #include "lib/json/plain.h"
 
@@ -15,22 +16,21 @@ static void put_char(struct buffer *out, char c)
     out->len++;
 }
 
-/* Copies the first character of *text, which is not plain, to <out>. Returns the end there. */
+/* For each byte with a short escape, what follows the backslash. */
+static const char letters[256] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
+                                  ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
+
+/* Copies the first character of *text, which is special and has no short escape, to <out>. Returns the end there. */
 static char *copy_special(struct bytes *text, char *out)
 {
     static const char digits[] = "0123456789abcdef";
-    static const char letters[0x80] = {['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
-                                       ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
     uint32_t point = (unsigned char)text->data[0];
-    size_t len = point < sizeof letters ? 1 : utf8_read(*text, &point);
+    size_t len = point <= 0x7f ? 1 : utf8_read(*text, &point);
 
     if (len == 0) {
         out = mempcpy(out, "\xef\xbf\xbd", 3); /* U+FFFD */
-    } else if (point >= sizeof letters) {
+    } else if (point > 0x7f) {
         out = mempcpy(out, text->data, len);
-    } else if (letters[point] != '\0') {
-        *out++ = '\\';
-        *out++ = letters[point];
     } else {
         out = mempcpy(out, "\\u00", 4);
         *out++ = digits[point >> 4];
@@ -40,19 +40,56 @@ static char *copy_special(struct bytes *text, char *out)
     return out;
 }
 
+/* Moves one block from *text to *out. Returns whether it has stopped at a special byte without a short escape. */
+static inline bool escape_block(struct bytes *text, bool is_utf8, char **out)
+{
+    const char *in = text->data;
+    uint32_t special = json_find_special(in, is_utf8);
+    size_t len = min_of(text->len, JSON_BLOCK_BYTES);
+    char *shifted = *out; /* by the backslashes so far */
+
+    memcpy(shifted, in, JSON_BLOCK_BYTES);
+    for (; special != 0; special &= special - 1) {
+        size_t at = (unsigned)__builtin_ctz(special);
+        char letter = letters[(unsigned char)in[at]];
+
+        if (letter == '\0') {
+            len = at;
+            break;
+        }
+        shifted[at] = '\\';
+        shifted++;
+        shifted[at] = letter;
+        memcpy(shifted + at + 1, in + at + 1, JSON_BLOCK_BYTES);
+    }
+    *text = bytes_after(*text, len);
+    *out = shifted + len;
+    return special != 0;
+}
+
 enum on_invalid { REPLACE_INVALID, STOP_AT_INVALID };
 
 /* Returns whether <text> is UTF-8. Readers over HTTP get each payload through this loop. */
 static bool put_string(struct buffer *out, struct bytes text, enum on_invalid on_invalid)
 {
-    char chunk[512];
+    char chunk[2048];
+    const char *chunk_end = chunk + sizeof chunk - JSON_WRITE_BYTES;
+    struct json_tail tail;
     char *at = chunk;
     bool is_checked = false; /* the rest is checked once, at the first byte that is not ASCII */
     bool is_utf8 = false;
 
+    tail.is_used = false;
     *at++ = '"';
     while (text.len > 0) {
-        if (!json_copy_plain(&text, is_utf8, &at)) {
+        size_t left = json_prepare_blocks(&text, &tail);
+        bool has_stopped;
+
+        /* A loop without calls keeps its vectors in registers. */
+        do
+            has_stopped = escape_block(&text, is_utf8, &at);
+        while (!has_stopped && text.len > left && at < chunk_end);
+        if (!has_stopped) {
             /* more of the same */
         } else if (is_checked || (unsigned char)text.data[0] <= 0x7f) {
             at = copy_special(&text, at);
@@ -62,7 +99,7 @@ static bool put_string(struct buffer *out, struct bytes text, enum on_invalid on
             if (!is_utf8 && on_invalid == STOP_AT_INVALID)
                 return false;
         }
-        if (at >= chunk + sizeof chunk - 2 * JSON_PLAIN_BYTES_MAX) {
+        if (at >= chunk_end) {
             buffer_put(out, bytes_of(chunk, (size_t)(at - chunk)));
             at = chunk;
         }

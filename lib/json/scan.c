@@ -21,19 +21,32 @@ struct bytes json_scan_inside(struct bytes value, char bracket)
     return bytes_of(value.data + 1, value.len - 2);
 }
 
+/* Skips text in which each quote follows a single backslash. Reads the two bytes before <at>. */
+static const char *skip_escaped_quotes(const char *at, const char *end)
+{
+    for (; end - at >= (ptrdiff_t)sizeof(json_vector); at += sizeof(json_vector)) {
+        json_vector is_escaped = (json_load(at - 1) == '\\') & (json_load(at - 2) != '\\');
+
+        if (json_gather_bits((json_load(at) == '"') & ~is_escaped) != 0)
+            break;
+    }
+    return at;
+}
+
 /* Returns the offset of the quote that ends the string whose first quote is at <begin>, or text.len. */
 static size_t find_string_end(struct bytes text, size_t begin)
 {
     const char *end = text.data + text.len;
-    const char *quote = text.data + begin;
+    const char *at = text.data + begin + 1;
 
-    while ((quote = memchr(quote + 1, '"', (size_t)(end - quote - 1))) != NULL) {
+    for (const char *quote; (quote = memchr(at, '"', (size_t)(end - at))) != NULL;) {
         const char *before = quote - 1;
 
         while (*before == '\\')
             before--;
         if ((quote - before) % 2 == 1)
             return (size_t)(quote - text.data);
+        at = skip_escaped_quotes(quote + 1, end);
     }
     return text.len;
 }
@@ -85,28 +98,63 @@ void json_scan_members(struct bytes object, const char *const *names, struct byt
     }
 }
 
-/* Writes what the escape at the front of *text stands for to <out>. Returns the end there, or NULL if it is invalid. */
-static char *copy_escape(struct bytes *text, char *out)
-{
-    static const char meanings[256] = {['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
-                                       ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t'};
-    uint32_t point;
-    size_t len;
+/* For the second byte of each short escape, what it stands for. */
+static const char meanings[256] = {['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
+                                   ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t'};
 
-    if (text->len >= 2 && meanings[(unsigned char)text->data[1]] != '\0') {
-        *out = meanings[(unsigned char)text->data[1]];
-        *text = bytes_after(*text, 2);
-        return out + 1;
+/* Moves one block from *text to *out. Returns whether it has stopped at a special byte that begins no short escape. */
+static inline bool decode_block(struct bytes *text, bool is_utf8, char **out)
+{
+    const char *in = text->data;
+    uint32_t special = json_find_special(in, is_utf8);
+    size_t len = min_of(text->len, JSON_BLOCK_BYTES);
+    size_t at = 0;
+    size_t dropped = 0; /* backslashes */
+    char *to = *out;
+
+    memcpy(to, in, JSON_BLOCK_BYTES);
+    while (special != 0) {
+        char meaning;
+
+        at = (unsigned)__builtin_ctz(special);
+        meaning = meanings[(unsigned char)in[at + 1]];
+        if (in[at] != '\\' || meaning == '\0')
+            break;
+        to[at - dropped] = meaning;
+        memcpy(to + (at - dropped) + 1, in + at + 2, JSON_BLOCK_BYTES);
+        dropped++;
+        special &= ~UINT32_C(3) << at;
     }
-    len = utf8_read_escape(*text, &point);
+    if (special != 0)
+        len = at;
+    else if (at == JSON_BLOCK_BYTES - 1) /* the last escape ends in the next block */
+        len++;
     *text = bytes_after(*text, len);
-    return len == 0 ? NULL : out + utf8_write(point, out);
+    *out = to + (len - dropped);
+    return special != 0;
+}
+
+/* Decodes the escapes of the form \uXXXX at the front of *text, while <out> is before <out_end>. Some encoders write
+ * all letters outside ASCII so. Returns the end of the output, or NULL if one is invalid. */
+static char *decode_long_escapes(struct bytes *text, char *out, const char *out_end)
+{
+    do {
+        uint32_t point;
+        size_t len = utf8_read_escape(*text, &point);
+
+        if (len == 0)
+            return NULL;
+        *text = bytes_after(*text, len);
+        out += utf8_write(point, out);
+    } while (out < out_end && bytes_start_with(*text, bytes_of_str("\\u")));
+    return out;
 }
 
 /* Like json_scan_string(), but may stop after <max> bytes. */
 static bool put_beginning(struct bytes value, size_t max, struct buffer *out)
 {
     bool is_utf8 = false; /* the rest is checked once, at the first byte that is not ASCII */
+    struct json_tail tail;
     struct bytes text;
     char *room;
     char *at;
@@ -114,14 +162,23 @@ static bool put_beginning(struct bytes value, size_t max, struct buffer *out)
     if (!is_string(value))
         return false;
     text = bytes_of(value.data + 1, value.len - 2);
-    at = room = buffer_reserve(out, min_of(text.len, max) + 2 * JSON_PLAIN_BYTES_MAX);
+    max = min_of(text.len, max);
+    at = room = buffer_reserve(out, max + JSON_WRITE_BYTES);
     if (room == NULL)
         return true;
-    while (text.len > 0 && (size_t)(at - room) < max) {
-        if (!json_copy_plain(&text, is_utf8, &at))
+    tail.is_used = false;
+    while (text.len > 0 && at < room + max) {
+        size_t left = json_prepare_blocks(&text, &tail);
+        bool has_stopped;
+
+        /* A loop without calls keeps its vectors in registers. */
+        do
+            has_stopped = decode_block(&text, is_utf8, &at);
+        while (!has_stopped && text.len > left && at < room + max);
+        if (!has_stopped)
             continue;
         if (text.data[0] == '\\') {
-            at = copy_escape(&text, at);
+            at = decode_long_escapes(&text, at, room + max);
             if (at == NULL)
                 return false;
         } else if (text.data[0] == 0x7f) { /* JSON allows it without an escape */
