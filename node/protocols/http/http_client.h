@@ -1,10 +1,12 @@
 /* http_client: the state of one HTTP connection, which has one request at a time.
  *
  *     HEAD --> LOGIN --> BEGIN --> BODY --> REPLY --> HEAD
+ *                              --> PAGE --> HEAD
  *                              --> a stream, which needs no exchange any more
  *
  * BEGIN opens the stream, or the inbox of a request. In REPLY, the node waits for the reply of POST /request, or until
- * work queues and other nodes have confirmed the messages. Any phase can lead to OVER, which closes the client.
+ * work queues and other nodes have confirmed the messages. In PAGE, the client is a reader until the store has sent a
+ * page of history. Any phase can lead to OVER, which closes the client.
  *
  * Logins     One for each client. Behind a proxy, the next request may be from another end user, or ask for a
  *            WebSocket. Then a new client takes the connection: see client_hand_over().
@@ -45,6 +47,7 @@ enum http_phase {
     HTTP_IN_BEGIN,
     HTTP_IN_BODY,
     HTTP_IN_REPLY,
+    HTTP_IN_PAGE,
     HTTP_IS_OVER
 };
 
@@ -76,7 +79,7 @@ struct http_exchange {
     struct buffer reply;
     struct buffer message; /* its headers and payload */
     size_t header_len;
-    struct buffer body;      /* unpublished lines, the reply, or the first events of a stream */
+    struct buffer body;      /* unpublished lines, the reply, or the last event of a page */
     size_t searched_len;     /* so many bytes of these lines have no line end */
     size_t abandoned_len;    /* so many bytes of these lines may be dropped: see is_abandoned() */
     size_t abandoned_count;  /* the messages that are lost if the request ends now */
@@ -109,7 +112,8 @@ struct http_client {
     bool is_sse;                    /* server-sent events, and not lines of JSON */
     /* The request has the parameter "until": the stream ends after the stored messages. */
     bool ends_when_live;
-    uint8_t format; /* enum http_stream_format */
+    bool is_chunked; /* a page after which the connection stays open; each event is a chunk */
+    uint8_t format;  /* enum http_stream_format */
 };
 
 static inline uint64_t http_now_ns(const struct http_client *h)
@@ -151,6 +155,9 @@ bool http_read_count(struct http_client *h, const struct http_request *request);
 
 /* After the login. If the client has to wait, call it again. */
 void http_open_stream(struct http_client *h, const struct http_request *request);
+
+/* The phase HTTP_IN_PAGE. False while the client waits. <in> follows the head of the request. */
+bool http_finish_page(struct http_client *h, struct bytes *in);
 
 /* Ends a stream with the event "closed", behind the messages so far. */
 void http_end_stream(struct http_client *h, const char *reason);
@@ -224,6 +231,9 @@ bool http_refuse(struct http_client *h, int status, const char *reason);
 
 int http_status_of(enum status why);
 void http_begin_stream(struct http_client *h);
+
+/* Ends the response in the phase HTTP_IN_PAGE. No message may follow. */
+void http_end_chunks(struct http_client *h);
 
 /* Appends "<prefix><name>: <value>" CR LF. False, and appends nothing, unless both are safe in HTTP and in NATS. */
 bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value);

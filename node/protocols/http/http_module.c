@@ -51,7 +51,8 @@ static bool outlives_token(const struct client *c)
 {
     const struct http_exchange *x = ((const struct http_client *)client_state(c))->exchange;
 
-    return x != NULL && x->phase != HTTP_IN_BEGIN && x->phase != HTTP_IN_BODY;
+    return x != NULL && x->phase != HTTP_IN_BEGIN && x->phase != HTTP_IN_BODY &&
+           x->phase != HTTP_IN_PAGE;
 }
 
 void http_note_admission(struct http_client *h, enum http_admission admission)

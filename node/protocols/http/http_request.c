@@ -371,7 +371,7 @@ static bool begin_action(struct http_client *h)
         return check_login(h, &request);
     if (x->action == HTTP_SUBSCRIBES) {
         http_open_stream(h, &request);
-        return false;
+        return x->phase == HTTP_IN_PAGE;
     }
     x->phase = HTTP_IN_BODY;
     if (x->action == HTTP_REQUESTS && !open_inbox(h))
@@ -474,6 +474,8 @@ static bool take_step(struct http_client *h, struct bytes *in, size_t kept_len)
         return http_read_body(h, in) && finish_body(h);
     case HTTP_IN_REPLY:
         return await_work_queues(h) && await_reply(h);
+    case HTTP_IN_PAGE:
+        return http_finish_page(h, in);
     case HTTP_IS_OVER:
         client_close(h->client, STATUS_PEER_CLOSED);
     }
@@ -513,7 +515,7 @@ static void end_exchange(struct http_client *h)
 /* Returns how many bytes the broker may discard, which can be fewer than were parsed:
  * - The head stays until the login is done, since a new client must read it after client_hand_over().
  * - In later phases one byte stays, since the broker only calls this again after a wait if there is input.
- * x->parsed_len skips these bytes in the next call. The input of a reader is discarded. */
+ * x->parsed_len skips these bytes in the next call. The input of a stream is discarded. */
 size_t http_input(struct client *c, struct bytes in)
 {
     struct http_client *h = client_state(c);
@@ -535,7 +537,7 @@ size_t http_input(struct client *c, struct bytes in)
             taken = in.len - rest.len - (x->phase != HTTP_IN_HEAD);
     }
     x->parsed_len = in.len - rest.len - taken;
-    if (h->is_reader)
+    if (h->is_reader && !h->is_chunked)
         end_exchange(h);
     else if (client_goes_on(c)) /* check the deadline: a client that trickles bytes is never idle */
         http_notify(c, NOTICE_IDLE, bytes_of("", 0));

@@ -3,7 +3,9 @@
  * looks like this:
  *
  *     data: {"subject":"a.b","data":"text"}      as a server-sent event, followed by an empty line
- *     {"subject":"a.b","data":"text"}            as a line of JSON */
+ *     {"subject":"a.b","data":"text"}            as a line of JSON
+ *
+ * The names of a message's members are written as literals, since json_put would search them for escapes. */
 #include "lib/base/random.h"
 #include "lib/json/put.h"
 #include "lib/net/http/render.h"
@@ -23,7 +25,16 @@ static constexpr size_t REPLY_HEADER_BYTES_MAX = 8 << 10;
 /* The broker renders a message once for all subscriptions with the same variant. Ours is an enum http_stream_format
  * plus these flags. An inbox adds cid * VARIANT_CID, which makes it unique, so that write_message() runs for each
  * requester. */
-enum { VARIANT_SSE = 4, VARIANT_ONLY_STORED = 8, VARIANT_INBOX = 16, VARIANT_CID = 32 };
+enum {
+    VARIANT_SSE = 4,
+    VARIANT_ONLY_STORED = 8,
+    VARIANT_CHUNKED = 16,
+    VARIANT_INBOX = 32,
+    VARIANT_CID = 64
+};
+
+/* A chunk begins with its size, which is filled in afterwards. Leading zeros are allowed (RFC 9112, 7.1). */
+#define CHUNK_HEAD "00000000\r\n"
 
 bool http_put_header(struct buffer *out, const char *prefix, struct bytes name, struct bytes value)
 {
@@ -190,26 +201,57 @@ static void take_reply(struct http_client *h, const struct outgoing *m)
 
 /* --- streams ---------------------------------------------------------------------------------- */
 
-/* The stream ends with the connection, so it needs no chunks: all readers get the same bytes, also with HTTP/1.0. */
+/* A stream ends with the connection, so it needs no chunks: all readers get the same bytes, also with HTTP/1.0. A page
+ * is short, and its client is likely to ask for the next one. */
 void http_begin_stream(struct http_client *h)
 {
+    struct http_exchange *x = h->exchange;
     struct buffer out = {.max = SIZE_MAX / 2};
     uint16_t random = 0;
 
-    h->exchange->is_last = true;
-    buffer_put_str(&h->exchange->fields, "X-Accel-Buffering: no\r\n");
+    x->is_last |= !h->is_chunked;
+    buffer_put_str(&x->fields, "X-Accel-Buffering: no\r\n");
     put_head(
-        h->exchange,
+        x,
         (struct http_head){.status = 200,
                            .content_type = h->is_sse ? "text/event-stream" : "application/x-ndjson",
-                           .framing = HTTP_BY_CLOSING},
+                           .framing = h->is_chunked ? HTTP_BY_CHUNKS : HTTP_BY_CLOSING},
         &out);
+    if (h->is_chunked)
+        x->phase = HTTP_IN_PAGE;
     if (h->is_sse && random_secure(&random, sizeof random))
         buffer_printf(&out, "retry: %d\n", RETRY_MS_MIN + random % RETRY_MS_SPREAD);
-    buffer_put(&out, buffer_bytes(&h->exchange->body));
-    out.has_failed |= h->exchange->body.has_failed;
     send_text(h, &out);
     h->is_reader = true;
+}
+
+/* Returns where the data of the chunk begins. */
+static size_t begin_chunk(struct buffer *out)
+{
+    buffer_put_str(out, CHUNK_HEAD);
+    return out->len;
+}
+
+static void end_chunk(size_t begin, struct buffer *out)
+{
+    char *digit;
+
+    if (out->has_failed)
+        return;
+    digit = out->data + out->begin + begin - strlen("\r\n");
+    for (size_t size = out->len - begin; size > 0; size /= 16)
+        *--digit = "0123456789abcdef"[size % 16];
+    buffer_put_str(out, "\r\n");
+}
+
+void http_end_chunks(struct http_client *h)
+{
+    struct http_exchange *x = h->exchange;
+
+    x->phase = x->is_last ? HTTP_IS_OVER : HTTP_IN_HEAD;
+    x->due_ns = http_now_ns(h) + HTTP_IDLE_NS;
+    buffer_put_str(&x->body, "0\r\n\r\n");
+    send_text(h, &x->body);
 }
 
 /* Opens the JSON object of an event. A message has no <name>. */
@@ -226,19 +268,31 @@ static void begin_event(bool is_sse, const char *name, struct bytes id, struct b
 
 static void end_event(bool is_sse, struct bytes id, struct buffer *out)
 {
-    if (!is_sse)
-        json_put_text_if(out, "id", id);
+    if (!is_sse && id.len > 0) {
+        buffer_put_str(out, ",\"id\":");
+        json_put_text(out, nullptr, id);
+    }
     buffer_put_str(out, is_sse ? "}\n\n" : "}\n");
 }
 
 /* <reason> may be empty. Even then the event has data, since libraries differ in how they treat events without any. */
+static void put_event(const struct http_client *h, const char *name, struct bytes id,
+                      const char *reason, struct buffer *out)
+{
+    size_t begin = h->is_chunked ? begin_chunk(out) : 0;
+
+    begin_event(h->is_sse, name, id, out);
+    json_put_text_if(out, "reason", bytes_of_str(reason));
+    end_event(h->is_sse, id, out);
+    if (h->is_chunked)
+        end_chunk(begin, out);
+}
+
 static void send_event(struct http_client *h, const char *name, struct bytes id, const char *reason)
 {
     struct buffer out = {.max = SIZE_MAX / 2};
 
-    begin_event(h->is_sse, name, id, &out);
-    json_put_text_if(&out, "reason", bytes_of_str(reason));
-    end_event(h->is_sse, id, &out);
+    put_event(h, name, id, reason, &out);
     send_text(h, &out);
 }
 
@@ -255,7 +309,7 @@ static void put_headers(struct bytes headers, struct buffer *out)
 
     for (struct bytes rest = headers; take_header(&rest, &name, &value); count++) {
         if (count == 0)
-            json_put_open(out, "headers", '{');
+            buffer_put_str(out, ",\"headers\":{");
         json_put_text(out, nullptr, name);
         buffer_put_str(out, ":");
         json_put_text(out, nullptr, value);
@@ -281,8 +335,13 @@ static void put_headers(struct bytes headers, struct buffer *out)
 
 static void put_content(const struct outgoing *m, struct buffer *out)
 {
-    if (!json_put_if_utf8(out, "data", m->payload))
+    size_t len = out->len;
+
+    buffer_put_str(out, ",\"data\":");
+    if (!json_put_if_utf8(out, nullptr, m->payload)) {
+        out->len = len;
         json_put_base64(out, "base64", m->payload);
+    }
     put_headers(m->headers, out);
     json_put_text_if(out, "reply", m->reply);
 }
@@ -363,8 +422,10 @@ static void write_message(const struct subscription *sub, const struct outgoing 
                           struct buffer *out)
 {
     bool is_sse = (m->variant & VARIANT_SSE) != 0;
+    bool is_chunked = (m->variant & VARIANT_CHUNKED) != 0;
     struct bytes reason = {0};
     bool is_deleted = find_deletion(m, &reason);
+    size_t begin;
 
     if ((m->variant & VARIANT_INBOX) != 0) {
         take_reply(client_state(subscription_view(sub).client), m);
@@ -376,13 +437,17 @@ static void write_message(const struct subscription *sub, const struct outgoing 
         put_raw(m, out);
         return;
     }
+    begin = is_chunked ? begin_chunk(out) : 0;
     begin_event(is_sse, is_deleted ? "deleted" : NULL, m->id, out);
-    json_put_text(out, "subject", m->subject);
+    buffer_put_str(out, json_put_has_values(out) ? ",\"subject\":" : "\"subject\":");
+    json_put_text(out, nullptr, m->subject);
     if (is_deleted)
         json_put_text(out, "reason", reason);
     else
         put_content(m, out);
     end_event(is_sse, m->id, out);
+    if (is_chunked)
+        end_chunk(begin, out);
 }
 
 /* If subscriptions of a stream overlap, only the one with the lowest rank gets a message. An event can have many times
@@ -402,7 +467,8 @@ static uint64_t variant_of(const struct subscription *sub)
     if (h->exchange != NULL && h->exchange->action == HTTP_REQUESTS)
         return VARIANT_INBOX + client_view(h->client).cid * VARIANT_CID;
     return (uint64_t)(h->format | (h->is_sse ? VARIANT_SSE : 0) |
-                      (h->ends_when_live ? VARIANT_ONLY_STORED : 0));
+                      (h->ends_when_live ? VARIANT_ONLY_STORED : 0) |
+                      (h->is_chunked ? VARIANT_CHUNKED : 0));
 }
 
 const struct message_format http_format = {
@@ -413,10 +479,20 @@ const struct message_format http_format = {
 static void notify_reader(struct http_client *h, enum notice notice, struct bytes id)
 {
     if (notice == NOTICE_IDLE) { /* a keep-alive: an SSE comment, or a blank before JSON */
-        client_send(h->client, bytes_of_str(h->is_sse ? ":\n" : " "));
+        client_send(h->client, bytes_of_str(h->is_sse       ? ":\n"
+                                            : h->is_chunked ? "1\r\n \r\n"
+                                                            : " "));
     } else if (notice == NOTICE_MOVE) {
-        if (!h->ends_when_live)
+        if (h->is_chunked)
+            h->exchange->is_last = true;
+        else if (!h->ends_when_live)
             http_end_stream(h, "Lame Duck Mode");
+    } else if (notice == NOTICE_LIVE && h->is_chunked) {
+        /* It has to be the last event, so it waits until http_finish_page() has ended the subscriptions. */
+        put_event(h, notice_name(notice), id, "", &h->exchange->body);
+        h->is_reader = false;
+        client_wake(h->client);
+        return;
     } else if (notice != NOTICE_NO_RESPONDERS) {
         send_event(h, notice_name(notice), id, "");
     }
@@ -431,9 +507,11 @@ void http_notify(struct client *c, enum notice notice, struct bytes id)
     struct http_client *h = client_state(c);
     struct http_exchange *x = h->exchange;
 
-    if (h->is_reader)
+    if (h->is_reader) {
         notify_reader(h, notice, id);
-    if (h->is_reader || x == NULL)
+        return;
+    }
+    if (x == NULL)
         return;
     if (notice == NOTICE_MOVE) {
         x->is_last = true;
@@ -447,7 +525,8 @@ void http_notify(struct client *c, enum notice notice, struct bytes id)
             x->status = 200;
         BUFFER_FORMAT(&x->body, "%\n", id);
         client_wake(c);
-    } else if (notice == NOTICE_IDLE && x->phase != HTTP_IN_REPLY && http_now_ns(h) >= x->due_ns) {
+    } else if (notice == NOTICE_IDLE && x->phase != HTTP_IN_REPLY && x->phase != HTTP_IN_PAGE &&
+               http_now_ns(h) >= x->due_ns) {
         http_refuse(h, 408, NULL); /* await_reply() answers its own timeout, with 504 */
     }
 }
@@ -477,7 +556,8 @@ int http_status_of(enum status why)
 static void send_last(struct http_client *h, int status)
 {
     struct http_exchange *x = h->exchange;
-    bool is_open = x != NULL && x->phase != HTTP_IN_HEAD && x->phase != HTTP_IS_OVER;
+    bool is_open = x != NULL && x->phase != HTTP_IN_HEAD && x->phase != HTTP_IN_PAGE &&
+                   x->phase != HTTP_IS_OVER;
 
     if (is_open && h->is_sse && (status == 429 || status == 503)) {
         http_begin_stream(h);
@@ -492,6 +572,10 @@ static void send_last(struct http_client *h, int status)
                           session_view(h->client).must_move))
             client_send(h->client, bytes_of_str(RETRY_SOON));
         send_event(h, "closed", bytes_of("", 0), h->reason == NULL ? "" : h->reason);
+    }
+    if (x != nullptr && x->phase == HTTP_IN_PAGE) {
+        h->exchange->is_last = true;
+        http_end_chunks(h);
     }
 }
 

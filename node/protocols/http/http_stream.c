@@ -392,12 +392,37 @@ void http_open_stream(struct http_client *h, const struct http_request *request)
                      check_before_presence(h, request));
     if (!o->is_checked || !hold_presences(h, request->query))
         return;
+    h->is_chunked =
+        o->is_page && !h->exchange->is_last && !http_parse_manner(h->exchange->parse).is_old;
     begin_reader(h, request);
     if (!subscribe_all(h, request, false))
         return;
     http_begin_stream(h);
-    client_forget_certificate(h->client);
+    if (!h->is_chunked)
+        client_forget_certificate(h->client);
     client_catch_up(h->client); /* a node that drains ends the stream here */
     if (o->lifetime_seconds > 0)
         begin_lifetime(h, o->lifetime_seconds);
+}
+
+bool http_finish_page(struct http_client *h, struct bytes *in)
+{
+    struct http_exchange *x = h->exchange;
+
+    if (h->is_reader) { /* the event "live" wakes it */
+        client_sleep(h->client, HTTP_IDLE_NS);
+        return false;
+    }
+    for (struct subscription *sub;
+         (sub = client_next_subscription(h->client, &(uint32_t){0})) != nullptr;) {
+        client_begin_operation(h->client);
+        if (!client_unsubscribe(h->client, sub) || !client_goes_on(h->client))
+            return false;
+    }
+    /* A body is ignored. It is not worth waiting for the rest of one. */
+    x->is_last |= http_parse_body(x->parse, in, &x->message) != HTTP_PARSE_WHOLE;
+    http_forget_message(x);
+    http_end_chunks(h);
+    h->is_chunked = false; /* not earlier: the format of a subscription must not change */
+    return true;
 }

@@ -18,15 +18,20 @@ static void publish(const char *subject, const char *letters)
     leave(c);
 }
 
-static struct client *send_get(const char *target)
+static struct client *join_http(const char *text)
 {
     struct client *c;
 
     fixture.port_kind = PORT_HTTP;
     c = join_saying(0, nullptr);
     fixture.port_kind = PORT_NATS;
-    sayf(c, "GET %s HTTP/1.1\r\nHost: a\r\n\r\n", target);
+    say(c, text);
     return c;
+}
+
+static struct client *send_get(const char *target)
+{
+    return join_http(text_of("GET %s HTTP/1.1\r\nHost: a\r\n\r\n", target));
 }
 
 static const char *member_of(const char *line, const char *name)
@@ -39,30 +44,69 @@ static const char *member_of(const char *line, const char *name)
     return text_of("%.*s", (int)strcspn(at, "\""), at);
 }
 
-/* Returns the payloads and the events of a page, apart from the last event, which must be "live". */
-static const char *page(const char *pattern, const char *id, int limit)
-{
-    struct client *c =
-        send_get(text_of("/subscribe?subject=%s&before=%s&limit=%d", pattern, id, limit));
-    const char *response = "";
-    const char *words = "";
+#define LAST_CHUNK "\r\n0\r\n\r\n"
 
-    for (int i = 0; i < 1000 && count_of(response, "\"live\"") == 0; i++) {
-        response = text_of("%s%s", response, heard(c));
+/* Returns all that <c> receives, until it has <count> times this <end>. */
+static const char *await_text(struct client *c, const char *end, size_t count)
+{
+    const char *text = "";
+
+    for (int i = 0; i < 1000 && count_of(text, end) < count; i++) {
+        text = text_of("%s%s", text, heard(c));
         pass(0.001);
     }
-    for (struct bytes rest = bytes_of_str(strstr(response, "\r\n\r\n") + 4); rest.len > 0;) {
+    return text;
+}
+
+/* Takes a chunked response from the front of *text, and returns its body. */
+static const char *take_chunked(const char **text)
+{
+    char *at = strstr((char *)*text, "\r\n\r\n");
+    struct buffer body = {.max = SIZE_MAX / 2};
+    const char *result;
+    size_t size;
+
+    cr_assert(at != nullptr && strncmp(*text, "HTTP/1.1 200 ", 13) == 0, "%s", *text);
+    at += 4;
+    do {
+        size = strtoul(at, &at, 16);
+        cr_assert(strncmp(at, "\r\n", 2) == 0 && strncmp(at + 2 + size, "\r\n", 2) == 0, "%s", at);
+        buffer_put(&body, bytes_of(at + 2, size));
+        at += size + 4;
+    } while (size > 0);
+    *text = at;
+    result = text_of("%.*s", BYTES_ARG(buffer_bytes(&body)));
+    buffer_fini(&body);
+    return result;
+}
+
+/* Returns the payloads and the events of a page, apart from the last event, which must be "live". */
+static const char *words_of(const char *body)
+{
+    const char *words = "";
+
+    for (struct bytes rest = bytes_of_str(body); rest.len > 0;) {
         struct bytes text = bytes_take_until(&rest, '\n');
         const char *line = text_of("%.*s", BYTES_ARG(text));
         const char *event = member_of(line, "event");
 
-        if (strcmp(event, "live") == 0)
+        if (strcmp(event, "live") == 0 && rest.len == 0)
             return words;
         if (strcmp(event, "more") == 0)
             snprintf(before, sizeof before, "%s", member_of(line, "id"));
         words = text_of("%s%s%s ", words, event, member_of(line, "data"));
     }
-    return response;
+    return body;
+}
+
+static const char *page(const char *pattern, const char *id, int limit)
+{
+    struct client *c =
+        send_get(text_of("/subscribe?subject=%s&before=%s&limit=%d", pattern, id, limit));
+    const char *response = await_text(c, LAST_CHUNK, 1);
+
+    leave(c);
+    return words_of(take_chunked(&response));
 }
 
 static const char *last_id(void)
@@ -250,8 +294,88 @@ Test(history_pages, old_page_does_not_visit_later_messages)
                bytes_of_str(text_of(
                    "GET /subscribe?subject=long.a&before=%s HTTP/1.1\r\nHost: a\r\n\r\n", before)),
                nullptr, fixture.now_ns);
-    cr_expect(peer_is_closing(&c->peer));
+    cr_expect_eq(table_count(&c->subs), 0); /* the page has ended */
     cr_expect_eq(count_of(heard(c), "\"beginning\""), 1);
+}
+
+#define GET_PAGE(query) "GET /subscribe?before=now&" query " HTTP/1.1\r\nHost: a\r\n\r\n"
+
+Test(history_pages, connection_serves_further_requests_after_a_page)
+{
+    const char *text;
+    struct client *c;
+
+    begin(1, ROOMS);
+    publish("long.a", "12");
+    publish("long.b", "3");
+    c = join_http(GET_PAGE("subject=long.a&subject=c.a") GET_PAGE("subject=long.b"));
+    text = await_text(c, LAST_CHUNK, 2);
+    cr_expect_str_eq(words_of(take_chunked(&text)), "1 2 beginning ");
+    cr_expect_str_eq(words_of(take_chunked(&text)), "3 beginning ");
+    cr_expect_str_eq(text, "");
+
+    publish("long.b", "4");
+    pass(1);
+    cr_expect_str_eq(heard(c), "");
+    say(c, "POST /publish/long.b HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n5");
+    cr_expect_eq(count_of(await_text(c, "\r\n\r\n", 1), "HTTP/1.1 204 "), 1);
+    say(c, "GET /subscribe?subject=long.b HTTP/1.1\r\nHost: a\r\n\r\n");
+    text = await_text(c, "\"live\"", 1);
+    cr_expect_str_eq(words_of(strstr(text, "\r\n\r\n") + 4), "3 4 5 ");
+    cr_expect_not(peer_is_closing(&c->peer));
+}
+
+Test(history_pages, next_request_waits_for_a_page_of_many_chunks)
+{
+    const char *text;
+    struct client *c;
+
+    begin(1, ROOMS);
+    c = join(0);
+    for (int i = 0; i < 3000; i++)
+        say(c, "PUB long.a 1\r\nx\r\n");
+    c = join_http(GET_PAGE("subject=long.a&limit=2500") GET_PAGE("subject=long.a&limit=1"));
+    publish("long.a", "y");
+    text = await_text(c, LAST_CHUNK, 2);
+    cr_expect_eq(count_of(take_chunked(&text), "\"data\":\"x\""), 2500);
+    cr_expect_str_eq(words_of(take_chunked(&text)), "y more ");
+    cr_expect_not(peer_is_closing(&c->peer));
+}
+
+Test(history_pages, page_that_is_cut_short_ends_its_chunks_without_the_event_live)
+{
+    const char *text;
+    struct client *c;
+
+    begin(1, ROOMS);
+    c = join(0);
+    for (int i = 0; i < 3000; i++)
+        say(c, "PUB long.a 1\r\nx\r\n");
+    c = join_http("");
+    turn_input(&c->peer, bytes_of_str(GET_PAGE("subject=long.a&limit=2500")), nullptr,
+               fixture.now_ns);
+    c->peer.kind->ping(&c->peer);
+    peer_close(&c->peer, STATUS_AUTH_REVOKED);
+    text = heard(c);
+    text = take_chunked(&text);
+    cr_expect_eq(count_of(text, "\"live\""), 0);
+    cr_expect_eq(count_of(text, " {\"event\":\"closed\""), 1, "%s", text);
+}
+
+Test(history_pages, page_ends_with_a_connection_that_the_client_does_not_keep)
+{
+    static const char *const ends[] = {"HTTP/1.0\r\n", "HTTP/1.0\r\nConnection: keep-alive\r\n",
+                                       "HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"};
+
+    begin(1, ROOMS);
+    publish("long.a", "12");
+    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
+        struct client *c =
+            join_http(text_of("GET /subscribe?subject=long.a&before=now %s\r\n", ends[i]));
+
+        cr_expect(peer_is_closing(&c->peer), "%s", ends[i]);
+        cr_expect_str_eq(words_of(strstr(heard(c), "\r\n\r\n") + 4), "1 2 beginning ");
+    }
 }
 
 Test(history_pages, invalid_parameters_are_refused)
