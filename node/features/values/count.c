@@ -1,41 +1,75 @@
 /* count: tells a client how many stored values match a pattern, once or whenever the number changes. store_client.h
- * declares the functions.
+ * and store.h declare the functions.
  *
- * Thousands of clients can watch the same pattern, so they share a *counter*, which belongs to the store. Each client
- * looks at it once per second, and gets the number only if that has changed. If the counter is due and the store has
- * changed, the clients that look count the subjects again, one chunk each. So publishing costs nothing extra, and the
- * work per second is the sum of the watchers and the values, rather than their product.
+ * All clients that ask for the same pattern share a *counter*, which belongs to the store. It visits the matching
+ * subjects once, in chunks. From then on the store adjusts it whenever a value appears or ends, so reading it takes the
+ * same time for any number of values. A watcher reads it once per second, and gets the number only if that has changed.
  *
- * A single request must include all that was stored before it. It shares the counter too, but if the store has changed,
- * it waits for the next counting, and begins that at once.
+ * A new counter for "online.*.ROOM" visits every user, and after a restart the counters of all rooms begin at once. So
+ * when the unfinished counters have together made more visits than the store has subjects, they start over in a *sweep*,
+ * which visits each subject once for all of them.
  *
- * A client that may receive only some of the matching subjects has a counter of its own. */
+ * A counter without clients is *idle*. It stays for the next request, since backends poll for counts.
+ *
+ * A shared counter includes a value until the store removes it, which can be a little after the value has expired. So
+ * a single request first removes what is due.
+ *
+ * A client that may receive only some of the matching subjects has a *private* counter, which visits the subjects again
+ * if the store has changed. read_count() and take_counter() have the other reasons for a private counter. */
+#include "lib/base/text.h"
+#include "lib/nats/interest.h"
 #include "node/config/permissions.h"
+#include "node/features/values/dispatch.h"
 #include "node/features/values/store_client.h"
 
 #include <stdlib.h>
 
-/* A client looks at this interval. A counter rests as long, and as long again for each VISITS_PER_REST subjects. */
+/* A watcher looks at this interval. A private counter rests as long, and as long again for each VISITS_PER_REST
+ * subjects. */
 #define COUNT_NS CLOCK_NS_PER_SEC
 #define VISITS_PER_REST 100000
 #define VISITS_MAX 500 /* of one refill */
 
+/* The idle counters may together take the bytes of their store divided by this. The least recently used go first. */
+constexpr uint64_t IDLE_MEMORY_PART = 4;
+constexpr size_t INDEX_BYTES_PER_COUNTER = 100;
+
+/* With longer patterns, a client could make each new value slow: see INTEREST_VISITS_MAX. */
+constexpr size_t SHARED_TOKENS_MAX = 13;
+
 struct counter {
+    struct interest_entry entry; /* first; only a shared counter is in the index */
     struct store *store;
+    struct counter *older; /* in the queue of idle counters */
+    struct counter *newer;
     uint32_t watch_count;
     bool is_shared;
-    uint64_t countings; /* that have begun */
-    uint64_t count;     /* of the last one that has ended */
-    uint64_t due_ns;    /* until then <count> is recent enough for watchers */
-    /* The store's <change> and number of values when the last counting began. Each addition changes the first, and each
-     * removal one of the two. */
+    struct subject_key *from; /* the subjects from here on have yet to be visited; NULL: none */
+    uint64_t count;           /* of the visited ones */
+    uint64_t visits;          /* so far, unless it has finished or is in a sweep */
+    /* For a private counter: the end of its rest, and the store's <change> and number of values when it began to count.
+     * Each addition changes the first of these two, and each removal one of them. */
+    uint64_t due_ns;
     uint64_t change;
     uint64_t values;
-    struct subject_key *from; /* where the running counting goes on; NULL: none runs */
-    uint64_t visits;          /* of that counting */
-    uint64_t matches;         /* of that counting */
-    struct bytes pattern;
     char text[];
+};
+
+/* The shared counters of a store. */
+struct counters {
+    struct interest index;
+    struct table by_pattern;
+    struct {
+        struct counter *oldest;
+        struct counter *newest;
+    } idle;
+    uint64_t idle_bytes;
+    struct subject_key sweep; /* the <from> of the counters in the sweep */
+    uint32_t swept_count;     /* of these; 0: no sweep runs */
+    uint64_t visits;          /* of the other unfinished counters */
+    /* The subject of a value that has ended, but is still counted; or empty. An update ends one value and adds the next,
+     * and so needs no search in the index. */
+    struct subject_key ended;
 };
 
 /* The requests of one client. */
@@ -44,7 +78,7 @@ struct count_watch {
     struct count_request request;
     struct counter *counter; /* NULL: the account has no store, or memory has run out */
     const struct permissions *permissions; /* with which it has got <counter>; only compared */
-    uint64_t counting; /* the number of the counting that it waits for; 0: it has not chosen one */
+    bool receives_all;                     /* these allow all matching subjects */
     uint64_t due_ns;
     uint64_t sent_count; /* NEVER: none yet */
     char text[];         /* the bytes of <request> */
@@ -52,110 +86,324 @@ struct count_watch {
 
 /* --- counters; these functions need the store's lock ------------------------------------------ */
 
-static bool is_counter_of(const void *item, const void *pattern)
+static struct bytes pattern_of(const struct counter *c)
 {
-    return bytes_equal(((const struct counter *)item)->pattern, *(const struct bytes *)pattern);
+    return bytes_of(c->text, c->entry.pattern_len);
 }
 
-/* Returns NULL when out of memory. */
-static struct counter *take_counter(struct store *store, struct bytes pattern, bool is_shared)
+static bool is_counter_of(const void *item, const void *pattern)
 {
-    uint32_t hash = bytes_hash(pattern);
-    struct counter *c =
-        is_shared ? table_find(&store->counters, hash, is_counter_of, &pattern) : nullptr;
+    return bytes_equal(pattern_of(item), *(const struct bytes *)pattern);
+}
 
-    if (c == nullptr) {
-        c = malloc(sizeof *c + pattern.len);
-        if (c == nullptr || (is_shared && !table_add(&store->counters, hash, c))) {
-            free(c);
-            return nullptr;
-        }
-        *c = (struct counter){.store = store, .is_shared = is_shared};
-        c->pattern = bytes_of(memcpy(c->text, pattern.data, pattern.len), pattern.len);
+static size_t bytes_of_counter(const struct counter *c)
+{
+    return sizeof *c + c->entry.pattern_len + INDEX_BYTES_PER_COUNTER;
+}
+
+/* False when out of memory. */
+static bool begin_counting(struct counter *c)
+{
+    c->from = calloc(1, sizeof *c->from);
+    if (c->from == nullptr)
+        return false;
+    c->count = 0;
+    c->change = c->store->change;
+    c->values = c->store->figures.values;
+    return true;
+}
+
+static bool is_swept(const struct counter *c)
+{
+    return c->is_shared && c->from == &c->store->counters->sweep;
+}
+
+static void end_counting(struct counter *c)
+{
+    if (is_swept(c)) {
+        c->store->counters->swept_count--;
+    } else {
+        if (c->is_shared)
+            c->store->counters->visits -= c->visits;
+        free(c->from);
     }
-    c->watch_count++;
-    return c;
+    c->from = nullptr;
+    c->visits = 0;
+}
+
+/* Adds <c> to the store's shared counters. False when out of memory. */
+static bool share_counter(struct counter *c)
+{
+    struct counters *all = c->store->counters;
+
+    if (all == nullptr) {
+        all = calloc(1, sizeof *all);
+        if (all == nullptr || !interest_init(&all->index, offsetof(struct counter, text))) {
+            free(all);
+            return false;
+        }
+        c->store->counters = all;
+    }
+    if (interest_add(&all->index, &c->entry) != STATUS_OK)
+        return false;
+    c->is_shared = table_add(&all->by_pattern, bytes_hash(pattern_of(c)), c);
+    if (!c->is_shared)
+        interest_remove(&all->index, &c->entry);
+    return c->is_shared;
+}
+
+static void free_counter(struct counter *c)
+{
+    end_counting(c);
+    if (c->is_shared) {
+        interest_remove(&c->store->counters->index, &c->entry);
+        table_remove(&c->store->counters->by_pattern, bytes_hash(pattern_of(c)), c);
+    }
+    free(c);
+}
+
+static void leave_idle_queue(struct counters *all, struct counter *c)
+{
+    QUEUE_REMOVE(&all->idle, c);
+    all->idle_bytes -= bytes_of_counter(c);
+}
+
+/* Frees idle counters until they take at most <bytes_max>. Without any shared counter, the store pays nothing. */
+static void trim_counters(struct store *store, uint64_t bytes_max)
+{
+    struct counters *all = store->counters;
+
+    if (all == nullptr)
+        return;
+    while (all->idle_bytes > bytes_max) {
+        struct counter *c = all->idle.oldest;
+
+        leave_idle_queue(all, c);
+        free_counter(c);
+    }
+    if (table_count(&all->by_pattern) > 0)
+        return;
+    interest_fini(&all->index);
+    table_fini(&all->by_pattern);
+    free(all);
+    store->counters = nullptr;
+}
+
+void count_free(struct store *store)
+{
+    trim_counters(store, 0);
+}
+
+/* Returns NULL when out of memory. A pattern without wildcards needs only one lookup, so sharing would not pay. */
+static struct counter *take_counter(struct store *store, struct bytes pattern, bool may_share)
+{
+    bool is_shared = may_share && subject_has_wildcard(pattern) &&
+                     subject_token_count(pattern) <= SHARED_TOKENS_MAX;
+    struct counter *c = nullptr;
+
+    if (is_shared && store->counters != nullptr)
+        c = table_find(&store->counters->by_pattern, bytes_hash(pattern), is_counter_of, &pattern);
+    if (c != nullptr) {
+        if (c->watch_count++ == 0)
+            leave_idle_queue(store->counters, c);
+        return c;
+    }
+    c = malloc(sizeof *c + pattern.len);
+    if (c == nullptr)
+        return nullptr;
+    *c = (struct counter){
+        .entry.pattern_len = (uint32_t)pattern.len, .store = store, .watch_count = 1};
+    memcpy(c->text, pattern.data, pattern.len);
+    if (begin_counting(c) && (!is_shared || share_counter(c)))
+        return c;
+    free_counter(c);
+    return nullptr;
 }
 
 static void release_counter(struct counter *c)
 {
+    struct store *store = c->store;
+
     if (--c->watch_count > 0)
         return;
-    if (c->is_shared)
-        table_remove(&c->store->counters, bytes_hash(c->pattern), c);
-    free(c->from);
-    free(c);
+    if (c->is_shared && c->from == nullptr) {
+        QUEUE_ADD(&store->counters->idle, c);
+        store->counters->idle_bytes += bytes_of_counter(c);
+    } else {
+        free_counter(c);
+    }
+    trim_counters(store, store_bytes(store) / IDLE_MEMORY_PART);
+}
+
+struct adjustment {
+    struct bytes subject;
+    int sign;
+};
+
+/* A visitor for interest_match(). A counter that has yet to visit the subject will see the change by itself. */
+static bool adjust_counter(struct interest_entry *entry, void *arg)
+{
+    struct counter *c = (struct counter *)entry;
+    const struct adjustment *adjustment = arg;
+
+    if (c->from == nullptr ||
+        text_compare(adjustment->subject, bytes_of(c->from->text, c->from->len)) < 0)
+        c->count += (uint64_t)(int64_t)adjustment->sign;
+    return true;
+}
+
+static void adjust_counters(struct counters *all, struct bytes subject, int sign)
+{
+    interest_match(&all->index, subject, adjust_counter, &(struct adjustment){subject, sign},
+                   &(uint32_t){UINT32_MAX});
+}
+
+static void subtract_ended_value(struct counters *all)
+{
+    if (all->ended.len > 0)
+        adjust_counters(all, bytes_of(all->ended.text, all->ended.len), -1);
+    all->ended.len = 0;
+}
+
+/* Whether shared counters include <s>, which may be NULL. */
+static bool has_counted_value(const struct subject *s)
+{
+    return subject_has_value(s) && !s->rule->is_retained && !s->rule->is_revocation;
+}
+
+void count_note_value(struct store *store, const struct subject *s, int sign)
+{
+    struct counters *all = store->counters;
+
+    if (!has_counted_value(s))
+        return;
+    if (sign > 0 && bytes_equal(subject_name(s), bytes_of(all->ended.text, all->ended.len))) {
+        all->ended.len = 0;
+    } else if (sign > 0) {
+        adjust_counters(all, subject_name(s), 1);
+    } else {
+        subtract_ended_value(all);
+        all->ended.len = s->len;
+        memcpy(all->ended.text, s->name, s->len);
+        trim_counters(store, store_bytes(store) / IDLE_MEMORY_PART);
+    }
 }
 
 /* <s> may be NULL. */
-static bool is_counted(const struct counter *c, const struct subject *s,
-                       const struct permissions *p)
+static bool is_counted(const struct count_watch *w, const struct subject *s)
 {
-    return subject_is_visible(c->store, s, c->store->now_ns, false) &&
-           subject_matches(c->pattern, subject_name(s)) &&
-           (c->is_shared ||
-            permissions_may_deliver(p, c->pattern, subject_name(s), bytes_of("", 0)));
+    const struct counter *c = w->counter;
+
+    return (c->is_shared ? has_counted_value(s)
+                         : subject_is_visible(c->store, s, c->store->now_ns, false)) &&
+           subject_matches(pattern_of(c), subject_name(s)) &&
+           (w->receives_all || permissions_may_deliver(w->permissions, pattern_of(c),
+                                                       subject_name(s), bytes_of("", 0)));
 }
 
-/* Returns the number of the earliest counting whose result is recent enough for a client that asks now. */
-static uint64_t choose_counting(const struct counter *c, bool is_watched)
+/* Visits the next subjects. Returns false if the rest needs another chunk. An update does not move a subject in the
+ * order of names, so each one is counted once. */
+static bool count_subjects(const struct count_watch *w, uint64_t *visits)
 {
+    struct counter *c = w->counter;
     const struct store *store = c->store;
-    bool is_unchanged = c->change == store->change && c->values == store->figures.values;
-    bool serves_watchers = c->from != nullptr || store->now_ns < c->due_ns;
-    bool is_recent = c->countings > 0 && (is_unchanged || (is_watched && serves_watchers));
+    struct bytes pattern = pattern_of(c);
 
-    return is_recent ? c->countings : c->countings + 1;
-}
-
-static bool has_ended(const struct counter *c, uint64_t counting)
-{
-    return counting < c->countings || (counting == c->countings && c->from == nullptr);
-}
-
-/* Goes on with the running counting, or begins the next. Returns false if that needs another chunk. An update does not
- * move a subject in the order of names, so each one is counted once. */
-static bool count_subjects(struct counter *c, const struct permissions *p, uint64_t *visits)
-{
-    const struct store *store = c->store;
-
-    if (c->from == nullptr) {
-        c->from = calloc(1, sizeof *c->from);
-        if (c->from == nullptr)
-            return false;
-        c->countings++;
-        c->change = store->change;
-        c->values = store->figures.values;
-        c->matches = c->visits = 0;
-    }
-    if (subject_has_wildcard(c->pattern)) {
-        for (const struct subject *s; (s = subject_seek(store, c->pattern, c->from)) != nullptr;) {
-            c->matches += is_counted(c, s, p);
+    if (subject_has_wildcard(pattern)) {
+        for (const struct subject *s; (s = subject_seek(store, pattern, c->from)) != nullptr;) {
+            c->count += is_counted(w, s);
             c->visits++;
+            if (c->is_shared)
+                store->counters->visits++;
             if (++*visits > VISITS_MAX)
                 return false;
         }
     } else {
-        c->matches = is_counted(c, subject_find(store, c->pattern), p);
+        c->count = is_counted(w, subject_find(store, pattern));
     }
-    free(c->from);
-    c->from = nullptr;
-    c->count = c->matches;
     c->due_ns = store->now_ns + COUNT_NS * (1 + c->visits / VISITS_PER_REST);
+    end_counting(c);
     return true;
 }
 
-/* Returns true if the counter's <count> is recent enough for <w>, and false if that needs another chunk. */
-static bool update_counter(struct count_watch *w, uint64_t *visits)
+static void begin_sweep(struct counters *all)
 {
-    if (w->counting == 0)
-        w->counting = choose_counting(w->counter, w->request.is_watched);
-    while (!has_ended(w->counter, w->counting)) {
-        if (!count_subjects(w->counter, w->permissions, visits))
+    struct counter *c;
+
+    all->sweep.len = 0;
+    for (uint32_t at = 0; (c = table_next(&all->by_pattern, &at)) != nullptr;) {
+        if (c->from == nullptr)
+            continue;
+        end_counting(c);
+        c->from = &all->sweep;
+        c->count = 0;
+        all->swept_count++;
+    }
+}
+
+/* A visitor for interest_match(). */
+static bool count_if_swept(struct interest_entry *entry, void *)
+{
+    struct counter *c = (struct counter *)entry;
+
+    c->count += is_swept(c);
+    return true;
+}
+
+/* Like count_subjects(), for all counters in the sweep. */
+static bool sweep_subjects(struct store *store, uint64_t *visits)
+{
+    struct counters *all = store->counters;
+    const struct subject *s;
+    struct counter *c;
+
+    while ((s = subject_seek(store, bytes_of_str(">"), &all->sweep)) != nullptr) {
+        if (has_counted_value(s))
+            interest_match(&all->index, subject_name(s), count_if_swept, nullptr,
+                           &(uint32_t){UINT32_MAX});
+        if (++*visits > VISITS_MAX)
             return false;
     }
-    w->counting = 0;
+    for (uint32_t at = 0; (c = table_next(&all->by_pattern, &at)) != nullptr;) {
+        if (is_swept(c))
+            end_counting(c);
+    }
     return true;
+}
+
+/* Returns STATUS_OK if the counter has the number, and STATUS_MORE if that needs another chunk. */
+static enum status update_counter(const struct count_watch *w, uint64_t *visits)
+{
+    struct counter *c = w->counter;
+    struct store *store = c->store;
+    struct counters *all = store->counters;
+
+    if (c->is_shared) {
+        subtract_ended_value(all);
+        if (all->swept_count == 0 && all->visits > table_count(&store->by_name))
+            begin_sweep(all);
+    } else if (c->from == nullptr && store->now_ns >= c->due_ns &&
+               (c->change != store->change || c->values != store->figures.values) &&
+               !begin_counting(c)) {
+        return STATUS_OUT_OF_MEMORY;
+    }
+    if (c->from == nullptr)
+        return STATUS_OK;
+    return (is_swept(c) ? sweep_subjects(store, visits) : count_subjects(w, visits)) ? STATUS_OK
+                                                                                     : STATUS_MORE;
+}
+
+/* Does what maintenance would do next. Returns false if the store may still have values that clients must not see,
+ * because they have expired or a reload has taken their rule. */
+static bool remove_due_values(struct store *store, uint64_t *visits)
+{
+    while (store->reviewed == nullptr && !dispatch_is_congested(store)) {
+        if (!store_clean(store))
+            return true;
+        if (++*visits > VISITS_MAX)
+            break;
+    }
+    return false;
 }
 
 /* --- clients ---------------------------------------------------------------------------------- */
@@ -175,7 +423,6 @@ static void leave_counter(struct count_watch *w, struct shard *shard)
     release_counter(w->counter);
     store_write_end(store, shard);
     w->counter = nullptr;
-    w->counting = 0;
 }
 
 static void remove_watch(struct store_client *sc, struct count_watch **at)
@@ -247,7 +494,7 @@ static enum status read_count(struct client *client, struct count_watch *w, uint
     struct client_view view = client_view(client);
     struct store *store = store_of(view.account);
     struct bytes pattern = w->request.pattern;
-    bool is_shared = permissions_deliver_all(view.permissions, pattern, bytes_of("", 0));
+    bool receives_all = permissions_deliver_all(view.permissions, pattern, bytes_of("", 0));
     enum status st = STATUS_OUT_OF_MEMORY;
 
     *count = 0;
@@ -255,16 +502,21 @@ static enum status read_count(struct client *client, struct count_watch *w, uint
     if (!store_client_may_subscribe(client, pattern))
         return STATUS_DENIED;
     if (w->counter != nullptr &&
-        (w->counter->is_shared != is_shared || (!is_shared && w->permissions != view.permissions)))
+        (w->receives_all != receives_all || (!receives_all && w->permissions != view.permissions)))
         leave_counter(w, view.shard);
     if (store == nullptr || pattern.len > LAST_VALUE_SUBJECT_MAX)
         return STATUS_OK;
     w->permissions = view.permissions;
+    w->receives_all = receives_all;
     store_write(store, view.shard);
-    if (w->counter == nullptr)
-        w->counter = take_counter(store, pattern, is_shared);
+    if (w->counter == nullptr) {
+        /* A watcher learns of the removals with its next number. A single request has no next one. */
+        w->counter = take_counter(store, pattern,
+                                  receives_all &&
+                                      (w->request.is_watched || remove_due_values(store, visits)));
+    }
     if (w->counter != nullptr) {
-        st = update_counter(w, visits) ? STATUS_OK : STATUS_MORE;
+        st = update_counter(w, visits);
         *count = w->counter->count;
     }
     store_write_end(store, view.shard);

@@ -24,7 +24,7 @@
  * goes to all subscribers. Beyond a small burst, that user's notices therefore wait in a second list. It is published
  * in rounds with a limited number of deliveries, which share their writes.
  *
- * Threads    The first six functions need the store's lock. The next three take it themselves.
+ * Threads    The first seven functions need the store's lock. The next three take it themselves.
  * Limits     DISPATCH_BYTES_MAX for each account. Beyond half of that, readers rewind. Beyond all of it, notices are
  *            logged and dropped. Bulk notices may use a further quarter, and then count as ordinary ones. */
 #ifndef NATTER_NODE_FEATURES_VALUES_DISPATCH_H
@@ -50,6 +50,12 @@ enum rewind_scope { REWIND_ALL, REWIND_PROBED };
 
 /* The name of each enum value_end, as notices and HOLD lines have it. */
 extern const char *const value_end_names[];
+
+/* Whether removals have to pause, because so many notices are queued that further ones might be dropped. */
+static inline bool dispatch_is_congested(const struct store *store)
+{
+    return store->notices != nullptr && store->queued_bytes > DISPATCH_BYTES_MAX / 2;
+}
 
 /* The update <number> has become the value of <s>, and the shard with this index delivers it before anything else. */
 void dispatch_note_update(struct store *store, struct subject *s, unsigned index, uint64_t number);

@@ -261,8 +261,11 @@ static void count_entry(struct store *store, const struct entry *e, int sign)
     store->figures.bytes += bytes;
     rule->history_count += e->is_history ? one : 0;
     store->figures.history += e->is_history ? one : 0;
-    if (e->subject->value == e)
-        *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
+    if (e->subject->value != e)
+        return;
+    *(entry_body(e).len > 0 ? &store->figures.values : &store->figures.deletions) += one;
+    if (store->counters != nullptr)
+        count_note_value(store, e->subject, sign);
 }
 
 /* Adds <e> to the sums and trees of its rule and its shares if <sign> is 1, and removes it if that is -1. */

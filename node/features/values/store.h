@@ -275,7 +275,7 @@ struct store {
     struct marker *markers; /* see markers.h */
     struct buffer unsent_markers; /* the GAP lines of this node's new ones */
     struct sequences sequences;
-    struct table counters;     /* by pattern: see count.c */
+    struct counters *counters; /* NULL without shared counters: see count.c */
     struct presence *presence; /* NULL until a subject is held */
 
     /* see dispatch.h */
@@ -684,6 +684,14 @@ void message_id_evict(struct store *store, struct entry *e, bool is_for_share);
 /* Whether <s> still has each id of this end user, who may be 0, up to this age. */
 bool message_ids_are_complete(const struct store *store, const struct subject *s, uint64_t end_user,
                               uint64_t age_ns);
+
+/* --- numbers of values: count.c --------------------------------------------------------------- */
+
+/* For a store with <counters>: <s> has just got its value if <sign> is 1, or is about to lose it if that is -1. */
+void count_note_value(struct store *store, const struct subject *s, int sign);
+
+/* Frees the counters. No client may use one. */
+void count_free(struct store *store);
 
 /* --- rules: rules.c --------------------------------------------------------------------------- */
 

@@ -86,6 +86,7 @@ static void free_store(void *state)
     take_woken(node, 0);
     timers_cancel(&node->timers, &store->timer);
     exchange_free_all(store);
+    count_free(store);
     presence_free(store);
     entries_free(store);
     rules_free(store->rules);
@@ -95,7 +96,6 @@ static void free_store(void *state)
     dispatch_free(store->bulk.first);
     LIST_REMOVE(store);
     account_view(store->account).states[values_slot] = NULL;
-    table_fini(&store->counters);
     free(store->reviewed);
     free(store);
 }
@@ -122,15 +122,14 @@ static void free_node(void *state)
 /* --- maintenance ------------------------------------------------------------------------------ */
 
 /* Does the background work of one store, and sets its timer. Each part calls store_maintain_in() if it has more to
- * do. Removals pause while many notices are queued, since further notices might be dropped. */
+ * do. */
 static void maintain_store(struct store *store, struct shard *home)
 {
     store_write(store, home);
     store->due_ns = NEVER;
     store->is_in_maintenance = true;
     while (rules_review_next(store) || presence_maintain(store) || store_clean(store)) {
-        if (shard_count_work(home, STEP_VISITS_PER_OPERATION) ||
-            (store->notices != NULL && store->queued_bytes > DISPATCH_BYTES_MAX / 2)) {
+        if (shard_count_work(home, STEP_VISITS_PER_OPERATION) || dispatch_is_congested(store)) {
             store_maintain_in(store, CLOCK_NS_PER_MS);
             break;
         }
