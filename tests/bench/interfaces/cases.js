@@ -5,6 +5,7 @@
 
 const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { httpHead, mqtt, natsPublish, resp, times } = require("./clients.js");
+const { addRoomCases } = require("./room_cases.js");
 const { answers, dns, flow, natterLoad, postingClient, receivingClient, sendingClient, visits } = require("./loads.js");
 const { DOMAIN } = require("./servers.js");
 const { addStoreCases } = require("./store_cases.js");
@@ -511,6 +512,7 @@ const presence = {
 };
 add("store/presence-join", presence);
 add("store/presence-join-burst", presence, { isBurst: true });
+addRoomCases(add);
 
 // --- monitoring and service discovery
 

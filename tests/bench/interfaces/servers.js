@@ -63,6 +63,8 @@ const SERVERS = {
     valkey: ({ ports, start }) =>
         start([fromConda("valkey-server"), "--bind", HOST, "--port", ports.redis, "--save", ""], [ports.redis]),
 
+    bun: ({ ports, start }) => start([fromConda("bun"), `${__dirname}/bun_server.js`, ports.web], [ports.web]),
+
     mosquitto({ ports, start }) {
         // "user root" only keeps it from changing its user, which would let it outlive this program.
         const config = `listener ${ports.mqtt} ${HOST}\nallow_anonymous true\nmax_queued_messages 0
