@@ -6,8 +6,8 @@
  * same time for any number of values. A watcher reads it once per second, and gets the number only if that has changed.
  *
  * A new counter for "online.*.ROOM" visits every user, and after a restart the counters of all rooms begin at once. So
- * when the unfinished counters have together made more visits than the store has subjects, they start over in a *sweep*,
- * which visits each subject once for all of them.
+ * when the unfinished counters have together made more visits than the store has subjects, they start over in a
+ * *sweep*, which visits each subject once for all of them.
  *
  * A counter without clients is *idle*. It stays for the next request, since backends poll for counts.
  *
@@ -67,8 +67,8 @@ struct counters {
     struct subject_key sweep; /* the <from> of the counters in the sweep */
     uint32_t swept_count;     /* of these; 0: no sweep runs */
     uint64_t visits;          /* of the other unfinished counters */
-    /* The subject of a value that has ended, but is still counted; or empty. An update ends one value and adds the next,
-     * and so needs no search in the index. */
+    /* The subject of a value that has ended, but is still counted; or empty. An update ends one value and adds the
+     * next, and so needs no search in the index. */
     struct subject_key ended;
 };
 

@@ -1,4 +1,4 @@
-/* Strings are escaped and decoded in blocks (lib/json/plain.h). These tests compare that with loops over single bytes. */
+/* Strings are escaped and decoded in blocks (lib/json/plain.h). These tests compare that with plain loops. */
 #include "lib/base/random.h"
 #include "lib/base/utf8.h"
 #include "lib/json/put.h"
