@@ -22,6 +22,7 @@
 #include "node/features/values/dispatch.h"
 #include "node/features/values/store_client.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 /* A watcher looks at this interval. A private counter rests as long, and as long again for each VISITS_PER_REST
@@ -178,6 +179,7 @@ static void trim_counters(struct store *store, uint64_t bytes_max)
     while (all->idle_bytes > bytes_max) {
         struct counter *c = all->idle.oldest;
 
+        assert(c->older == nullptr);
         leave_idle_queue(all, c);
         free_counter(c);
     }

@@ -1,7 +1,7 @@
 // bun_server PORT: publishes the body of each POST to all WebSocket clients. Bun's server is uWebSockets, which has
 // no official npm package. It speaks as much NATS as a reader of the benchmark needs.
 
-Bun.serve({
+globalThis.Bun.serve({
     hostname: "127.0.0.1",
     port: Number(process.argv[2]),
     async fetch(request, server) {

@@ -58,7 +58,7 @@ static void escape_plainly(struct bytes text, struct buffer *out)
     while (text.len > 0) {
         uint32_t point;
         size_t len = utf8_read(text, &point);
-        const char *found = memchr(shortened, text.data[0], strlen(shortened));
+        const char *found = memchr(shortened, text.data[0], sizeof shortened - 1);
 
         if (len == 0)
             buffer_put_str(out, "\xef\xbf\xbd");
@@ -88,11 +88,12 @@ Test(json_blocks, text_is_escaped_as_by_a_plain_loop)
         json_put_text(&out, nullptr, text);
         is_same = bytes_equal(buffer_bytes(&out), buffer_bytes(&expected));
         out.len = 0;
-        if (json_put_if_utf8(&out, nullptr, text))
+        if (json_put_if_utf8(&out, nullptr, text)) {
             is_same &=
                 utf8_is_valid(text) && bytes_equal(buffer_bytes(&out), buffer_bytes(&expected));
-        else
+        } else {
             is_same &= !utf8_is_valid(text) && out.len == 0;
+        }
         if (!is_same)
             cr_assert_fail("seed %llu", (unsigned long long)seed);
         buffer_fini(&expected);
