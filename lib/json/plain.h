@@ -8,59 +8,28 @@
 #define NATTER_LIB_JSON_PLAIN_H
 
 #include "lib/base/bytes.h"
+#include "lib/base/vector.h"
 
-#include <endian.h>
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
-
-typedef int8_t json_vector [[gnu::vector_size(16)]];
-
-constexpr size_t JSON_BLOCK_BYTES = 2 * sizeof(json_vector);
+constexpr size_t JSON_BLOCK_BYTES = 2 * sizeof(byte_vector);
 /* How many bytes the work on a block may read, and write, from the beginning of the block. */
 constexpr size_t JSON_READ_BYTES = 2 * JSON_BLOCK_BYTES + 1;
 constexpr size_t JSON_WRITE_BYTES = 3 * JSON_BLOCK_BYTES;
 
-static inline json_vector json_load(const char *at)
-{
-    json_vector v;
-
-    memcpy(&v, at, sizeof v);
-    return v;
-}
-
-/* Returns one bit for each byte of a comparison's result, the lowest for the first. */
-static inline uint32_t json_gather_bits(json_vector marks)
-{
-#ifdef __SSE2__
-    return (uint32_t)_mm_movemask_epi8((__m128i)marks);
-#else
-    /* Each byte keeps another bit, and the multiplication adds them up in the highest byte. */
-    constexpr uint64_t bits = 0x8040201008040201;
-    constexpr uint64_t ones = 0x0101010101010101;
-    uint64_t halves[2];
-
-    memcpy(halves, &marks, sizeof halves);
-    return (uint32_t)((le64toh(halves[0]) & bits) * ones >> 56 |
-                      (le64toh(halves[1]) & bits) * ones >> 56 << 8);
-#endif
-}
-
-static inline uint32_t json_find_in_vector(json_vector v, bool is_utf8)
+static inline uint32_t json_find_in_vector(byte_vector v, bool is_utf8)
 {
     int8_t plain_below = is_utf8 ? 0 : INT8_MIN; /* the bytes above 127 are negative */
 
-    return json_gather_bits(((v < ' ') ^ (v < plain_below)) | (v == 0x7f) | (v == '"') |
-                            (v == '\\'));
+    return vector_gather_bits(((v < ' ') ^ (v < plain_below)) | (v == 0x7f) | (v == '"') |
+                              (v == '\\'));
 }
 
 /* Returns one bit for each special byte of a block. Bytes above 127 are plain only if the caller has checked that the
  * text <is_utf8>. */
 static inline uint32_t json_find_special(const char *block, bool is_utf8)
 {
-    return json_find_in_vector(json_load(block), is_utf8) |
-           json_find_in_vector(json_load(block + sizeof(json_vector)), is_utf8)
-               << sizeof(json_vector);
+    return json_find_in_vector(vector_load(block), is_utf8) |
+           json_find_in_vector(vector_load(block + sizeof(byte_vector)), is_utf8)
+               << sizeof(byte_vector);
 }
 
 /* Room for the end of a text. */

@@ -24,10 +24,10 @@ struct bytes json_scan_inside(struct bytes value, char bracket)
 /* Skips text in which each quote follows a single backslash. Reads the two bytes before <at>. */
 static const char *skip_escaped_quotes(const char *at, const char *end)
 {
-    for (; end - at >= (ptrdiff_t)sizeof(json_vector); at += sizeof(json_vector)) {
-        json_vector is_escaped = (json_load(at - 1) == '\\') & (json_load(at - 2) != '\\');
+    for (; end - at >= (ptrdiff_t)sizeof(byte_vector); at += sizeof(byte_vector)) {
+        byte_vector is_escaped = (vector_load(at - 1) == '\\') & (vector_load(at - 2) != '\\');
 
-        if (json_gather_bits((json_load(at) == '"') & ~is_escaped) != 0)
+        if (vector_gather_bits((vector_load(at) == '"') & ~is_escaped) != 0)
             break;
     }
     return at;

@@ -2,14 +2,12 @@
 
 #include "lib/base/minmax.h"
 #include "lib/base/text.h"
+#include "lib/base/vector.h"
 #include "lib/nats/subject.h"
 #include "lib/nats/trace_headers.h"
 
 #include <assert.h>
 #include <endian.h>
-#ifdef __SSE2__
-#include <emmintrin.h>
-#endif
 
 bool headers_take_line(struct bytes *block, struct bytes *line)
 {
@@ -37,39 +35,21 @@ bool headers_split(struct bytes line, struct bytes *name, struct bytes *value)
 
 /* --- the grammar ------------------------------------------------------------------------------ */
 
-typedef int8_t chunk [[gnu::vector_size(16)]];
-
 enum field { FIELD_NAME, FIELD_TEXT };
-
-/* Returns a bit for each byte of a comparison that is true. The first byte has the lowest. */
-static inline unsigned mark_true(chunk c)
-{
-#ifdef __SSE2__
-    return (unsigned)_mm_movemask_epi8((__m128i)c);
-#else
-    unsigned marks = 0;
-
-    for (unsigned i = 0; i < sizeof c; i++)
-        marks |= (unsigned)(c[i] & 1) << i;
-    return marks;
-#endif
-}
 
 /* Returns a bit for each byte of the chunk at <at> that ends the field. */
 static inline unsigned mark_ends(const char *at, enum field field)
 {
-    chunk c;
+    byte_vector c = vector_load(at);
 
-    memcpy(&c, at, sizeof c);
-    /* The bytes above 127 are negative. */
-    return mark_true(field == FIELD_NAME ? (c <= ' ') | (c == 0x7f) | (c == ':')
-                                         : (c == '\r') | (c == '\n'));
+    return vector_gather_bits(field == FIELD_NAME ? (c <= ' ') | (c == 0x7f) | (c == ':')
+                                                  : (c == '\r') | (c == '\n'));
 }
 
 /* Returns the first byte from <at> on that ends the field. There must be one in the block's <last> chunk. */
 static inline const char *skip_field(const char *at, const char *last, enum field field)
 {
-    for (; at < last; at += sizeof(chunk)) {
+    for (; at < last; at += sizeof(byte_vector)) {
         unsigned marks = mark_ends(at, field);
 
         if (marks != 0)
@@ -85,7 +65,7 @@ enum headers_verdict headers_check(struct bytes block)
     const char *end;
     const char *last;
 
-    if (block.len < sizeof(chunk)) /* too short for a status or a header */
+    if (block.len < sizeof(byte_vector)) /* too short for a status or a header */
         return bytes_equal_str(block, HEADERS_VERSION "\r\n\r\n") ? HEADERS_VALID
                                                                   : HEADERS_MALFORMED;
     /* The line ends at the end of the block stop every search below. */
@@ -93,7 +73,7 @@ enum headers_verdict headers_check(struct bytes block)
         return HEADERS_MALFORMED;
     at = block.data;
     end = block.data + block.len;
-    last = end - sizeof(chunk);
+    last = end - sizeof(byte_vector);
     if (*at == ' ') {
         if (!bytes_to_u64(bytes_of(at + 1, 3), 999, &(uint64_t){}) ||
             (at[4] != ' ' && at[4] != '\r'))
@@ -129,17 +109,16 @@ static bool may_mention(struct bytes block, const char *name)
     int8_t last = (int8_t)(name[distance] | lower);
     bool is_found = false;
 
-    for (size_t at = 0; places < sizeof(chunk) && at < places; at++)
+    for (size_t at = 0; places < sizeof(byte_vector) && at < places; at++)
         is_found |=
             (block.data[at] | lower) == first && (block.data[at + distance] | lower) == last;
-    for (size_t at = 0; places >= sizeof(chunk) && at < places && !is_found; at += sizeof(chunk)) {
-        const char *text = block.data + min_of(at, places - sizeof(chunk));
-        chunk firsts;
-        chunk lasts;
+    for (size_t at = 0; places >= sizeof(byte_vector) && at < places && !is_found;
+         at += sizeof(byte_vector)) {
+        const char *text = block.data + min_of(at, places - sizeof(byte_vector));
+        byte_vector firsts = vector_load(text);
+        byte_vector lasts = vector_load(text + distance);
 
-        memcpy(&firsts, text, sizeof firsts);
-        memcpy(&lasts, text + distance, sizeof lasts);
-        is_found = mark_true(((firsts | lower) == first) & ((lasts | lower) == last)) != 0;
+        is_found = vector_gather_bits(((firsts | lower) == first) & ((lasts | lower) == last)) != 0;
     }
     return is_found;
 }
