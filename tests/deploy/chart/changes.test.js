@@ -416,6 +416,19 @@ describe("an upgrade", () => {
             { lookupd: { config: { max_nodes: 9 } } },
         ])
             assert.equal(await hook(values), "post-upgrade,post-rollback", JSON.stringify(values));
+
+        // A failed attempt may have stored the files a moment ago. helm template renders revision 1.
+        const metadata = { name: "sh.helm.release.v1.shop.v0", namespace: "trade", labels: { status: "failed" } };
+        live.push({ apiVersion: "v1", kind: "Secret", metadata });
+        assert.equal(await hook({}), "post-upgrade,post-rollback");
+    });
+
+    it("does not remove running servers because their entry in merge is empty", async () => {
+        const old = await install(plain);
+        for (const name of ["Deployment/node", "Deployment/lookupd"])
+            await refused(new RegExp(`merge.${name}: it has no entries`), plain, { merge: { [name]: null } });
+        apply(old, []);
+        await accepted(plain, { merge: { "Deployment/lookupd": null } });
     });
 
     it("generates no passwords in place of deleted ones while a server is ready", async () => {

@@ -115,7 +115,20 @@ describe("values", () => {
         const blocks = ["accounts", "cluster", "leafnodes", "mqtt", "redis", "tls", "websocket"];
         const options = [...blocks.map((name) => `config.${name}`), "lookupd.config.http", "lookupd.config.cluster"];
         assert.equal(withEmpty(...options), expected);
-        for (const name of ambiguous) assert.ok(withEmpty(name).includes(`): ${name}: it has no entries; `), name);
+        for (const name of [...ambiguous, "resources.limits", "lookupd.resources.limits", "syncer.resources.requests"])
+            assert.ok(withEmpty(name).includes(`): ${name}: it has no entries; `), name);
+    });
+    it("without entries do not remove the options that the chart writes, such as TLS", () => {
+        const values = `
+            config: {tls: ~, http_port: ~, reload_on_change: ~, cluster: {tls: ~}}
+            lookupd: {config: {tls: ~}}`;
+        assert.deepEqual(render("certificates", ...withValues(values)), rendered.certificates);
+    });
+    it("in podAnnotations reach the pods of all Jobs", () => {
+        const objects = render("default", ...withValues("{checkConfig: always, podAnnotations: {a: b}}"));
+        const jobs = objects.filter(({ kind }) => kind === "Job");
+        assert.ok(jobs.some(({ metadata }) => metadata.name.endsWith("-reload")));
+        for (const { metadata, spec } of jobs) assert.equal(spec.template.metadata.annotations.a, "b", metadata.name);
     });
     it("add to the lists that the chart fills", () => {
         const conf = (component, values) =>

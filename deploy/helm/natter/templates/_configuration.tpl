@@ -219,12 +219,27 @@ websocket:
 {{- $_ := set (first .) $key (concat (kindIs "slice" $wanted | ternary $wanted (list $wanted)) (get (last .) $key) | compact | uniq) -}}
 {{- end }}
 
+{{/* Removes each key without a value from OPTIONS that would remove one of the chart's own, such as `tls`. Takes
+     (list OPTIONS OWN_OPTIONS). */}}
+{{- define "natter.keepOwn" -}}
+{{- range $key, $own := last . -}}
+{{- $wanted := index (first $) $key -}}
+{{- if kindIs "invalid" $wanted -}}
+{{- $_ := unset (first $) $key -}}
+{{- else if and (kindIs "map" $wanted) (kindIs "map" $own) -}}
+{{- include "natter.keepOwn" (list $wanted $own) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* All options of a component, as YAML. Takes (dict "root" $ "component" "node"), or "lookupd". */}}
 {{- define "natter.options" -}}
 {{- $values := eq .component "node" | ternary (omit .root.Values.config "authorization" "accounts") .root.Values.lookupd.config -}}
 {{- $own := include (printf "natter.%s.options" .component) .root | fromYaml -}}
 {{- if $own.Error }}{{ fail $own.Error }}{{ end -}}
-{{- $options := mergeOverwrite (deepCopy $own) (deepCopy $values) -}}
+{{- $values = deepCopy $values -}}
+{{- include "natter.keepOwn" (list $values $own) -}}
+{{- $options := mergeOverwrite (deepCopy $own) $values -}}
 {{- if eq .component "node" -}}
 {{- include "natter.join" (list $options "lookupd" $own) -}}
 {{- include "natter.join" (list $options.cluster "routes" $own.cluster) -}}

@@ -138,8 +138,11 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- range .spec.volumes }}{{ if eq .name "configuration" }}{{ dig "configMap" "name" "" . }}{{ end }}{{ end -}}
 {{- end }}
 
-{{/* Whether a pod has other configuration files than those of this revision. Takes the root. */}}
+{{/* Whether a pod may have other configuration files than those of this revision. After a failed upgrade, it may not
+     have got those that Kubernetes stores. Takes the root. */}}
 {{- define "natter.changesFiles" -}}
+{{- $previous := lookup "v1" "Secret" .Release.Namespace (printf "sh.helm.release.v1.%s.v%d" .Release.Name (sub .Release.Revision 1)) -}}
+{{- if eq (dig "metadata" "labels" "status" "" $previous) "failed" }}true{{ end -}}
 {{- $new := include "natter.newFiles" . | fromYaml -}}
 {{- $pods := dict -}}
 {{- range get . "natter.pods" }}{{ $_ := set $pods (include "natter.configMapOfPod" .) . }}{{ end -}}
@@ -161,6 +164,17 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- range get (first .) "natter.pods" | default list -}}
 {{- if and (include "natter.isServing" .) (contains (last $ | quote) (toJson .spec)) -}}
 {{- include "natter.refuse" (printf "the Secret %s is missing, and the pod %s would refuse new passwords. Restore the Secret, or stop all servers first" (last $) .metadata.name) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Refuses to delete servers that are in use, since their entry in `merge` may only be commented out. Takes the root. */}}
+{{- define "natter.checkKept" -}}
+{{- include "natter.findPods" . -}}
+{{- range get . "natter.pods" | default list -}}
+{{- $key := print "Deployment/" .component -}}
+{{- if and (include "natter.isServing" .) (kindIs "invalid" (get $.Values.merge $key)) -}}
+{{- include "natter.refuse" (printf "merge.%s: it has no entries, which would delete the running pod %s. Remove the key, or delete the Deployment first" $key .metadata.name) -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

@@ -12,6 +12,7 @@
                 90 seconds. It does so earlier only if the pod changes, and Helm cannot change running pods. */}}
 {{- include "natter.restoreDefaults" . }}
 {{- include "natter.check" . }}
+{{- include "natter.checkKept" . }}
 {{- include "natter.checkChange" . }}
 {{- define "natter.steps" }}
 {{- include "natter.findPods" . }}
@@ -60,7 +61,8 @@ spec:
     metadata:
       labels:
         {{- merge (dict "app.kubernetes.io/component" "check" "sidecar.istio.io/inject" "false") $pod.metadata.labels | toYaml | nindent 8 }}
-      annotations: {linkerd.io/inject: disabled, natter/valid-file: "port: 4222"}
+      annotations:
+        {{- merge (dict "linkerd.io/inject" "disabled" "natter/valid-file" "port: 4222") .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       restartPolicy: Never
       {{- omit $pod.spec "affinity" "topologySpreadConstraints" "containers" "initContainers" "volumes" | toYaml | nindent 6 }}
