@@ -120,6 +120,14 @@ it("limits the subscriptions of all connections of an end user, also after a rel
     await until(async () => !(await say(second, subscribe)).includes("-ERR"));
 });
 
+it("closes the connection after a page, which would otherwise count against its end user", async (t) => {
+    const node = await startMember(t, guideConfig());
+    const url = `http://127.0.0.1:${node.websocketPort}/subscribe?subject=news.a&before=now`;
+    const response = await fetch(url, { headers: bearer("ann") });
+    assert.match(await response.text(), /"live"/);
+    assert.equal(response.headers.get("connection"), "close");
+});
+
 it("limits connections and payloads, and names the options", async (t) => {
     const node = await startMember(t, withDefaultPayload());
     const [eve] = await Promise.all(times(50, () => person(node, "eve")));
