@@ -552,8 +552,11 @@ uint64_t count_refill(struct store_client *sc)
     for (struct count_watch **at = &sc->counts, *w; (w = *at) != nullptr;) {
         enum status st = STATUS_MORE;
         uint64_t count = 0;
+        /* A new watcher gets its counter even after the chunk is over, so that the next sweep includes it. */
+        bool is_new = w->request.is_watched && w->counter == nullptr && w->sent_count == NEVER;
 
-        if (now_ns >= w->due_ns && visits++ <= VISITS_MAX && client_has_room(sc->client))
+        if (now_ns >= w->due_ns && (visits++ <= VISITS_MAX || is_new) &&
+            client_has_room(sc->client))
             st = read_count(sc->client, w, &visits, &count);
         if (st == STATUS_OUT_OF_MEMORY) {
             client_close(sc->client, st);

@@ -177,6 +177,19 @@ Test(count, rooms_that_are_watched_at_once_share_their_first_counting)
     cr_expect_eq(count_of(bodies(c), "count 50 "), 100);
 }
 
+/* Each subscription gives the client one chunk, and a counter alone would need ten. */
+Test(count, rooms_that_one_client_watches_share_their_first_counting)
+{
+    const char *text = "";
+
+    for (int i = 0; i < 5000; i++)
+        sayf(backend, "PUB p.%d.%d 1\r\nx\r\n", i, i % 100);
+    for (int i = 0; i < 150; i++)
+        text = text_of("%sSUB $SYS.READ.COUNT.p.*.%d %d\r\n", text, i % 100, i);
+    say(backend, text);
+    cr_expect_eq(count_of(bodies(backend), "count 50 "), 150);
+}
+
 Test(count, request_leaves_out_expired_values_that_maintenance_has_yet_to_remove)
 {
     struct client *subscriber = join_as(0, "backend");
