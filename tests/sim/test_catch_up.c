@@ -222,8 +222,11 @@ Test(sim_catch_up, message_of_a_node_without_rules_causes_no_later_gaps)
     sim_node_reload(&w.sim->nodes[3], without);
     sim_node_start(&w.sim->nodes[3]);
     sim_run_seconds(w.sim, 5);
+    w.is_closed[3] = true; /* only a node with the rule reports gaps */
     for (unsigned i = 0; i < READERS; i++)
-        w.readers[i].budget = UINT32_MAX;
+        reconnect(&w.readers[i], UINT32_MAX);
+    w.is_closed[3] = false;
+    sim_run_seconds(w.sim, 1);
     w.is_wanted[w.count++] = true;
     sim_publish(w.sim, NODE_D, "chat.1.x", "0");
     sim_run_seconds(w.sim, 1);

@@ -91,24 +91,6 @@ describe("a streamed answer", { concurrency: 3 }, () => {
         await stream("answer.ann.1", write());
     });
 
-    for (const limit of ["1mb", "64kb"]) {
-        it(`can have 5 MB, and a value of 2 MB, with a max_payload of ${limit}`, async (t) => {
-            const { stream, watch } = await start(t, {}, `max_payload: ${limit}\n${CONFIG}`);
-            const words = Array.from({ length: 5000 }, (_, i) => `${i}"😀`.padEnd(1000, "x"));
-            const [text, value] = [words.join(""), { image: "é".repeat(1e6) }];
-            const live = watch("answer.ann.1");
-            async function* write() {
-                yield* [...words, value];
-                await until(() => live.parts?.length === 2);
-            }
-            await stream("answer.ann.1", write());
-            for (const answer of [live, watch("answer.ann.1")]) {
-                await answer.reaches("done");
-                assert.ok(answer.text === text && answer.parts[1].image === value.image);
-            }
-        });
-    }
-
     it("reaches a late reader in one change, even if it has outgrown its history", async (t) => {
         const { stream, watch } = await start(t, { constants: { ANSWER_BATCH_MS: 1, CHECKPOINT_MESSAGES_MIN: 5 } });
         const live = watch("short.1");
@@ -235,5 +217,26 @@ describe("a streamed answer", { concurrency: 3 }, () => {
                 await watch("answer.ann.3").reaches("stopped", "a");
             },
         );
+    }
+});
+
+// These keep this process busy for seconds, so nothing runs beside them.
+describe("a large answer", () => {
+    for (const limit of ["1mb", "64kb"]) {
+        it(`can have 5 MB, and a value of 2 MB, with a max_payload of ${limit}`, async (t) => {
+            const { stream, watch } = await start(t, {}, `max_payload: ${limit}\n${CONFIG}`);
+            const words = Array.from({ length: 5000 }, (_, i) => `${i}"😀`.padEnd(1000, "x"));
+            const [text, value] = [words.join(""), { image: "é".repeat(1e6) }];
+            const live = watch("answer.ann.1");
+            async function* write() {
+                yield* [...words, value];
+                await until(() => live.parts?.length === 2);
+            }
+            await stream("answer.ann.1", write());
+            for (const answer of [live, watch("answer.ann.1")]) {
+                await answer.reaches("done");
+                assert.ok(answer.text === text && answer.parts[1].image === value.image);
+            }
+        });
     }
 });
