@@ -168,6 +168,12 @@ function isClosedOnlyByNatsServers({ kind, name, actual }, setup) {
 
 const KNOWN = [
     {
+        line: "A client gets `-ERR` for a message that the node drops",
+        explains: ({ kind, expected, actual }) =>
+            kind === "error" &&
+            String(actual.filter((error) => !error.includes("dropped (jetstream_domain)"))) === String(expected),
+    },
+    {
         line: "| subscribes to `foo.>`, and is allowed `foo.*` | may | may not |",
         omits: (step, setup) =>
             !step.kind &&

@@ -66,12 +66,16 @@ it("closes readers that are behind, and not the publisher whose large message is
     });
     while ((await node.page("connz")).connections[0].pending_bytes < 12e6) await say(publisher, pub("shared", 100_000));
     const message = pub("other", 1_000_000);
-    await new Promise((resolve) => publisher.write(message.slice(0, -10), resolve));
+    let sent = 990_000;
+    await new Promise((resolve) => publisher.write(message.slice(0, sent), resolve));
+    const sender = setInterval(() => publisher.write(message[sent++]), 10);
+    t.after(() => clearInterval(sender));
     const { memory_used: used } = await condition(node);
     await node.reloadAndWait(`max_memory: ${used - 3e6}, write_deadline: "10m"`);
 
     await node.logs("memory.closed");
-    assert.ok(await say(publisher, message.slice(-10)));
+    clearInterval(sender);
+    assert.ok(await say(publisher, message.slice(sent)), node.log);
 });
 
 it("closes stalled subscribers with small backlogs, and not the publisher whose large message is arriving", async (t) => {
