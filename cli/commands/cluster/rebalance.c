@@ -202,10 +202,10 @@ const struct command command_rebalance = {
                "Prints the result at the end. Ctrl-C stops the nodes.\n"
                "\n"
                "Clients should reconnect through nodes.natter, or through a load balancer that\n"
-               "chooses the node with the fewest connections. Otherwise some come back, as behind\n"
-               "a Kubernetes Service. A node then stops, at the latest after it has disconnected\n"
-               "1.5 times its excess. The command starts another run as long as the last one has\n"
-               "lowered the excess, so a client can move more than once.\n",
+               "chooses the node with the fewest connections. Otherwise some come back, as\n"
+               "behind a Kubernetes Service. A node then stops, at the latest after it has\n"
+               "disconnected 1.5 times its excess. The command starts another run as long as the\n"
+               "last one has lowered the excess, so a client can move more than once.\n",
     .examples = "  natter rebalance --dry-run\n"
                 "  natter rebalance --cluster shop\n",
     .groups = {&option_group, &daemon_group},

@@ -370,7 +370,7 @@ describe("an upgrade", () => {
             assert.match(open, new RegExp(`^${block}: \\{\n(  .*\n)*  host: "0.0.0.0"`, "m"));
         assert.doesNotMatch(open, /users: \[\]/);
         const tls = { clients: { enabled: true, secretName: "clients" } };
-        const mixed = await text({ ...ports, tls, config: { redis: { tls: null } } });
+        const mixed = await text({ ...ports, tls, config: { redis: { no_tls: true } } });
         assert.match(mixed, /^redis: \{\n(  .*\n)*  no_tls: true/m);
         assert.match(mixed, /^mqtt: \{\n(  .*\n)*  tls: \{/m);
     });

@@ -129,10 +129,10 @@ function* countsMatchValues(record) {
     }
 }
 
-// A POST holds no value, and the CLI closes its connection after each message.
+// A POST holds no value. The CLI closes its connection after each message, and natter.js without subscriptions soon.
 function* presenceFollowsConnections(record) {
     const isConnected = ({ connection, publisher }) =>
-        !connection.isClosed && !["http", "cli"].includes(publisher.protocol);
+        !connection.isClosed && !["http", "cli", "javascript_backend"].includes(publisher.protocol);
     const lastFault = record.rounds.findLastIndex(({ fault }) => fault);
     for (const audit of record.audits.filter(
         (audit) => audit.channel.store.kind === "presence" && !model.isAtLeaf(audit),
