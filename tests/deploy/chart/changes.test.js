@@ -505,7 +505,8 @@ describe("an upgrade", () => {
         await refused(/lookupd\.config\.cluster\.name: .*clusterName/, required, {
             lookupd: { config: { cluster: { name: "a" } } },
         });
-        await refused(/switch TLS off in two steps/, required, { lookupd: { config: { cluster: { tls: null } } } });
+        const withEmptyKey = await accepted(required, { lookupd: { config: { cluster: { tls: null } } } });
+        assert.deepEqual(files(withEmptyKey), files(await accepted(required)));
     });
 
     it("needs a password in common", async () => {
