@@ -54,6 +54,18 @@ function* confirmedJobsRun(record) {
 // The retry of a job that its queue's owner has not confirmed may run a second time.
 const mayBeInDoubt = (attempt) => !model.isConfirmed(attempt) && (attempt.round.fault || attempt.round.isSlow);
 
+// Attempts that race at different nodes are separate messages. If the queue refuses one, its retry runs in its place.
+const racesRefusedTwin = (attempt) =>
+    attempt.twins.some(
+        (twin) =>
+            twin.server !== attempt.server &&
+            twin.sentAt < attempt.answeredAt &&
+            attempt.sentAt < twin.answeredAt &&
+            !model.isConfirmed(twin) &&
+            model.wasAccepted(twin) &&
+            model.wasAccepted(attempt),
+    );
+
 function* jobsRunOnce(record) {
     for (const { channel, group, isTight, runs } of queuesOf(record)) {
         for (const [i, attempt] of runs.entries()) {
@@ -66,6 +78,7 @@ function* jobsRunOnce(record) {
                 twin.number < attempt.number &&
                 runs.includes(twin) &&
                 !mayBeInDoubt(twin) &&
+                !racesRefusedTwin(twin) &&
                 model.remembersId(record, twin, attempt);
             const original = attempt.twins.find(isOriginal);
             if (original) yield finding("a job and its retry both ran", `the queue ${group} ran`, original, attempt);
