@@ -398,7 +398,8 @@ function remedyTests() {
         const pair = await startPair(
             t,
             ROUTE,
-            `accounts { SHOP { users: [
+            `authorization { timeout: 45 }
+            accounts { SHOP { users: [
             { user: bulk, password: bulk, ${limits} }, { user: web, password: web } ] } }`,
         );
         const [requester, bulk] = [await bystander(t, pair, "web"), await prepareBulk(t, pair, 7, "bulk")];
@@ -411,7 +412,8 @@ function remedyTests() {
         const pair = await startPair(
             t,
             ROUTE,
-            `accounts {
+            `authorization { timeout: 45 }
+            accounts {
             BULK { users: [ { user: bulk, password: bulk } ] }, WEB { users: [ { user: web, password: web } ] } }`,
         );
         const [requester, bulk] = [await bystander(t, pair, "web"), await prepareBulk(t, pair, 20, "bulk")];
