@@ -21,11 +21,12 @@ void answers_open(struct answers *a, const char *prefix)
 void answers_ask(struct answers *a, const char *subject, const char *payload)
 {
     a->sent_ns = clock_now_ns();
-    if (a->status == CONNECTION_OK)
+    if (a->status == CONNECTION_OK) {
         a->status = connection_publish(a->connection,
                                        &(struct nats_message){.subject = bytes_of_str(subject),
                                                               .reply = bytes_of_str(a->inbox),
                                                               .payload = bytes_of_str(payload)});
+    }
 }
 
 static double elapsed_ms(const struct answers *a)

@@ -774,13 +774,15 @@ const char *connection_explain(const struct connection *c, enum connection_resul
 enum command_status connection_failed(const struct connection *c, enum connection_result result,
                                       const char *doing)
 {
-    if (result == CONNECTION_TIMED_OUT)
+    if (result == CONNECTION_TIMED_OUT) {
         return report_failure(COMMAND_TIMED_OUT,
                               "cannot %s: the server at %s did not answer in time", doing,
                               c->servers.shown);
-    if (result == CONNECTION_TOO_LARGE)
+    }
+    if (result == CONNECTION_TOO_LARGE) {
         return report_failure(COMMAND_FAILED,
                               "cannot %s: the server accepts at most %lld bytes in a message",
                               doing, (long long)c->client.info.max_payload);
+    }
     return report_failure(COMMAND_FAILED, "cannot %s: %s", doing, connection_explain(c, result));
 }

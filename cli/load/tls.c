@@ -178,10 +178,12 @@ ssize_t tls_read(struct tls *tls, int fd, char *buffer, size_t room, int flags)
     while (len == 0 && !has_ended) {
         ssize_t n = read_encrypted(fd, data, flags);
 
-        if (n <= 0)
+        if (n <= 0) {
+            sealed = (struct bytes){};
             return n;
+        }
         len = open_records(tls, buffer, room, &has_ended);
     }
-    sealed.len = 0; /* a stream that has ended leaves a rest */
+    sealed = (struct bytes){}; /* a stream that has ended leaves a rest */
     return (ssize_t)len;
 }

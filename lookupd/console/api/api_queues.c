@@ -60,10 +60,11 @@ static void note_lost_nodes(struct queues *queues, const struct registry *regist
 
         if (loss->kind == INCIDENT_LOST &&
             json_read_number(json_object_get(registry->lost_depths, loss->texts[INCIDENT_NODE_ID]),
-                             key) > 0)
+                             key) > 0) {
             note_loss(queues, json_object_get(queues->rows, key),
                       (registry->wall_ns - min_of(loss->at_ns, registry->wall_ns)) /
                           CLOCK_NS_PER_MS);
+        }
     }
 }
 

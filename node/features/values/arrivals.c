@@ -192,7 +192,7 @@ static enum limit find_limit(struct store *store, const struct rule *rule,
     const struct publisher *pub;
 
     if (!arrival->may_refuse || limit != LIMIT_NONE || !rule_has_presence(rule) ||
-        a->message.payload.len == a->message.header_len ||
+        store->pinned == nullptr || a->message.payload.len == a->message.header_len ||
         (store->pinned->held != nullptr && !client_holds_published_values(arrival->client)))
         return limit;
     pub = store_client_get_publisher(arrival->client, store);
@@ -297,11 +297,12 @@ static bool add_messages(struct store *store, struct shard *shard, const struct 
         has_hole |= a.is_missing;
         /* Another node has accepted a version that is outdated here. */
         if (rule->is_versioned && !a.has_won && a.refusal == nullptr &&
-            store->pinned->value != nullptr)
+            store->pinned->value != nullptr) {
             ignore_message(store, shard, arrival, i, (struct verdict){.kind = VERDICT_OUTDATED},
                            store->pinned->value);
-        else
+        } else {
             has_won = a.has_won;
+        }
     }
     /* A message that was lost for lack of memory must not count as arrived, so that the node fetches it later. */
     if (has_hole) {

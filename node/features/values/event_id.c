@@ -115,11 +115,12 @@ static void write_message(const struct store *store, const struct version_vector
     struct id id = {.account = digest_account(store->name), .count = 1};
 
     id.listed[0].sequence_id = sequence_id;
-    if (sequence != nullptr)
+    if (sequence != nullptr) {
         id.listed[0].time_ns =
             reached_ns(sequences, position, (uint32_t)(sequence - sequences->items));
-    else
+    } else {
         id.listed[0].time_ns = position == nullptr ? sequences->horizon_ns : position->default_ns;
+    }
     write_id(&id, out);
 }
 

@@ -129,6 +129,7 @@ void receipts_check_duplicates(struct work_queue *q)
         }
     }
     while ((r = q->duplicates.oldest) != nullptr) {
+        /* Freed receipts have left their list: NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
         QUEUE_REMOVE(&q->duplicates, r);
         r->due_ns = queue_now_ns(q) + INTAKE_CONFIRM_NS;
         r->id = all->last_id;
@@ -184,8 +185,10 @@ static bool has_waited(const struct work_account *all, const struct receipt *r)
 {
     const struct receipt *job = all->receipts.oldest;
 
-    return r->link_cid == 0 && r == r->list->oldest &&
-           (job == nullptr || job == r || job->id > r->id);
+    if (r->link_cid != 0 || r != r->list->oldest)
+        return false;
+    /* Freed receipts have left their list: NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+    return job == nullptr || job == r || job->id > r->id;
 }
 
 static uint64_t expire_list(struct work_account *all, struct receipt_list *list, uint64_t now_ns,
@@ -196,13 +199,15 @@ static uint64_t expire_list(struct work_account *all, struct receipt_list *list,
         if (r->due_ns <= now_ns ||
             (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == nullptr))
             end_receipt(all, r, LOSS_UNCONFIRMED);
-        else if (has_waited(all, r))
+        else if (has_waited(all, r)) {
             end_receipt(all, r,
                         has_attempt_failed(all, r->duplicate_key, now_ns) ? LOSS_UNCONFIRMED
                                                                           : LOSS_NONE);
-        else if (!checks_all)
+        } else if (!checks_all) {
             break;
+        }
     }
+    /* Freed receipts have left their list: NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     return list->oldest == nullptr ? UINT64_MAX : list->oldest->due_ns;
 }
 

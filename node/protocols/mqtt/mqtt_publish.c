@@ -262,10 +262,11 @@ size_t mqtt_skip(struct mqtt_client *m, size_t len)
 {
     len = min_of(len, m->skipped_bytes);
     m->skipped_bytes -= (uint32_t)len;
-    if (m->skipped_bytes == 0)
+    if (m->skipped_bytes == 0) {
         answer_message(
             m, m->skipped_qos, m->skipped_id,
             (struct published){.status = STATUS_OK, .verdict = verdict_of_loss(LOSS_TOO_LARGE)});
+    }
     return len;
 }
 
