@@ -168,7 +168,7 @@ tls.cluster: the {{ .new_ca_file.source }} does not have the same CA certificate
 {{- end -}}
 {{- end }}
 
-{{/* Refuses to delete servers that are in use, since their entry in `merge` may only be commented out. Takes the root. */}}
+{{/* Refuses to delete running servers, since their entry in `merge` may only be commented out. Takes the root. */}}
 {{- define "natter.checkKept" -}}
 {{- include "natter.findPods" . -}}
 {{- range get . "natter.pods" | default list -}}
