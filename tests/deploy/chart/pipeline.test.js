@@ -1,5 +1,5 @@
 "use strict";
-// What a deployment pipeline relies on, on a real Kubernetes whose kubelet has its normal delays: ./kubernetes runs
+// Tests the needs of a deployment pipeline on a real Kubernetes whose kubelet has its normal delays: ./kubernetes runs
 // this script inside. Each case builds on the release that the previous one has left.
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
