@@ -57,6 +57,15 @@ static bool accepts_standby(void *arg, const char *address, const char *node)
     return node == nullptr || !is_node_in_use(s, node);
 }
 
+/* Whether the node of the first connection has confirmed its subscriptions. */
+static bool is_first_registered(const struct sidecar *s)
+{
+    const struct connection *c = &s->links[0].link.connection;
+
+    return connection_is_open(c) && c->open_count == s->open_count &&
+           c->client.pong_count >= s->ping;
+}
+
 static void advance_standby(struct sidecar *s, struct sidecar_link *l)
 {
     const struct connection *first = &s->links[0].link.connection;
@@ -71,10 +80,10 @@ static void advance_standby(struct sidecar *s, struct sidecar_link *l)
         report_need_memory(micro_service_start(&l->link, &s->service));
     }
     micro_service_refresh(&l->link);
-    /* While the first connection is lost, this one may be the last, and closing it would deregister the instance. */
+    /* Until the first connection has registered, this one may be the last, and closing it would remove the instance. */
     if (l->is_refused || connection_has_ended(c))
         end_link(l, l->is_refused || c->open_count == 0);
-    else if (connection_is_open(c) && connection_is_open(first) &&
+    else if (connection_is_open(c) && is_first_registered(s) &&
              (c->client.info.ldm || text_equal(c->client.info.server_id, s->service.first_node)))
         end_link(l, false);
 }
@@ -135,7 +144,7 @@ static enum command_status advance_first(struct sidecar *s)
         micro_service_locate(&l->link);
         note_node(s, c->address, s->service.first_node);
     }
-    if (c->client.pong_count < s->ping)
+    if (!is_first_registered(s))
         return COMMAND_DONE;
     if (*c->denial != '\0' && !s->has_warned)
         report_error("some requests about %s will get no reply: %s", name, c->denial);

@@ -7,6 +7,7 @@ const { execFileSync, spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const net = require("node:net");
+const readline = require("node:readline");
 const nats = require("nats");
 const { file, programs, spawnChild, startProcess, until, withCluster, writeFile } = require("../../support/harness");
 
@@ -163,6 +164,43 @@ it(
         await expectNoLoss();
     }),
 );
+
+// Answers PINGs, and emits "registration" for the one after the subscriptions, with a function that answers it.
+async function startScriptedNode(t, id) {
+    const server = net.createServer((socket) => {
+        let isRegistering = false;
+        const pong = () => socket.write("PONG\r\n");
+        socket.on("error", () => {}).unref();
+        socket.write(`INFO {"server_id":"${id}","max_payload":1000}\r\n`);
+        readline.createInterface({ input: socket }).on("line", (line) => {
+            if (line.startsWith("SUB $SRV.PING.web.")) isRegistering = true;
+            else if (line === "PONG") socket.emit("pong");
+            else if (line === "PING" && isRegistering) server.emit("registration", socket, pong);
+            else if (line === "PING") pong();
+            if (line === "PING") isRegistering = false;
+        });
+    });
+    t.after(() => server.close());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    return server;
+}
+
+it("a sidecar that moves to the node of its standby connection keeps that until it has registered", async (t) => {
+    const [a, b] = [await startScriptedNode(t, "A"), await startScriptedNode(t, "B")];
+    register(t, "-s", [a, b].map((node) => `127.0.0.1:${node.address().port}`).join(), "--connections", "2");
+    const [first, confirmFirst] = await once(a, "registration");
+    confirmFirst();
+    const [standby, confirmStandby] = await once(b, "registration");
+    const closed = new Promise((resolve) => standby.on("close", () => resolve("closed")));
+    confirmStandby();
+
+    first.destroy();
+    const [, confirmMove] = await once(b, "registration");
+    standby.write("PING\r\n");
+    assert.equal(await Promise.race([once(standby, "pong").then(() => "open"), closed]), "open");
+    confirmMove();
+    await closed;
+});
 
 it(
     "a sidecar retries a node that has refused its standby connection",
