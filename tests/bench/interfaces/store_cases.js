@@ -11,6 +11,7 @@ const { INTERFACES, dependency, natsPublish, open, times } = require("./clients.
 const ROOMS = 997;
 const HISTORY = 5; // short, so that the warm-up with full rounds fills it
 const SIZES = [40, 60, 90, 120, 180, 250, 400, 600, 900, 3000];
+const CONFIRMED = "HTTP/1.1 20"; // 204, or 202 if callgrind has made the other nodes late
 
 /** @param {string} seed @returns {string} */
 const uuidOf = (seed) =>
@@ -49,12 +50,12 @@ const PUBLISHERS = {
     post: {
         port: "http",
         write: ([message]) => INTERFACES.http.publish(message, {}),
-        confirmation: () => ["HTTP/1.1 204", 1],
+        confirmation: () => [CONFIRMED, 1],
     },
     batch: {
         port: "http",
         write: (messages) => INTERFACES["http-batch"].batch(messages.map(lineOf).join(""), {}),
-        confirmation: () => ["HTTP/1.1 204", 1],
+        confirmation: () => [CONFIRMED, 1],
     },
     acks: {
         port: "nats",
