@@ -3,6 +3,7 @@
 #include "lib/base/text.h"
 
 #include <endian.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #define XXH_INLINE_ALL
@@ -21,16 +22,28 @@ static uint64_t hash_secret[BYTES_HASH_SECRET_BYTES / sizeof(uint64_t)] = {
 bool bytes_to_u64(struct bytes text, uint64_t max, uint64_t *out)
 {
     uint64_t value = 0;
+    size_t i = 0;
 
-    if (text.len == 0)
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
+    /* The stamp of each stored message has three times of 19 digits, so take eight at once. 16 cannot overflow. */
+    for (uint64_t word; i + sizeof word <= text.len && i < 16; i += sizeof word) {
+        memcpy(&word, text.data + i, sizeof word);
+        word = le64toh(word) ^ 0x3030303030303030;
+        if (((word | (word + 0x7676767676767676)) & 0x8080808080808080) !=
+            0) /* a byte is above 9 */
+            return false;
+        /* Join neighbours to numbers of two digits, then of four, and then of eight. */
+        word = (word * 10 + (word >> 8)) & 0x00ff00ff00ff00ff;
+        word = (word * 100 + (word >> 16)) & 0x0000ffff0000ffff;
+        value = value * 100000000 + (uint32_t)(word * 10000 + (word >> 32));
+    }
+    for (; i < text.len; i++) {
         unsigned digit = (unsigned)(unsigned char)text.data[i] - '0';
 
-        if (digit > 9 || value > max / 10 || digit > max - value * 10)
+        if (digit > 9 || ckd_mul(&value, value, 10) || ckd_add(&value, value, digit))
             return false;
-        value = value * 10 + digit;
     }
+    if (text.len == 0 || value > max)
+        return false;
     *out = value;
     return true;
 }

@@ -3,6 +3,7 @@
 #include "lib/base/random.h"
 
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -67,6 +68,29 @@ Test(bytes, to_u64_reads_numbers_up_to_the_maximum)
     cr_expect_eq(n, 7);
     cr_expect(read_number("18446744073709551615", UINT64_MAX, &n));
     cr_expect_eq(n, UINT64_MAX);
+}
+
+Test(bytes, to_u64_reads_any_byte_at_any_place_as_strtoull_does)
+{
+    for (size_t len = 1; len <= 22; len++) {
+        for (size_t at = 0; at < len; at++) {
+            for (int c = 1; c < 256; c++) {
+                char digits[] = "0018446744073709551615";
+                uint64_t expected;
+                uint64_t n = 0;
+                bool is_valid;
+
+                digits[at] = (char)c;
+                digits[len] = '\0';
+                errno = 0;
+                expected = strtoull(digits, nullptr, 10);
+                is_valid = c >= '0' && c <= '9' && errno == 0;
+                if (read_number(digits, UINT64_MAX, &n) != is_valid ||
+                    n != (is_valid ? expected : 0))
+                    cr_assert_fail("%s", digits);
+            }
+        }
+    }
 }
 
 Test(bytes, to_u64_rejects_other_text_and_keeps_the_result)
