@@ -310,10 +310,16 @@ static struct queued_message *queued_after(const struct sequence *sequence, uint
     return (struct queued_message *)tree_after(sequence->queue, compare_queued, &time_ns);
 }
 
+static struct queued_message *first_queued(const struct sequence *sequence)
+{
+    return (struct queued_message *)tree_first(sequence->queue);
+}
+
+/* <n> must be the first of its queue. */
 static void take_from_sequence(struct store *store, struct sequence *sequence,
                                const struct queued_message *n)
 {
-    tree_remove(&sequence->queue, compare_queued, &n->time_ns);
+    tree_remove_if_first(&sequence->queue, &n->node);
     store->queued_bytes -= bytes_of_queued(n);
 }
 
@@ -343,7 +349,7 @@ void dispatch_drop(struct store *store, struct sequence *sequence, uint64_t time
 {
     struct queued_message *n;
 
-    while ((n = queued_after(sequence, 0)) != NULL && n->time_ns <= time_ns) {
+    while ((n = first_queued(sequence)) != NULL && n->time_ns <= time_ns) {
         take_from_sequence(store, sequence, n);
         free(n);
     }
@@ -372,7 +378,7 @@ static struct sequence *find_next(const struct store *store, struct queued_messa
 
         if (!sequence_is_history(sequence->id) || sequence->released_ns == sequence->settled_ns)
             continue;
-        n = queued_after(sequence, 0);
+        n = first_queued(sequence);
         if (n == NULL || n->time_ns > sequence->settled_ns ||
             sequence->unqueued_ns > sequence->released_ns) {
             *next = NULL;

@@ -447,15 +447,6 @@ static void unlink_tombstone(struct store *store, const struct tombstone *tombst
         tree_remove(&store->tombstones, compare_tombstone, &tombstone->change);
 }
 
-/* Records a removal in the sequence <id>, which does not say what the subject was. */
-static void forget_subject(struct store *store, uint32_t id, uint64_t time_ns, uint64_t change)
-{
-    struct sequence *sequence = sequences_find(&store->sequences, id);
-
-    if (sequence != NULL)
-        sequences_note_forgotten(sequence, time_ns, change);
-}
-
 void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id, uint64_t time_ns)
 {
     struct tombstone *tombstone = s == NULL ? NULL : s->tombstones;
@@ -475,7 +466,7 @@ void tombstone_add(struct store *store, struct subject *s, uint32_t sequence_id,
         s->tombstones = tombstone;
         store->tombstone_bytes += (uint64_t)TOMBSTONE_BYTES + s->len;
     } else {
-        forget_subject(store, sequence_id, time_ns, ++store->change);
+        sequences_note_forgotten(known, time_ns, ++store->change);
         return;
     }
     tombstone->time_ns = max_of(tombstone->time_ns, time_ns);
@@ -492,7 +483,8 @@ void tombstone_forget(struct store *store, struct tombstone *tombstone)
     while (*at != tombstone)
         at = &(*at)->next;
     *at = tombstone->next;
-    forget_subject(store, tombstone->sequence_id, tombstone->time_ns, tombstone->change);
+    sequences_note_forgotten(sequences_find(&store->sequences, tombstone->sequence_id),
+                             tombstone->time_ns, tombstone->change);
     unlink_tombstone(store, tombstone);
     store->tombstone_bytes -= (uint64_t)TOMBSTONE_BYTES + s->len;
     free(tombstone);

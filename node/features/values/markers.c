@@ -94,21 +94,12 @@ bool marker_concerns(const struct marker *marker, struct bytes pattern)
 
 /* --- the list --------------------------------------------------------------------------------- */
 
-/* From now on, each reader before this time gets a gap, whatever its subjects. */
-static void forget_scope(struct store *store, uint32_t sequence_id, uint64_t time_ns,
-                         uint64_t change)
-{
-    struct sequence *sequence = sequences_find(&store->sequences, sequence_id);
-
-    if (sequence != nullptr)
-        sequences_note_forgotten(sequence, time_ns, change);
-}
-
 static void forget_marker(struct store *store, struct marker **at)
 {
     struct marker *marker = *at;
 
-    forget_scope(store, marker->sequence_id, marker->time_ns, marker->change);
+    sequences_note_forgotten(sequences_find(&store->sequences, marker->sequence_id),
+                             marker->time_ns, marker->change);
     *at = marker->next;
     free(marker);
 }
@@ -131,7 +122,8 @@ static void keep_in_list(struct store *store, const struct stamp *stamp, struct 
             return;
         *at = marker->next;
     } else if ((marker = malloc(sizeof *marker + scope.len)) == nullptr) {
-        forget_scope(store, stamp->sequence_id, stamp->time_ns, ++store->change);
+        sequences_note_forgotten(sequences_find(&store->sequences, stamp->sequence_id),
+                                 stamp->time_ns, ++store->change);
         return;
     }
     *marker = (struct marker){.next = store->markers,

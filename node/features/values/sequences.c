@@ -151,6 +151,8 @@ struct sequence *sequences_note_time(struct store *store, uint32_t id, uint64_t 
 
 void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint64_t change)
 {
+    if (sequence == nullptr)
+        return;
     sequence->first_ns = min_of(sequence->first_ns, time_ns);
     sequence->forgotten_ns = max_of(sequence->forgotten_ns, time_ns);
     sequence->forgotten_change = max_of(sequence->forgotten_change, change);

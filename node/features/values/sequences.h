@@ -127,7 +127,8 @@ struct sequence *sequences_note_time(struct store *store, uint32_t id, uint64_t 
 /* Notes that <count> messages with this stamp have arrived. */
 void sequences_note_messages(struct store *store, const struct stamp *stamp, uint32_t count);
 
-/* Notes that messages up to this time are gone without a tombstone. <change> is the change number of their removal. */
+/* Notes that messages up to this time are gone without a tombstone, so that each reader before it gets a gap, whatever
+ * its subjects. <change> is the change number of their removal. Accepts NULL. */
 void sequences_note_forgotten(struct sequence *sequence, uint64_t time_ns, uint64_t change);
 
 /* Takes over the progress of another node, after that node has sent all that it has of the sequence. */
