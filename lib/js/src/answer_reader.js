@@ -58,7 +58,8 @@ class AnswerReader {
     #take({ data, ageMs, stored }) {
         const content = JSON.parse(data);
         const isProgress = "slice" in content ? this.#takeSlice(content) : this.#takeMessage(content);
-        if (isProgress || this.#progressAt === undefined) this.#progressAt = now() - ageMs;
+        if (isProgress || this.#progressAt === undefined)
+            this.#progressAt = Math.max(this.#progressAt ?? -Infinity, now() - ageMs); // a gap repeats old slices
         if (stored) this.#updateSoon();
         else this.#update();
     }

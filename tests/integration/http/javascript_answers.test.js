@@ -78,6 +78,32 @@ describe("a streamed answer", { concurrency: 3 }, () => {
         await until(() => gaps.splice(0).forEach((ongap) => ongap?.()) ?? answer.state === "stopped", "it ends");
     });
 
+    it("is not incomplete because its reader gets old slices again after a gap", async (t) => {
+        const { connect, watch } = await start(t, { constants: { ANSWER_IDLE_MS: 600_000 } });
+        const first = JSON.stringify({ number: 0, part: "a" });
+        const slice = (offset, end) => ({ slice: "s", offset, total: first.length, text: first.slice(offset, end) });
+        const history = [
+            { data: JSON.stringify(slice(0, 5)), stored: true, ageMs: 900_000 },
+            { data: JSON.stringify(slice(5)), stored: true, ageMs: 900_000 },
+            { data: JSON.stringify({ number: 1, part: "b" }), stored: true, ageMs: 0 },
+        ];
+        const [natter, gaps] = [connect(), []];
+        const { subscribe } = natter;
+        natter.subscribe = (subject, options, onmessage) => {
+            function onlive() {
+                history.forEach(onmessage);
+                options.onlive();
+                gaps.push(options.ongap);
+            }
+            return subscribe.call(natter, subject, { ...options, onlive }, onmessage);
+        };
+        const answer = watch("answer.ann.1", natter);
+        await until(() => gaps.length === 1);
+        gaps[0]();
+        await until(() => gaps.length === 2);
+        assert.deepEqual(answer.changes, ["writing: ab"]);
+    });
+
     it("joins the parts that follow each other closely", async (t) => {
         const { backend, stream, watch } = await start(t, { constants: { ANSWER_BATCH_MS: 1000 } });
         const answer = watch("answer.ann.1");
