@@ -40,8 +40,8 @@ async function start(t) {
         );
         return requests;
     }
-    function open({ follows = true, transport: options, ...init } = {}) {
-        const transport = new NatterChatTransport(client({ token: sign(3600) }), { prefix: "chat.ann", ...options });
+    function open({ natter = client({ token: sign(3600) }), follows = true, transport: options, ...init } = {}) {
+        const transport = new NatterChatTransport(natter, { prefix: "chat.ann", ...options });
         const chat = new Chat({ id: "a.1", transport, ...init });
         const { id, sendMessage, stop } = chat;
         const setMessages = (update) => (chat.messages = update(chat.messages));
@@ -59,6 +59,19 @@ function pausing() {
         yield* await promise.then(() => text("b"));
     }
     return { answer, release };
+}
+
+// The first subscription to a subject that ends with <suffix> gets a gap in place of each message, as it does if its
+// node fetches them after a partition. Resolves when that subscription is live.
+function reportOnlyGaps(natter, suffix) {
+    const { subscribe } = natter;
+    return new Promise((onlive) => {
+        natter.subscribe = (subject, options, onmessage) => {
+            if (!subject.endsWith(suffix)) return subscribe.call(natter, subject, options, onmessage);
+            natter.subscribe = subscribe;
+            return natter.subscribe(subject, { ...options, onlive }, () => options.ongap?.());
+        };
+    });
 }
 
 describe("NatterChatTransport", { concurrency: 2 }, () => {
@@ -108,6 +121,28 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
         const requests = serve(({ abortSignal }) => (abortSignal.aborted ? [] : step(...text("too late"))));
         await until(() => requests.length > 0);
         assert.ok(requests[0].abortSignal.aborted);
+    });
+
+    it("follows a question that its node has reported only as a gap", async (t) => {
+        const { client, open, serve } = await start(t);
+        serve(() => step(...text("a")));
+        const natter = client({ token: sign(3600) });
+        const live = reportOnlyGaps(natter, ".ask");
+        const follower = open({ natter });
+        await live;
+        await open().sendMessage({ text: "q" });
+        await shows(follower, "q,a");
+    });
+
+    it("ends a queued question whose stop its node has reported only as a gap", async (t) => {
+        const { client, open } = await start(t);
+        const natter = client({ token: sign(3600) });
+        const live = reportOnlyGaps(natter, ".stop");
+        const tabs = [open({ natter }), open()];
+        tabs[0].sendMessage({ text: "q" });
+        await Promise.all([live, shows(tabs[1], "q", "submitted")]);
+        await tabs[1].stop();
+        await shows(tabs[0], "q");
     });
 
     it("lets the answer go on after an unmount, and resumes it without follow()", async (t) => {
