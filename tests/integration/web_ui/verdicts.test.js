@@ -98,6 +98,14 @@ for (const [verdict, subject, first, second, text] of [
     });
 }
 
+test("a trace shows a subscriber whose name has a control character", async (t) => {
+    const odd = await connect({ servers: shop.getServer(), reconnect: false, name: "odd\u0085name" });
+    t.after(() => odd.close());
+    odd.subscribe("odd");
+    await odd.flush();
+    await check(send("Trace", "odd", { hasSubscriber: false }), /It would reach 1 subscriber\./, false);
+});
+
 test("a full work queue is named, and other subscribers receive the message", async () => {
     shop.publish("jobs.a", "x".repeat(600));
     for (const button of ["Publish", "Request"])

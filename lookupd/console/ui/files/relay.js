@@ -44,13 +44,15 @@ function readMessage({ line, base64 = "" }) {
     const headerLength = operation === "HMSG" ? Number(rest.pop()) : 0;
     const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
     const [version, ...fields] = new TextDecoder().decode(bytes.subarray(0, headerLength)).split("\r\n");
-    const text = textOf(bytes.subarray(headerLength), length > bytes.length);
+    const body = bytes.subarray(headerLength);
+    const text = textOf(body, length > bytes.length);
     return {
         subject,
         reply: rest[0],
         status: version.split(" ")[1],
         headers: fields.map((field) => /^([^:]+):\s*(.*)$/s.exec(field)?.slice(1)).filter(Boolean),
-        payload: text ?? hexOf(bytes.subarray(headerLength)),
+        body,
+        payload: text ?? hexOf(body), // for display
         isBinary: text === null,
         size: length - headerLength,
         truncated: length > bytes.length,

@@ -56,7 +56,7 @@ async function collectEvents(operations, node) {
         for await (const { message } of relay(operations, { node, signal, isLenient: true })) {
             if (message === undefined) continue;
             /** @type {TraceEvent} */
-            const event = JSON.parse(message.payload);
+            const event = JSON.parse(new TextDecoder().decode(message.body));
             const isFirst = event.events[0].kind === KINDS.client;
             events.set(isFirst ? "" : event.request?.header?.["Nats-Trace-Hop"]?.[0], event);
             for (const entry of event.events) expected.add(nextHop(entry) ?? "");
