@@ -195,6 +195,15 @@ void call_put_name_tag(const struct api_call *call, struct bytes account)
     json_put_str_if(&call->reply->body, "name_tag", account_names_get(call->registry, account));
 }
 
+void call_put_json(const struct api_call *call, const char *name, const json_t *value, size_t flags)
+{
+    char *text = json_dumps(value, JSON_COMPACT | flags);
+
+    json_put_raw(&call->reply->body, name, bytes_of_str(text_or_empty(text)));
+    call->reply->body.has_failed |= text == nullptr;
+    free(text);
+}
+
 bool call_text(struct api_call *call, const char *name, char *out, size_t size)
 {
     if (http_request_parameter(call->request, name, out, size) != HTTP_PARAMETER_BAD)

@@ -6,6 +6,7 @@
 #ifndef NATTER_LOOKUPD_HTTP_CALL_H
 #define NATTER_LOOKUPD_HTTP_CALL_H
 
+#include "lib/json/read.h"
 #include "lib/nats/server_info.h"
 #include "lookupd/http/api.h"
 
@@ -90,6 +91,10 @@ bool call_account(struct api_call *call, char out[CALL_ACCOUNT_SIZE]);
 
 /* Writes "name_tag" if <account> is a key whose name is known. */
 void call_put_name_tag(const struct api_call *call, struct bytes account);
+
+/* Writes <value> into the reply. <flags> are those of json_dumps(), besides JSON_COMPACT. */
+void call_put_json(const struct api_call *call, const char *name, const json_t *value,
+                   size_t flags);
 
 /* "" if the parameter is missing. */
 bool call_text(struct api_call *call, const char *name, char *out, size_t size);

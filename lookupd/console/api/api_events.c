@@ -23,25 +23,17 @@ static bool read_last_event_id(struct api_call *call, char id[ID_SIZE])
     return true;
 }
 
-static bool read_filter(struct api_call *call, struct event_filter *wish)
-{
-    struct subjects_scope scope;
-
-    if (!call_scope(call, &scope))
-        return false;
-    snprintf(wish->cluster, sizeof wish->cluster, "%.*s", BYTES_ARG(scope.cluster));
-    snprintf(wish->account, sizeof wish->account, "%.*s", BYTES_ARG(scope.account));
-    return true;
-}
-
 void api_events(struct api_call *call)
 {
     const struct event_log *events = &call->registry->events;
     struct api_reply *reply = call->reply;
+    struct subjects_scope scope;
     char id[ID_SIZE];
 
-    if (!read_last_event_id(call, id) || !read_filter(call, &reply->wish))
+    if (!read_last_event_id(call, id) || !call_scope(call, &scope))
         return;
+    snprintf(reply->wish.cluster, sizeof reply->wish.cluster, "%.*s", BYTES_ARG(scope.cluster));
+    snprintf(reply->wish.account, sizeof reply->wish.account, "%.*s", BYTES_ARG(scope.account));
     reply->content_type = "text/event-stream";
     reply->is_events = call->request->method == HTTP_GET;
     reply->next = events->last + 1;

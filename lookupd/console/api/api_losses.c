@@ -6,8 +6,6 @@
 #include "lookupd/http/call.h"
 #include "lookupd/registry/members/member.h"
 
-#include <stdlib.h>
-
 struct losses {
     json_t *rows;
     json_t *outages;
@@ -78,15 +76,6 @@ static void ask_nodes(struct api_call *call)
     }
 }
 
-static void put_list(struct buffer *out, const char *name, const json_t *list)
-{
-    char *text = json_dumps(list, JSON_COMPACT);
-
-    json_put_raw(out, name, bytes_of_str(text_or_empty(text)));
-    out->has_failed |= text == nullptr;
-    free(text);
-}
-
 void api_losses(struct api_call *call)
 {
     struct buffer *out = &call->reply->body;
@@ -98,8 +87,8 @@ void api_losses(struct api_call *call)
     }
     losses = call->later->state;
     later_begin_answer(call->later, out);
-    put_list(out, "losses", losses->rows);
-    put_list(out, "outages", losses->outages);
+    call_put_json(call, "losses", losses->rows, 0);
+    call_put_json(call, "outages", losses->outages, 0);
     json_put_flag(out, "incomplete", losses->is_cut);
     json_put_close(out, '}');
 }

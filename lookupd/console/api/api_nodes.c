@@ -88,18 +88,6 @@ static void put_tombstone(struct buffer *out, const struct tombstone *t)
 
 /* --- GET /nodes ------------------------------------------------------------------------------- */
 
-static void put_tombstones(struct buffer *out, const struct tombstones *tombstones,
-                           const char *cluster)
-{
-    json_put_open(out, "tombstones", '[');
-    for (const struct tombstone *t = tombstones->first; t != NULL; t = t->next) {
-        if (!call_wants(cluster, t->cluster))
-            continue;
-        put_tombstone(out, t);
-    }
-    json_put_close(out, ']');
-}
-
 /* Tombstones are few, so every page lists all of them. */
 void api_nodes_list(struct api_call *call)
 {
@@ -112,7 +100,12 @@ void api_nodes_list(struct api_call *call)
         !call_text(call, "zone", zone, sizeof zone) || !call_page(call, &page))
         return;
     json_put_open(out, NULL, '{');
-    put_tombstones(out, &call->registry->tombstones, cluster);
+    json_put_open(out, "tombstones", '[');
+    for (const struct tombstone *t = call->registry->tombstones.first; t != NULL; t = t->next) {
+        if (call_wants(cluster, t->cluster))
+            put_tombstone(out, t);
+    }
+    json_put_close(out, ']');
     json_put_open(out, "nodes", '[');
     for (const struct member *m = call->registry->members; m != NULL; m = m->next) {
         if (!call_wants(cluster, member_cluster(m)) || !call_wants(zone, m->zone) ||

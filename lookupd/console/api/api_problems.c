@@ -451,16 +451,6 @@ static void check_logins(struct problems *problems, struct problem problem)
         (unsigned long long)refused->count, plural_s(refused->count), refused->last_ip);
 }
 
-static void check_subject_memory(struct problems *problems, struct problem problem)
-{
-    problem.kind = "subject_memory";
-    if (ignored_interest_lacks_memory(problems->registry, &problem.since_wall_ns)) {
-        problems_add(problems, problem,
-                     "This lookup daemon has too little memory for all subjects, so subject "
-                     "lookups are incomplete. Raise its memory limit or max_memory.");
-    }
-}
-
 static void check_daemon(struct problems *problems, const struct api_facts *facts)
 {
     struct problem problem = {.severity = WARNING,
@@ -475,7 +465,12 @@ static void check_daemon(struct problems *problems, const struct api_facts *fact
         check_expiry(problems, problem, certificate, facts->certificates.certificates[i].expires_s);
     }
     check_logins(problems, problem);
-    check_subject_memory(problems, problem);
+    if (ignored_interest_lacks_memory(problems->registry, &problem.since_wall_ns)) {
+        problem.kind = "subject_memory";
+        problems_add(problems, problem,
+                     "This lookup daemon has too little memory for all subjects, so subject "
+                     "lookups are incomplete. Raise its memory limit or max_memory.");
+    }
     if (facts->process.is_reload_refused) {
         problem.kind = "reload_refused";
         problem.since_wall_ns = facts->process.reload_refused_wall_ns;

@@ -186,9 +186,10 @@ static int compare_keys(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-static void put_answer(struct buffer *out, const struct api_later *later, struct page *page)
+static void put_answer(struct api_call *call, struct page *page)
 {
-    const struct queues *queues = later->state;
+    struct buffer *out = &call->reply->body;
+    const struct queues *queues = call->later->state;
     const char **keys = calloc(json_object_size(queues->rows) + 1, sizeof *keys);
     size_t count = 0;
 
@@ -199,17 +200,11 @@ static void put_answer(struct buffer *out, const struct api_later *later, struct
          at = json_object_iter_next(queues->rows, at))
         keys[count++] = json_object_iter_key(at);
     qsort(keys, count, sizeof *keys, compare_keys);
-    later_begin_answer(later, out);
+    later_begin_answer(call->later, out);
     json_put_open(out, "queues", '[');
     for (size_t i = 0; i < count; i++) {
-        char *text;
-
-        if (!page_takes(page))
-            continue;
-        text = json_dumps(json_object_get(queues->rows, keys[i]), JSON_COMPACT | JSON_SORT_KEYS);
-        json_put_raw(out, NULL, bytes_of_str(text == NULL ? "" : text));
-        out->has_failed |= text == NULL;
-        free(text);
+        if (page_takes(page))
+            call_put_json(call, NULL, json_object_get(queues->rows, keys[i]), JSON_SORT_KEYS);
     }
     page_end(page, out);
     free(keys);
@@ -240,6 +235,6 @@ void api_queues(struct api_call *call)
         call_explain(call, 503, "NOT_KNOWN_YET",
                      "This lookup daemon has no nodes, or has not heard from all of them.");
     } else {
-        put_answer(&call->reply->body, call->later, &page);
+        put_answer(call, &page);
     }
 }

@@ -38,13 +38,6 @@ void api_health(struct api_call *call)
     buffer_put_str(&call->reply->body, "{\"status\":\"ok\"}");
 }
 
-static bool is_starting(const struct registry *registry)
-{
-    uint64_t needed_ns = registry->member_count == 0 ? API_SETTLING_ALONE_NS : API_SETTLING_NS;
-
-    return age_ns(registry) < needed_ns;
-}
-
 static void fail_probe(struct api_call *call, const char *body)
 {
     call->reply->status = 503;
@@ -53,7 +46,10 @@ static void fail_probe(struct api_call *call, const char *body)
 
 void api_startup(struct api_call *call)
 {
-    if (is_starting(call->registry))
+    uint64_t needed_ns =
+        call->registry->member_count == 0 ? API_SETTLING_ALONE_NS : API_SETTLING_NS;
+
+    if (age_ns(call->registry) < needed_ns)
         fail_probe(call, "{\"status\":\"starting\"}");
     else
         api_health(call);

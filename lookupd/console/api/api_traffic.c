@@ -7,8 +7,6 @@
 #include "lookupd/http/call.h"
 #include "lookupd/registry/members/member.h"
 
-#include <stdlib.h>
-
 #define LIMIT_DEFAULT 20
 
 struct parameters {
@@ -106,13 +104,10 @@ static void put_answer(struct api_call *call, const struct traffic_sum *sum, siz
 {
     struct buffer *out = &call->reply->body;
     json_t *result = add_name_tags(call->registry, traffic_sum_result(sum, limit));
-    char *text = json_dumps(result, JSON_COMPACT | JSON_EMBED | JSON_REAL_PRECISION(9));
 
     later_begin_answer(call->later, out);
-    json_put_raw(out, NULL, bytes_of_str(text == NULL ? "" : text));
+    call_put_json(call, NULL, result, JSON_EMBED | JSON_REAL_PRECISION(9));
     json_put_close(out, '}');
-    out->has_failed |= text == NULL;
-    free(text);
     json_decref(result);
 }
 

@@ -1,5 +1,6 @@
 #include "lookupd/registry/members/incident_watch.h"
 
+#include "lib/base/minmax.h"
 #include "lib/json/read.h"
 #include "lib/nats/status.h"
 #include "lookupd/registry/members/member.h"
@@ -142,9 +143,7 @@ static void ask_for_closed_clients(struct registry *registry, struct member *mem
 {
     struct incident_watch *watch = &member->watch;
     const struct load *load = &member->load;
-    uint64_t closed = load->total_connections > load->connections
-                          ? load->total_connections - load->connections
-                          : 0;
+    uint64_t closed = subtract_or_zero(load->total_connections, load->connections);
     uint64_t ago_ns =
         watch->answered_ns == 0 ? INCIDENTS_KEPT_NS : registry->now_ns - watch->answered_ns;
     char payload[128];

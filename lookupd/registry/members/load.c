@@ -5,11 +5,6 @@
 
 #include <stdlib.h>
 
-static bool is_from_server(const json_t *message, const char *server_id)
-{
-    return strcmp(json_read_text(json_object_get(message, "server"), "id"), server_id) == 0;
-}
-
 static void add_traffic(uint64_t counters[LOAD_COUNTERS], const json_t *object, const char *in,
                         const char *out)
 {
@@ -150,7 +145,8 @@ bool load_read(struct bytes json, const char *server_id, uint64_t now_wall_ns, s
 {
     json_t *message = json_read(json);
     const json_t *statsz = json_object_get(message, "statsz");
-    bool is_good = json_is_object(statsz) && is_from_server(message, server_id);
+    const char *sender_id = json_read_text(json_object_get(message, "server"), "id");
+    bool is_good = json_is_object(statsz) && strcmp(sender_id, server_id) == 0;
 
     if (is_good) {
         *out = read_statsz(statsz, out, now_wall_ns);

@@ -132,19 +132,15 @@ static void ping_or_close(struct server_session *session)
     server_session_send(session, bytes_of_str("PING\r\n"));
 }
 
-static void end_tombstone(struct server_session *session)
-{
-    session->member->tombstoned_until_ns = 0;
-    registry_state_changed(session->registry, session->member);
-}
-
 static void tick_registered(struct server_session *session)
 {
     struct registry *registry = session->registry;
     struct member *member = session->member;
 
-    if (member->tombstoned_until_ns != 0 && registry->now_ns >= member->tombstoned_until_ns)
-        end_tombstone(session);
+    if (member->tombstoned_until_ns != 0 && registry->now_ns >= member->tombstoned_until_ns) {
+        member->tombstoned_until_ns = 0;
+        registry_state_changed(registry, member);
+    }
     if (session->probed_ns != 0 && registry->now_ns >= session->probed_ns + SERVER_SESSION_PROBE_NS)
         finish_probe(session);
     if (registry->now_ns >= session->ping_due_ns)
