@@ -103,12 +103,13 @@ enum nats_error_kind nats_client_classify_error(const char *text)
 {
     if (strcasestr(text, "permissions violation") != nullptr)
         return strstr(text, "\", dropped (") != nullptr ? NATS_ERROR_DROPPED : NATS_ERROR_DENIED;
+    if (strcasestr(text, "stale connection") != nullptr ||
+        strcasestr(text, "slow consumer") != nullptr ||
+        strcasestr(text, "authentication timeout") != nullptr)
+        return NATS_ERROR_PASSING;
     if (strcasestr(text, "authorization violation") != nullptr ||
         strcasestr(text, "authentication") != nullptr)
         return NATS_ERROR_LOGIN;
-    if (strcasestr(text, "stale connection") != nullptr ||
-        strcasestr(text, "slow consumer") != nullptr)
-        return NATS_ERROR_PASSING;
     return NATS_ERROR_FATAL;
 }
 

@@ -284,3 +284,17 @@ test("errors about credentials do not show secrets", async () => {
         assert.equal(refused.status, 2, args.join(" "));
     }
 });
+
+test("a listener keeps reconnecting while an overloaded server lets its logins time out", async (t) => {
+    let logins = 0;
+    const server = await fakeServer((line) =>
+        line.startsWith("CONNECT ") && [2, 3, 4].includes(++logins) ? "-ERR 'Authentication Timeout'\r\n" : undefined,
+    );
+    t.after(() => server.close());
+    const sub = start(["sub", "a", "-s", server.url]);
+    await sub.says("stderr", /listening on/);
+    server.hangUp();
+    await sub.says("stderr", /reconnected to|cannot continue/);
+    assert.match(sub.stderr, /reconnected to/);
+    await sub.signalled("SIGTERM");
+});
