@@ -151,6 +151,7 @@ static bool is_accepted(const struct connection *c, const char *server_id)
 static bool dial(struct connection *c)
 {
     socklen_t size = c->peer.any.sa_family == AF_INET ? sizeof c->peer.v4 : sizeof c->peer.v6;
+    size_t share_count = registers(c) ? 1 : c->address_count + 1;
     char ip[NI_MAXHOST] = "";
 
     getnameinfo(&c->peer.any, size, ip, sizeof ip, nullptr, 0, NI_NUMERICHOST);
@@ -167,7 +168,10 @@ static bool dial(struct connection *c)
     ev_io_set(&c->reader, c->fd, EV_READ);
     ev_io_set(&c->writer, c->fd, EV_WRITE);
     ev_io_start(loop_get(), &c->reader);
-    loop_set_timer(&c->timer, loop_after(c->attempt_ms));
+    /* Until its server greets, an address has only a share of the time, so that a silent one leaves some for the
+     * others. A sidecar has no overall limit, and its attempts are short already. */
+    c->attempt_ns = loop_after(c->attempt_ms);
+    loop_set_timer(&c->timer, loop_after(c->attempt_ms / (int64_t)share_count));
     return true;
 }
 
@@ -384,6 +388,7 @@ static void on_greeting(struct connection *c, struct bytes rest)
 {
     enum nats_tls_choice choice = nats_client_choose_tls(&c->client.info, c->needs_tls);
 
+    loop_set_timer(&c->timer, c->attempt_ns);
     if (choice == NATS_TLS_NOT_OFFERED)
         fail(c, "the server does not require TLS, but tls://, --tlsca or --tlscert does");
     else if (choice == NATS_TLS_OFF)

@@ -104,6 +104,7 @@ struct connection {
     size_t tried_count; /* of servers in this round */
     uint64_t round_ns;  /* when the next one may begin */
     int64_t attempt_ms;
+    uint64_t attempt_ns; /* when the login at <peer> must be complete */
     struct host_lookup *lookup;
     struct buffer in;
     ev_io reader, writer;

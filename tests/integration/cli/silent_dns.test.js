@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const dgram = require("node:dgram");
 const { once } = require("node:events");
+const net = require("node:net");
 const { after, before, test } = require("node:test");
 const { endAll } = require("../../support/harness");
 const { fakeServer, start } = require("../../support/harness/cli.js");
@@ -33,18 +34,15 @@ function startFor(command, timeout) {
 const dns = dgram.createSocket("udp4").setMaxListeners(0);
 let isSilent = true;
 
-/** Answers a question with 127.0.0.1, or with nothing if it is for an IPv6 address. */
+/** Answers a question with 127.0.0.1, or with nothing if it is for an IPv6 address. pair.example also has 127.0.0.2. */
 function answer(question, peer) {
     if (isSilent) return;
     const end = question.indexOf(0, 12) + 5;
     const isIpv4 = question.readUInt16BE(end - 4) === 1;
-    const head = Buffer.from([question[0], question[1], 0x81, 0x80, 0, 1, 0, isIpv4 ? 1 : 0, 0, 0, 0, 0]);
-    const address = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 127, 0, 0, 1]);
-    dns.send(
-        Buffer.concat([head, question.subarray(12, end), isIpv4 ? address : Buffer.alloc(0)]),
-        peer.port,
-        peer.address,
-    );
+    const hosts = !isIpv4 ? [] : question.includes("pair") ? [1, 2] : [1];
+    const head = Buffer.from([question[0], question[1], 0x81, 0x80, 0, 1, 0, hosts.length, 0, 0, 0, 0]);
+    const addresses = hosts.map((host) => Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 127, 0, 0, host]));
+    dns.send(Buffer.concat([head, question.subarray(12, end), ...addresses]), peer.port, peer.address);
 }
 
 before(async () => {
@@ -107,3 +105,17 @@ for (const signal of ["SIGINT", undefined]) {
         }
     });
 }
+
+test("a command reaches the second address of a name within its default timeout if the first is silent", async (t) => {
+    let connections = 0;
+    const server = net.createServer((socket) => {
+        socket.on("error", () => {});
+        socket.on("data", (data) => data.includes("PING") && socket.write("PONG\r\n"));
+        if (++connections > 1) socket.write('INFO {"server_id":"F","proto":1,"max_payload":1048576}\r\n');
+    });
+    await once(server.listen(0, "0.0.0.0"), "listening");
+    t.after(() => server.close());
+    isSilent = false;
+    const pub = await start(["pub", "a", "x", "-s", `pair.example:${server.address().port}`]).ends();
+    assert.equal(pub.status, 0, pub.stderr);
+});
