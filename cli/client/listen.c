@@ -85,7 +85,8 @@ static void check_limits(struct listener *l)
 {
     if (interrupt_received())
         start_draining(l, INTERRUPTED);
-    else if (is_late(l) || (l->silent_ns != 0 && clock_now_ns() >= l->silent_ns))
+    else if (is_late(l) ||
+             (l->silent_ns != 0 && l->inbox.count == 0 && clock_now_ns() >= l->silent_ns))
         start_draining(l, OUT_OF_TIME);
 }
 

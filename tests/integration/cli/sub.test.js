@@ -440,3 +440,14 @@ test("--wait exits after a time without messages", async () => {
     assert.deepEqual([sub.status, sub.stdout], [0, "1\n2\n3\n4\n5\n6\n7\n8\n9\n10\n"]);
     assert.equal((await broker.run(["sub", "pause", "--wait", "10ms", "--count", "1"])).status, 5);
 });
+
+test("--wait counts messages that arrive while the output is blocked", async () => {
+    const sub = await broker.listen(["sub", "blocked", "--wait", "5s", "--raw", "--count", "41"]);
+    sub.pauseOutput();
+    await publish("blocked", "{{Count}};".padEnd(50000), "-n", "40", "--sleep", "200ms"); // longer than --wait
+    sub.resumeOutput();
+    await sub.says("stdout", /^40;/m);
+    await publish("blocked", "last");
+    await sub.ends();
+    assert.equal(sub.status, 0, sub.stderr);
+});
