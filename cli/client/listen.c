@@ -77,7 +77,7 @@ static bool is_late(const struct listener *l)
 /* The time <ms> from now; 0 if <ms> is 0. */
 static uint64_t time_after(int64_t ms)
 {
-    return ms > 0 ? clock_now_ns() + (uint64_t)ms * CLOCK_NS_PER_MS : 0;
+    return ms > 0 ? loop_after(ms) : 0;
 }
 
 /* Checks the time limits and signals. */

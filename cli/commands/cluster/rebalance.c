@@ -44,14 +44,9 @@ static enum command_status fetch(const struct rebalance_options *o, const char *
     return daemon_fetch(o->daemon.opened, &request, document);
 }
 
-static const json_t *list_of(const json_t *document, const char *name)
-{
-    return json_object_get(document, name);
-}
-
 static unsigned long long sum_of(const json_t *document, const char *field)
 {
-    const json_t *nodes = list_of(document, "nodes");
+    const json_t *nodes = json_object_get(document, "nodes");
     unsigned long long sum = 0;
 
     for (size_t i = 0; i < json_array_size(nodes); i++)
@@ -62,7 +57,7 @@ static unsigned long long sum_of(const json_t *document, const char *field)
 /* Returns the first node in this state, or nullptr. */
 static const json_t *find_state(const json_t *document, const char *state)
 {
-    const json_t *nodes = list_of(document, "nodes");
+    const json_t *nodes = json_object_get(document, "nodes");
 
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         if (text_equal(json_read_text(json_array_get(nodes, i), "state"), state))
@@ -74,17 +69,18 @@ static const json_t *find_state(const json_t *document, const char *state)
 /* Prints the nodes, and fails if some are missing. */
 static enum command_status print_nodes(const json_t *document, const struct table *columns)
 {
-    const char *missing = json_string_value(json_array_get(list_of(document, "missing_nodes"), 0));
+    const char *missing =
+        json_string_value(json_array_get(json_object_get(document, "missing_nodes"), 0));
 
     if (!output_if_json(document))
-        table_print(columns, list_of(document, "nodes"));
+        table_print(columns, json_object_get(document, "nodes"));
     if (!output_flush())
         return COMMAND_FAILED;
     if (missing != nullptr) {
         return report_failure(COMMAND_FAILED, "%.100s did not answer; it may be overloaded",
                               missing);
     }
-    if (json_array_size(list_of(document, "nodes")) == 0)
+    if (json_array_size(json_object_get(document, "nodes")) == 0)
         return report_failure(COMMAND_NOT_FOUND, "no natter node is up; see 'natter nodes'");
     return COMMAND_DONE;
 }
@@ -123,7 +119,7 @@ static enum command_status follow_run(const struct rebalance_options *o, json_t 
 /* Adds the moves of the last run to <totals>, which maps node ids to numbers, and puts the sums into <document>. */
 static void add_moves(json_t *totals, const json_t *document)
 {
-    const json_t *nodes = list_of(document, "nodes");
+    const json_t *nodes = json_object_get(document, "nodes");
 
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         json_t *node = json_array_get(nodes, i);

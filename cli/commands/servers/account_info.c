@@ -3,7 +3,6 @@
 #include "cli/client/answers.h"
 #include "cli/print/rows.h"
 #include "cli/print/table.h"
-#include "lib/nats/nkey.h"
 
 #include <assert.h>
 

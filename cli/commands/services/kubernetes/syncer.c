@@ -41,16 +41,10 @@ static struct {
 /* Sets syncer.confirmed_ns, and the result of the syncer's own check. */
 static void review_age(struct micro_service *own)
 {
-    struct api_watch *const watches[] = {&syncer.services, &syncer.slices};
-    uint64_t confirmed_ns = UINT64_MAX;
-    char error[sizeof syncer.slices.error] = "";
-    char failure[sizeof error + 64] = "";
+    uint64_t confirmed_ns = min_of(syncer.services.confirmed_ns, syncer.slices.confirmed_ns);
+    const char *error = *syncer.slices.error != '\0' ? syncer.slices.error : syncer.services.error;
+    char failure[sizeof syncer.slices.error + 64] = "";
 
-    for (size_t i = 0; i < sizeof watches / sizeof watches[0]; i++) {
-        confirmed_ns = min_of(confirmed_ns, watches[i]->confirmed_ns);
-        if (watches[i]->error[0] != '\0')
-            memcpy(error, watches[i]->error, sizeof error);
-    }
     syncer.confirmed_ns = confirmed_ns;
     if (confirmed_ns == 0 || clock_now_ns() - confirmed_ns > STALE_PERIODS * syncer.period_ns) {
         snprintf(failure, sizeof failure, "the list of Kubernetes endpoints is %s%s%s",
