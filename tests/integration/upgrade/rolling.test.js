@@ -24,29 +24,31 @@ const { tokenEntry, tokenOf } = require("../../support/js/tokens.js");
 const { older, oldest } = require("./older.js");
 
 const CLUSTER = "name: shop, authorization { user: route, password: s3cret, timeout: 45 }";
-const RULES = `
+const rules = (more) => `
     drain_timeout: 2s
     accounts { WEB {
         users: [ { user: backend, password: s3cret } ]
-        last_value: [ { subject: "room.*", history: 1000 }, "price.*" ]
+        last_value: [ { subject: "room.*", history: 1000 }, "price.*", ${more} ]
         work_queues: [ { subject: "jobs.*", group: workers, max_wait: 10m } ]
     } }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, revocable: true
         permissions { subscribe: "room.*", publish: "room.*" }`)} ] }`;
+const RETRY_RULES = `{ subject: "order.*", history: 1000 }, { subject: "stock.*", versioned: true }`;
+const ID_RETENTION_MS = 120_000;
 const BACKEND = { user: "backend", pass: "s3cret" };
 
-async function http(node, path, options) {
+async function http(node, path, { headers, ...options } = {}) {
     const response = await fetch(`http://127.0.0.1:${node.websocketPort}/${path}`, {
-        headers: { authorization: `Basic ${btoa("backend:s3cret")}` },
+        headers: { authorization: `Basic ${btoa("backend:s3cret")}`, ...headers },
         signal: AbortSignal.timeout(TIMEOUT_MS),
         ...options,
     });
     const text = await response.text();
     assert.ok(response.ok, `${path}: ${response.status} ${text}`);
-    return { text, id: response.headers.get("nats-event-id") };
+    return { text, id: response.headers.get("nats-event-id"), isIgnored: response.headers.has("nats-ignored") };
 }
 
-const publish = (node, subject, body) => http(node, `publish/${subject}`, { method: "POST", body });
+const publish = (node, subject, body, headers) => http(node, `publish/${subject}`, { method: "POST", body, headers });
 
 // Returns the payloads of the stored messages that <query> selects, and "gap" for each gap.
 async function stored(node, query) {
@@ -73,7 +75,7 @@ class Site {
     daemons = [];
     nodes = [];
 
-    async start(t, version) {
+    async start(t, version, moreRules) {
         for (let i = 0; i < 2; i++) {
             const ports = [await freePort(), await freePort()];
             const config = `listen: "127.0.0.1:${ports[0]}", http { listen: "127.0.0.1:${ports[1]}" }
@@ -84,7 +86,7 @@ class Site {
         }
         const options = { program: version.node, killAfter: t };
         for (const name of ["n1", "n2", "n3"]) {
-            const config = (node) => `${RULES}
+            const config = (node) => `${rules(moreRules)}
                 server_name: ${name}
                 lookupd: [ ${this.daemons.map(({ ports }) => `"127.0.0.1:${ports[0]}"`)} ]
                 cluster { listen: "127.0.0.1:${node.routePort}", ${CLUSTER} }
@@ -142,10 +144,52 @@ class Site {
     }
 }
 
+// Messages with an id or a version, whose repetitions each node must ignore.
+class Retries {
+    orders = [];
+    stock = [];
+
+    async add(nodes, step) {
+        const node = nodes[step % nodes.length];
+        const accept = async (...message) => assert.ok(!(await publish(node, ...message)).isIgnored, message[0]);
+
+        this.orders.push({ subject: `order.${step}`, sentAt: performance.now() });
+        await accept(`order.${step}`, "paid", { "idempotency-key": "payment" });
+
+        this.stock.push(`stock ${step}`);
+        await accept(`stock.${step}`, `stock ${step}`, { "nats-version": 5 });
+        await accept(`stock.deleted${step}`, "sold out", { "nats-version": 4 });
+        await accept(`stock.deleted${step}`, "", { "nats-version": 5 });
+        await accept("stock.total", `total ${step}`, { "nats-version": 100 + step });
+        this.total = `total ${step}`;
+        for (const each of nodes) await this.areStored(each);
+    }
+
+    async areStored(node) {
+        const values = async () => (await stored(node, "subject=stock.*")).sort();
+        await becomes(values, [...this.stock, this.total].sort(), "the versioned values are whole");
+        const last = this.orders.at(-1).subject;
+        await until(async () => (await stored(node, `subject=${last}`)).length > 0, `${last} is stored`);
+    }
+
+    async areIgnored(node) {
+        await this.areStored(node);
+        for (const { subject, sentAt } of this.orders) {
+            const { isIgnored } = await publish(node, subject, "paid", { "idempotency-key": "payment" });
+            assert.ok(isIgnored || performance.now() - sentAt > ID_RETENTION_MS, `the id of ${subject} is known`);
+        }
+        for (const name of ["total", ...this.stock.keys().flatMap((step) => [step, `deleted${step}`])]) {
+            const { isIgnored } = await publish(node, `stock.${name}`, "outdated", { "nats-version": 5 });
+            assert.ok(isIgnored, `the version of stock.${name} is known`);
+        }
+    }
+}
+
 // Starts the servers of <first>, and then replaces them by those of each of <later>.
 async function changeVersions(t, first, ...later) {
     const site = new Site();
-    await site.start(t, first);
+    const retries = first === oldest ? null : new Retries(); // 1.0.0 has neither ids nor versions
+    await site.start(t, first, retries ? RETRY_RULES : "");
     const { daemons, nodes, leaf } = site;
     const [history, prices, jobs, revoked] = [[], [], [], []];
     const positions = []; // an event id, and the number of messages up to it
@@ -185,6 +229,8 @@ async function changeVersions(t, first, ...later) {
         await publish(node, `price.${step}`, `price ${step}`);
         prices.push(`price ${step}`);
 
+        await retries?.add(nodes, step);
+
         await publish(node, "jobs.resize", `job ${step}`);
         jobs.push(`job ${step}`);
 
@@ -202,6 +248,7 @@ async function changeVersions(t, first, ...later) {
                 const query = `subject=room.*&last_event_id=${encodeURIComponent(id)}`;
                 assert.deepEqual(await stored(node, query), history.slice(count), `after the event ${id}`);
             }
+            await retries?.areIgnored(node);
             for (const token of revoked) await becomes(() => isAccepted(node, token), false, "a revocation holds");
             assert.ok(await isAccepted(node, spared));
         }
@@ -240,7 +287,7 @@ async function changeVersions(t, first, ...later) {
     await expectJobs();
 }
 
-it("keeps history, last values, revocations and jobs through an upgrade and back", (t) =>
+it("keeps history, last values, versions, message ids, revocations and jobs through an upgrade and back", (t) =>
     changeVersions(t, older, programs, older, programs));
 
 it("brings the data of 1.0.0 to this version by way of 1.1.0", (t) => changeVersions(t, oldest, older, programs));
