@@ -32,7 +32,7 @@ const rules = (more) => `
         work_queues: [ { subject: "jobs.*", group: workers, max_wait: 10m } ]
     } }
     authorization { timeout: 45, tokens: [ ${tokenEntry(`account: WEB, revocable: true
-        permissions { subscribe: "room.*", publish: "room.*" }`)} ] }`;
+        permissions { subscribe: [ "room.*", "answer.*", "online.*" ], publish: [ "room.*", "online.*", "echo" ] }`)} ] }`;
 const RETRY_RULES = `{ subject: "order.*", history: 1000 }, { subject: "stock.*", versioned: true }`;
 const ID_RETENTION_MS = 120_000;
 const BACKEND = { user: "backend", pass: "s3cret" };
@@ -69,6 +69,9 @@ async function isAccepted(node, token) {
 
 // Like until(), but a failure shows how the last result of <read> differs from <expected>.
 const becomes = (read, expected, what) => until(async () => assert.deepEqual(await read(), expected) ?? true, what);
+
+// Each version needs a file of its own, because Node.js caches a module by its name.
+const loadClient = (name, source) => import(writeFile(`natter-${name}.mjs`, source));
 
 // Each server restarts on its own ports, with the configuration that it began with.
 class Site {
@@ -198,7 +201,7 @@ async function changeVersions(t, first, ...later) {
     for (const node of nodes) await until(() => isAccepted(node, (spared = tokenOf("spared"))), "tokens are accepted");
 
     // This browser loaded natter.js from the first version, and stays open throughout.
-    const { connect } = await import(writeFile("natter.mjs", fs.readFileSync(first.client)));
+    const { connect } = await loadClient(first === oldest ? "oldest" : "older", fs.readFileSync(first.client));
     const browser = connect({ url: site.url, token: tokenOf("browser") });
     const seen = [];
     t.after(() => browser.close());
@@ -291,3 +294,61 @@ it("keeps history, last values, versions, message ids, revocations and jobs thro
     changeVersions(t, older, programs, older, programs));
 
 it("brings the data of 1.0.0 to this version by way of 1.1.0", (t) => changeVersions(t, oldest, older, programs));
+
+it("serves each function of the natter.js of 1.1.0", async (t) => {
+    const site = new Site();
+    await site.start(t, programs, `{ subject: "answer.*", history: 1000 }, { subject: "online.*", presence: true }`);
+    const old = await loadClient("older", fs.readFileSync(older.client));
+    const current = await loadClient("current", (await http(site.nodes[0], "natter.js")).text);
+    const open = (library, login) => {
+        const client = library.connect({ url: site.url, ...login });
+        t.after(() => client.close());
+        return client;
+    };
+    const ann = open(old, { token: tokenOf("ann") });
+
+    let members, count;
+    ann.presence("online.*", { as: "online.ann" }, (map) => (members = [...map.keys()].sort()));
+    open(old, { token: tokenOf("bob") }).count("online.*", { as: "online.bob" }, (number) => (count = number));
+    await becomes(() => [members, count], [["online.ann", "online.bob"], 2], "both users are online");
+
+    for (const text of ["one", "two", "three"]) await ann.publish("room.7", text);
+    await assert.rejects(ann.publish("price.tea", "0"), { status: 403 });
+    for (const node of site.nodes)
+        await becomes(() => stored(node, "subject=room.7"), ["one", "two", "three"], "stored");
+    const page = await ann.history("room.7", { limit: 2 });
+    const earlier = await ann.history("room.7", { before: page.before });
+    assert.deepEqual(
+        [earlier, page].map(({ messages }) => messages.map(({ data }) => data)),
+        [["one"], ["two", "three"]],
+    );
+
+    let refusal;
+    ann.subscribe("price.*", { onrefused: (error) => (refusal = error) }, () => {});
+    await until(() => refusal, "a forbidden subscription is refused");
+
+    const service = await joinRaw(site.nodes[0].port, BACKEND, "SUB echo 1\r\n", {
+        onOperation: ({ verb, message }) => verb.endsWith("MSG") && service.post(`PUB ${message.reply} 2\r\nok\r\n`),
+    });
+    t.after(() => service.destroy());
+    await becomes(() => ann.request("echo", ""), "ok", "a request gets its reply");
+
+    for (const [subject, writer, reader] of [
+        ["answer.new", current, old],
+        ["answer.old", old, current],
+    ]) {
+        let answer;
+        reader.watchAnswer(open(reader, { token: tokenOf("ann") }), subject, (text, state) => (answer = [text, state]));
+        const backend = open(writer, BACKEND);
+        await writer.streamAnswer(
+            backend,
+            subject,
+            (async function* () {
+                yield "Hel";
+                await becomes(() => answer, ["Hel", "writing"], `the first part of ${subject} arrives`);
+                yield "lo";
+            })(),
+        );
+        await becomes(() => answer, ["Hello", "done"], `${subject} is complete`);
+    }
+});
