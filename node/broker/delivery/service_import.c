@@ -206,6 +206,18 @@ static bool write_request(struct shard *shard, const struct source *from, const 
     return *block != NULL;
 }
 
+/* Returns the flags that a message keeps in the exporting account. A store there may have refused the first attempt of
+ * a duplicate, and recognizes the id by itself otherwise, so it gets the retry like a new message. */
+static uint8_t flags_in_exporter(const struct shard *shard, const struct source *from,
+                                 const struct service_target *target)
+{
+    if ((from->flags & MESSAGE_RETRY) != 0 && target->reply.len == 0 &&
+        shard->delivery->decision->verdict.kind == VERDICT_DUPLICATE &&
+        storable_has_rule(target->account, target->subject))
+        return from->flags & MESSAGE_ANSWER;
+    return from->flags & (MESSAGE_ANSWER | MESSAGE_RETRY);
+}
+
 /* Sends the request to the exporting account. If it comes from a hub, that hub has sent it to each node of this
  * cluster. So each node serves only its own clients and leaf connections, and the request keeps its origin, so that it
  * does not go back to the hub: see delivery_would_return(). */
@@ -218,7 +230,7 @@ static uint32_t send_request(struct shard *shard, const struct source *from, con
                            .account = target->account,
                            .kind = stays_here ? SOURCE_HUB_RENAMED : SOURCE_CLIENT,
                            .hops = (uint8_t)(from->hops + 1),
-                           .flags = from->flags & (MESSAGE_ANSWER | MESSAGE_RETRY),
+                           .flags = flags_in_exporter(shard, from, target),
                            .is_shared = from->is_shared,
                            .origin = stays_here ? from->origin : bytes_of("", 0),
                            .left_accounts = add_left_account(from, left_accounts)};

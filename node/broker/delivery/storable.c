@@ -26,11 +26,16 @@ uint8_t storable_answer_flags(struct bytes subject)
     return storable_excludes(subject) ? 0 : MESSAGE_ANSWER;
 }
 
+bool storable_has_rule(const struct account *account, struct bytes subject)
+{
+    return account->has_last_values && !storable_excludes(subject) &&
+           store_callbacks->overlaps(account, subject);
+}
+
 bool storable_may_request(const struct client *c, const struct account *account,
                           struct bytes subject)
 {
-    return !c->peer.is_end_user || !account->has_last_values || storable_excludes(subject) ||
-           !store_callbacks->overlaps(account, subject);
+    return !c->peer.is_end_user || !storable_has_rule(account, subject);
 }
 
 struct bytes storable_mark_of(unsigned flags)

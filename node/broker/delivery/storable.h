@@ -40,6 +40,9 @@ struct client;
 /* Returns the flags of an answer to <subject>: MESSAGE_ANSWER, or none if the subject is an inbox. */
 uint8_t storable_answer_flags(struct bytes subject);
 
+/* Whether <account> stores the messages to <subject> that have no reply subject. Takes the lock of the store. */
+bool storable_has_rule(const struct account *account, struct bytes subject);
+
 /* False if the client is an end user, and <account> stores <subject>. Other end users do not see reply subjects, so
  * they would take a request for a message that the store then lacks. Takes the lock of the store. */
 bool storable_may_request(const struct client *c, const struct account *account,

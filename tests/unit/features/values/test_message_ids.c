@@ -222,6 +222,31 @@ Test(message_ids, marked_retry_is_published_once_or_refused)
     cr_expect_str_eq(bodies(all), "(1) (p) ");
 }
 
+Test(message_ids, store_of_an_imported_service_decides_about_a_retry_itself)
+{
+    struct client *publisher, *own, *service;
+    char large[5000] = {};
+
+    begin(1, "accounts { A { users: [ {user: a, password: a} ], " ROOMS
+             "    imports: [ {service: {account: B, subject: \"c.*\"}} ] }\n"
+             "  B { users: [ {user: b, password: b} ], exports: [ {service: \"c.*\"} ]\n"
+             "    last_value: [ {subject: \"c.*\", history: 2, max_bytes: 4000} ] } }\n"
+             "no_auth_user: a");
+    own = subscriber(0, "SUB c.a 1\r\n");
+    service = subscriber(0, "CONNECT {\"user\":\"b\",\"pass\":\"b\",\"verbose\":false}\r\n"
+                            "SUB c.a 1\r\n");
+    publisher = join_with_acks();
+    memset(large, 'x', sizeof large - 1);
+    for (int attempt = 1; attempt <= 2; attempt++) {
+        say(publisher, hpub("c.a", "x", large));
+        cr_expect_eq(count_of(heard(publisher), " 507 "), 1, "attempt %d", attempt);
+    }
+    sayf(publisher, "%s%s", hpub("c.a", "x", "small"), hpub("c.a", "x", "small"));
+    cr_expect_eq(count_of(heard(publisher), "-NAK"), 0);
+    cr_expect_eq(count_of(heard(service), "small"), 1);
+    cr_expect_eq(count_of(heard(own), "MSG c.a"), 1);
+}
+
 Test(message_ids, full_rule_evicts_the_oldest_ids_and_refuses_the_retries_that_they_cover)
 {
     struct client *c;
