@@ -62,14 +62,13 @@ static uint32_t send_to_plain_shards(struct shard *shard)
 }
 
 /* Notes the requests in a batch that only other shards have got, in case all of them report that nobody received it.
- * For messages that reach several accounts, and traced ones, delivery_publish_singly() does this. */
+ * delivery_publish_singly() does this itself, because its message may reach several accounts. */
 static void expect_no_responders(struct shard *shard, uint32_t asked, uint32_t copies_before)
 {
     struct delivery *d = shard->delivery;
     struct client *c = d->source.peer == NULL ? NULL : client_of(d->source.peer);
 
-    if (c == NULL || !c->connect.no_responders || d->current.plan->crosses_accounts ||
-        d->source.hops > 0 || shard->trace != NULL)
+    if (c == NULL || !c->connect.no_responders || d->decision != nullptr)
         return;
     for (uint32_t i = 0; i < d->batch.count; i++) {
         const struct message *m = &d->batch.messages[i];
