@@ -59,8 +59,8 @@ bool pace_is_behind(const struct peer *receiver, const struct account *account)
  * flow of its account. Output that awaits other shards or nodes does not count: their answer may be in held input. */
 static bool is_writable_client(const struct peer *p)
 {
-    return p->type == PEER_CLIENT && p->flow->key >= FLOW_ACCOUNTS &&
-           (peer_output(p) == OUTPUT_FLOWING || peer_output(p) == OUTPUT_AWAITS_TURN);
+    return p->type == PEER_CLIENT && p->flow->key >= FLOW_ACCOUNTS && p->output != OUTPUT_BLOCKED &&
+           p->awaited_shards == 0 && !p->is_output_paused;
 }
 
 static bool has_late_client(const struct peer_queue *queue)

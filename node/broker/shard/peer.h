@@ -107,13 +107,12 @@ enum life : uint8_t {
     LIFE_LINGERING /* its struct stays for a delayed will */
 };
 
-/* The reason why a peer's output waits. peer_set_output() changes it. */
+/* Who delays a peer's output. peer_set_output() changes it. In each state, the output can also be paused for other
+ * shards or servers: see peer_writable(). */
 enum output : uint8_t {
-    OUTPUT_FLOWING,     /* nobody: its socket took the last write */
-    OUTPUT_BLOCKED,     /* the peer: its socket is full */
-    OUTPUT_AWAITS_TURN, /* the node: that socket has room again */
-    /* Other shards or servers: see peer_writable(). A pause can overlap the others, so only peer_output() has it. */
-    OUTPUT_PAUSED
+    OUTPUT_FLOWING,    /* nobody: its socket took the last write */
+    OUTPUT_BLOCKED,    /* the peer: its socket is full */
+    OUTPUT_AWAITS_TURN /* the node: that socket has room again */
 };
 
 /* Whether the deadlines of keepalive.h count. They do not while it is the node that has to act. */
@@ -402,18 +401,10 @@ static inline size_t peer_writable(struct peer *p)
     return p->kind->writable == NULL ? 0 : p->kind->writable(p, 0);
 }
 
-static inline enum output peer_output(const struct peer *p)
-{
-    bool is_paused = p->awaited_shards > 0 || p->is_output_paused;
-
-    return is_paused && p->output != OUTPUT_BLOCKED ? OUTPUT_PAUSED : p->output;
-}
-
 static inline void peer_set_output(struct peer *p, enum output to)
 {
     /* A write can find the socket full or not at any time, but only a full one reports that it has room. */
-    assert(to == OUTPUT_FLOWING || to == OUTPUT_BLOCKED ||
-           (to == OUTPUT_AWAITS_TURN && p->output != OUTPUT_FLOWING));
+    assert(to != OUTPUT_AWAITS_TURN || p->output != OUTPUT_FLOWING);
     p->output = to;
 }
 
