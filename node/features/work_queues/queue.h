@@ -52,7 +52,7 @@ struct job {
             struct job *later_of_tenant;
         };
     };
-    struct queue_tenant *tenant; /* NULL without tenants, or for lack of memory */
+    struct queue_tenant *tenant; /* NULL without tenants or memory, and if <is_abandoned> */
     struct job_sender sender;
     /* The remote workers that may not take this job or cannot reply, as a set of their <bit> numbers. */
     uint64_t refused;

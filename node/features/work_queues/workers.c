@@ -688,7 +688,8 @@ static void take_back(struct job *job, const struct note *note)
  * worker that it had to close can still respond through its next node.
  *
  * Nothing tells a worker that reconnects from one that has restarted, so its new connection has all its room. It may
- * still be running these jobs, though. So they stay among the flying ones, to show up in the figure <abandoned>. */
+ * still be running these jobs, though. So they stay among the flying ones, to show up in the figure <abandoned>.
+ * They take no room, so they must not make their tenants wait behind the others. */
 static void abandon_jobs(const struct work_account *all, uint64_t cid)
 {
     for (struct work_queue *q = all->queues; q != NULL; q = q->next) {
@@ -701,6 +702,11 @@ static void abandon_jobs(const struct work_account *all, uint64_t cid)
                 q->stats.timed_out++;
             else
                 job_count_loss(q, LOSS_WORKER_GONE, job_event(job).subject);
+            if (job->tenant != nullptr) {
+                fairness_end_flight(job);
+                fairness_detach(q, job);
+                job->tenant = nullptr;
+            }
             job->is_abandoned = true;
             count++;
         }

@@ -80,6 +80,20 @@ Test(fair_queue, free_worker_serves_the_tenant_with_the_fewest_jobs_in_flight)
     cr_expect_str_eq(jobs_of(c), "z", "its count has been 1 for longer");
 }
 
+Test(fair_queue, job_of_a_worker_that_has_left_does_not_delay_its_tenant)
+{
+    struct client *c;
+
+    begin_with(TENANTS RULE(""));
+    c = worker_on(1, "jobs.>");
+    say(publisher, JOB("a", "1") JOB("a", "2") JOB("b", "x") JOB("b", "y") JOB("b", "z"));
+    cr_expect_str_eq(jobs_of(c), "1");
+    leave(c);
+    reply_count = 0;
+    cr_expect_str_eq(work_off(worker_on(1, "jobs.>")), "x2yz");
+    cr_expect_eq(stats().abandoned, 1);
+}
+
 Test(fair_queue, worker_for_one_tenant_gets_its_jobs_behind_many_others)
 {
     begin_with(TENANTS RULE(""));
