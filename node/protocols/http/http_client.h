@@ -140,6 +140,10 @@ bool http_header_mentions(const struct http_request *request, const char *name, 
 /* At an error, it sets the status and the reason of the response. */
 void http_subscribe(struct http_client *h, unsigned sid, struct subscribing request);
 
+/* Whether the connection may stay open after this response. An idle one still counts towards max_connections of its end
+ * user, whom a proxy's pool could lock out. So it stays only while that user has at most half of its connections. */
+bool http_may_idle(const struct http_client *h);
+
 /* See on_verdict() in struct protocol. The first refusal decides the status. */
 void http_on_verdict(struct client *c, struct verdict verdict);
 

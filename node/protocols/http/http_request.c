@@ -5,6 +5,7 @@
 #include "lib/base/random.h"
 #include "lib/nats/subject.h"
 #include "lib/net/http/login.h"
+#include "node/auth/tokens.h"
 #include "node/broker/api/history.h"
 #include "node/config/permissions.h"
 #include "node/protocols/http/http_client.h"
@@ -433,6 +434,17 @@ static bool await_other_nodes(struct http_client *h)
     return true;
 }
 
+bool http_may_idle(const struct http_client *h)
+{
+    const struct user *user = client_view(h->client).user;
+    bool is_counted = user != nullptr && user->is_end_user && user->usage != nullptr;
+    int64_t max = is_counted ? tokens_issuer_of(user)->limits.connections : -1;
+
+    if (max == TOKEN_LIMIT_DEFAULT)
+        max = END_USER_CONNECTIONS;
+    return !h->exchange->is_last && (max < 0 || user->usage->connections <= max / 2);
+}
+
 /* Sends the response once its status is known. Until then a request sleeps. A reply, or the lack of responders, wakes
  * it early: see take_reply() in http_response.c. */
 static bool await_reply(struct http_client *h)
@@ -451,8 +463,8 @@ static bool await_reply(struct http_client *h)
     client_watch_for_close(h->client, false);
     if ((inbox != NULL && !client_unsubscribe(h->client, inbox)) || !await_other_nodes(h))
         return false;
-    x->is_last |=
-        x->action == HTTP_COUNTS && x->status == 0; /* or the next request would get this count */
+    /* The next request would get a count that is late. */
+    x->is_last = !http_may_idle(h) || (x->action == HTTP_COUNTS && x->status == 0);
     /* This does nothing if the status is already set. */
     http_fail(h, 504, "no reply in time");
     http_respond(h);

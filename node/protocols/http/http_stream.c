@@ -382,15 +382,6 @@ static bool check_end(struct http_client *h, const struct http_request *request)
     return http_refuse(h, 400, text);
 }
 
-/* The idle connections of a proxy's pool would use up the connections of an end user. */
-static bool may_outlast_page(const struct http_client *h)
-{
-    const struct user *user = client_view(h->client).user;
-
-    return !h->exchange->is_last && !http_parse_manner(h->exchange->parse).is_old &&
-           (user == nullptr || !user->is_end_user);
-}
-
 /* Presence is published before the subscriptions begin, so the reader finds its own value among the stored ones. */
 void http_open_stream(struct http_client *h, const struct http_request *request)
 {
@@ -401,7 +392,7 @@ void http_open_stream(struct http_client *h, const struct http_request *request)
                      check_before_presence(h, request));
     if (!o->is_checked || !hold_presences(h, request->query))
         return;
-    h->is_chunked = o->is_page && may_outlast_page(h);
+    h->is_chunked = o->is_page && http_may_idle(h) && !http_parse_manner(h->exchange->parse).is_old;
     begin_reader(h, request);
     if (!subscribe_all(h, request, false))
         return;

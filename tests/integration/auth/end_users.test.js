@@ -120,13 +120,35 @@ it("limits the subscriptions of all connections of an end user, also after a rel
     await until(async () => !(await say(second, subscribe)).includes("-ERR"));
 });
 
-it("closes the connection after a page, which would otherwise count against its end user", async (t) => {
-    const node = await startMember(t, guideConfig());
-    const url = `http://127.0.0.1:${node.websocketPort}/subscribe?subject=news.a&before=now`;
-    const response = await fetch(url, { headers: bearer("ann") });
-    assert.match(await response.text(), /"live"/);
-    assert.equal(response.headers.get("connection"), "close");
-});
+for (const [method, path, status] of [
+    ["POST", "/publish/chat.red", 204],
+    ["GET", "/count?subject=news.a", 200],
+    ["GET", "/subscribe?subject=news.a&before=now", 200],
+]) {
+    it(`leaves an end user half of its connections after a pool has sent ${method} ${path}`, async (t) => {
+        const node = await startMember(t, guideConfig());
+        const url = `http://127.0.0.1:${node.websocketPort}${path}`;
+        const pool = times(60, () => new http.Agent({ keepAlive: true }));
+        t.after(() => pool.forEach((agent) => agent.destroy()));
+        const kept = [];
+        for (const agent of pool) {
+            const [response] = await once(
+                http.request(url, { method, agent, headers: bearer("ann") }).end(),
+                "response",
+            );
+            await once(response.resume(), "end");
+            assert.equal(response.statusCode, status);
+            kept.push(response.headers.connection === "keep-alive");
+        }
+        assert.deepEqual(
+            kept,
+            times(60, (i) => i < 25),
+        );
+        for (let i = 0; i < 25; i++) {
+            await until(async () => (await logIn(node.port, { auth_token: tokenOf("ann") })).isIn);
+        }
+    });
+}
 
 it("limits connections and payloads, and names the options", async (t) => {
     const node = await startMember(t, withDefaultPayload());
