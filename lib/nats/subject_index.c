@@ -8,9 +8,6 @@
 
 #include <stdlib.h>
 
-/* A node of the tree, and its slot in a table. */
-constexpr size_t TREE_BYTES_PER_PATTERN = 100;
-
 struct indexed_pattern {
     struct interest_entry entry; /* first */
     struct indexed_pattern *previous;
@@ -26,7 +23,6 @@ struct subject_index {
     size_t prefix_len_max;
     struct indexed_pattern *last;
     uint32_t count;
-    size_t bytes;
 };
 
 static struct subject_index *new_index(void)
@@ -76,7 +72,6 @@ static bool add_pattern(struct subject_index *index, struct bytes text)
     index->prefix_len_max = max_of(index->prefix_len_max, pattern->prefix_len);
     index->last = pattern;
     index->count++;
-    index->bytes += sizeof *pattern + text.len + TREE_BYTES_PER_PATTERN;
     return true;
 }
 
@@ -102,11 +97,6 @@ void subject_index_free(struct subject_index *index)
     }
     interest_fini(&index->tree);
     free(index);
-}
-
-size_t subject_index_bytes(const struct subject_index *index)
-{
-    return index == nullptr ? 0 : sizeof *index + index->bytes;
 }
 
 static bool add_found(struct subject_search *search, uint32_t at)

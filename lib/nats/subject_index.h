@@ -38,9 +38,6 @@ void subject_index_update(struct subject_index **index, const void *list, uint32
 
 void subject_index_free(struct subject_index *index);
 
-/* Estimated memory for it. */
-size_t subject_index_bytes(const struct subject_index *index);
-
 struct subject_search {
     uint32_t at; /* the result of subject_search_next() */
 
