@@ -91,19 +91,31 @@ bool url_parse(struct bytes text, enum url_kind kind, struct url *out)
     return read_address(out);
 }
 
+int url_take_byte(struct bytes *text)
+{
+    int high;
+    int low;
+
+    if (text->data[0] != '%') {
+        int c = (unsigned char)text->data[0];
+
+        *text = bytes_after(*text, 1);
+        return c;
+    }
+    high = text->len < 3 ? -1 : bytes_hex_digit(text->data[1]);
+    low = text->len < 3 ? -1 : bytes_hex_digit(text->data[2]);
+    if (high < 0 || low < 0)
+        return -1;
+    *text = bytes_after(*text, 3);
+    return high * 16 + low;
+}
+
 bool url_decode(struct bytes text, char *out)
 {
-    for (size_t i = 0; i < text.len; i++) {
-        int byte = (unsigned char)text.data[i];
+    while (text.len > 0) {
+        int byte = url_take_byte(&text);
 
-        if (byte == '%') {
-            int high = i + 2 < text.len ? bytes_hex_digit(text.data[i + 1]) : -1;
-            int low = high >= 0 ? bytes_hex_digit(text.data[i + 2]) : -1;
-
-            byte = low >= 0 ? 16 * high + low : 0;
-            i += 2;
-        }
-        if (byte == 0)
+        if (byte <= 0)
             return false;
         if (out != nullptr)
             *out++ = (char)byte;

@@ -39,6 +39,10 @@ enum url_kind {
 /* Returns false if the host or the port is invalid. The other parts are set in any case. */
 bool url_parse(struct bytes text, enum url_kind kind, struct url *out);
 
+/* Removes a byte, or an escape such as "%40", from the front of *text, which is not empty. Returns -1 if the escape is
+ * invalid. */
+int url_take_byte(struct bytes *text);
+
 /* Replaces escapes such as "%40", and appends a NUL. <out> has room for text.len + 1 bytes, or is nullptr to only check
  * the text. Returns false if an escape is invalid or stands for a NUL. */
 bool url_decode(struct bytes text, char *out);

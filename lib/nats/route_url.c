@@ -18,8 +18,8 @@ bool route_url_read(struct bytes text, uint16_t default_port, struct route_url *
 
 void route_url_write(const char *host, uint16_t port, char out[ROUTE_URL_SIZE])
 {
-    bool is_v6 = strchr(host, ':') != NULL;
+    char address[URL_ADDRESS_SIZE];
 
-    snprintf(out, ROUTE_URL_SIZE, "nats-route://%s%.*s%s:%u/", is_v6 ? "[" : "", ROUTE_URL_HOST_MAX,
-             host, is_v6 ? "]" : "", port);
+    url_write_address(address, host, port);
+    snprintf(out, ROUTE_URL_SIZE, "nats-route://%s/", address);
 }

@@ -2,6 +2,7 @@
 
 #include "lib/base/ip_network.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 
 bool http_request_header(const struct http_request *request, const char *name, struct bytes *value)
 {
@@ -16,33 +17,13 @@ bool http_request_header(const struct http_request *request, const char *name, s
     return false;
 }
 
-/* Removes one character from the front of *text and decodes it. Returns -1 if it is invalid. */
-static int decode_char(struct bytes *text)
-{
-    int high;
-    int low;
-
-    if (text->data[0] != '%') {
-        int c = (unsigned char)text->data[0];
-
-        *text = bytes_after(*text, 1);
-        return c;
-    }
-    high = text->len < 3 ? -1 : bytes_hex_digit(text->data[1]);
-    low = text->len < 3 ? -1 : bytes_hex_digit(text->data[2]);
-    if (high < 0 || low < 0)
-        return -1;
-    *text = bytes_after(*text, 3);
-    return high * 16 + low;
-}
-
 static bool decode_text(struct bytes text, bool plus_is_blank, char *out, size_t size)
 {
     size_t len = 0;
 
     while (text.len > 0) {
         bool is_blank = plus_is_blank && text.data[0] == '+';
-        int c = decode_char(&text);
+        int c = url_take_byte(&text);
 
         if (c <= 0 || len + 1 >= size) {
             out[0] = '\0';
