@@ -196,7 +196,6 @@ bool http_line_is_stored(struct http_client *h, struct bytes line);
 bool http_is_subject(struct bytes text); /* one that can be published to */
 
 /* These build the message. False if the text is invalid. */
-bool http_set_subject(struct buffer *subject, struct bytes text);
 bool http_add_header(struct http_exchange *x, struct bytes name, struct bytes value);
 void http_end_headers(struct http_exchange *x);
 void http_forget_message(struct http_exchange *x);

@@ -18,12 +18,6 @@ bool http_is_subject(struct bytes text)
     return text.len > 0 && bytes_is_word(text) && subject_check_publish(text) == STATUS_OK;
 }
 
-bool http_set_subject(struct buffer *subject, struct bytes text)
-{
-    buffer_put(subject, text);
-    return http_is_subject(text);
-}
-
 bool http_add_header(struct http_exchange *x, struct bytes name, struct bytes value)
 {
     if (x->message.len == 0)

@@ -45,8 +45,9 @@ static bool read_publish(struct http_client *h, const struct http_request *reque
     if (headers_mention(encoded, "%2E")) /* decoding would make two tokens of one name */
         return http_refuse(h, 400, "invalid subject: write a dot within a name as ~2E, not as %2E");
     if (!http_decode_path(encoded, subject, sizeof subject) ||
-        !http_set_subject(&h->exchange->subject, bytes_of_str(subject)))
+        !http_is_subject(bytes_of_str(subject)))
         return http_refuse(h, 400, "invalid subject: " HTTP_NO_WILDCARDS);
+    buffer_put_str(&h->exchange->subject, subject);
     for (size_t i = 0; i < request->header_count; i++) {
         struct http_header header = request->headers[i];
 
