@@ -293,7 +293,7 @@ static inline int64_t options_route_port(const struct options *options)
     return options->cluster_port == 0 && options->lookupds.count > 0 ? -1 : options->cluster_port;
 }
 
-/* The subjects that are exchanged with other nodes. NULL: all. As in nats-server, the newer option takes precedence. */
+/* The subjects that are exchanged with other nodes. NULL: all. */
 static inline const struct conf_value *options_route_permissions(const struct options *options)
 {
     return options->cluster_permissions != NULL ? options->cluster_permissions

@@ -37,7 +37,8 @@ static bool check_entry(struct auth_reading *r, struct conf_place place, struct 
     if (!r->is_in_tokens && memmem(subject.data, subject.len, "{{", 2) != nullptr) {
         auth_report(r, place,
                     "\"%.200s\" is taken literally, because {{...}} works only in "
-                    "authorization.tokens",
+                    "authorization.tokens; write the name itself, or { subject: ... } if you mean "
+                    "this subject",
                     subject.data);
         return false;
     }
