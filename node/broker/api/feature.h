@@ -35,7 +35,6 @@ struct shard_view {
     struct ev_loop *loop;           /* for a module's own sockets; NULL in tests */
     struct timers *timers;          /* only for the timer of a struct deadline */
     uint64_t now_ns;                /* the clock of these timers */
-    uint64_t wall_ns;               /* since 1970 */
     uint64_t used_shards;           /* that may have clients; one bit each */
     unsigned index;
     bool has_clients; /* on any shard */
@@ -57,6 +56,9 @@ struct shard_view {
 };
 
 struct shard_view shard_view(struct shard *shard);
+
+/* Reads the wall clock: nanoseconds since 1970. */
+uint64_t shard_wall_ns(const struct shard *shard);
 
 /* Any shard: describes this node, with the next number and the current time. The name of the cluster is copied to
  * <cluster>, because it can change. */

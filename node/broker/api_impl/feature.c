@@ -28,7 +28,6 @@ struct shard_view shard_view(struct shard *shard)
         .server_id = shard->broker->server_id,
         .timers = &shard->timers,
         .now_ns = shard->now_ns,
-        .wall_ns = broker_wall_ns(shard),
         .used_shards = shard->broker->used_shards,
         .has_clients = shard->broker->connections > 0,
         .index = shard->index,
@@ -48,6 +47,11 @@ struct shard_view shard_view(struct shard *shard)
 void *module_state(const struct shard *shard, unsigned slot)
 {
     return shard->broker->states[slot];
+}
+
+uint64_t shard_wall_ns(const struct shard *shard)
+{
+    return broker_wall_ns(shard);
 }
 
 const struct lock_callbacks *module_lock_callbacks(const struct shard *shard)

@@ -170,7 +170,7 @@ static void set_links_deadline(struct account_links *links)
     if (!entry->awaits_exporters && entry->linked.due_s == INT64_MAX && !lacks_exporter(links))
         return;
     if (left_s <= (int64_t)(wait_ns / CLOCK_NS_PER_SEC) && left_s > 0)
-        wait_ns = (uint64_t)left_s * CLOCK_NS_PER_SEC - shard_view(home).wall_ns % CLOCK_NS_PER_SEC;
+        wait_ns = (uint64_t)left_s * CLOCK_NS_PER_SEC - shard_wall_ns(home) % CLOCK_NS_PER_SEC;
     if (!timers_set(shard_view(home).timers, &links->deadline.timer,
                     shard_view(home).now_ns + wait_ns))
         entry->awaits_exporters = false;

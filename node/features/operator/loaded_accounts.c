@@ -242,7 +242,7 @@ static bool lacks_token(const struct loaded_account *entry)
 static void set_deadline(struct loaded_account *entry)
 {
     struct shard *home = entry->all->home;
-    uint64_t wall_ns = shard_view(home).wall_ns;
+    uint64_t wall_ns = shard_wall_ns(home);
     uint64_t wait_ns = FETCH_AGAIN_NS;
 
     timers_cancel(shard_view(home).timers, &entry->deadline.timer);

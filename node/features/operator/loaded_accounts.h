@@ -91,7 +91,7 @@ struct loaded_account {
 /* Returns the seconds since 1970, to compare with the times in tokens. */
 static inline int64_t loaded_account_now_s(const struct loaded_account *entry)
 {
-    return (int64_t)(shard_view(entry->all->home).wall_ns / CLOCK_NS_PER_SEC);
+    return (int64_t)(shard_wall_ns(entry->all->home) / CLOCK_NS_PER_SEC);
 }
 
 /* Does nothing without an operator. Call it before the shards run, and after system_account_open(). Loads the system

@@ -72,7 +72,7 @@ struct user_admission operator_login_admission(struct peer *p, const struct acco
                                    .ip = login.ip,
                                    .is_from_callout = is_from_callout,
                                    .login_name = login.connect->user,
-                                   .wall_ns = shard_view(login.shard).wall_ns};
+                                   .wall_ns = shard_wall_ns(login.shard)};
 }
 
 /* Ends the login, and frees <l>. If the account has an auth callout, a valid token is not enough: the login continues
@@ -225,8 +225,7 @@ static void on_token_read(struct task *task, struct shard *shard)
     else if (!operator_admits_account(auth, l->key))
         refusal.text = "the account is not in resolver_pinned_accounts";
     claims = current_claims_of(shard_find_account(shard, bytes_of_str(l->key)));
-    if (refusal.text != NULL ||
-        !user_claims_check_time(&l->claims, shard_view(shard).wall_ns, &refusal))
+    if (refusal.text != NULL || !user_claims_check_time(&l->claims, shard_wall_ns(shard), &refusal))
         end_login(l, shard, STATUS_NOT_AUTHORIZED, NULL, &refusal);
     else if (claims != NULL)
         admit_to_account(l, p, claims);
@@ -303,7 +302,7 @@ static bool is_callout_valid(struct shard *shard, const struct user *user)
     if (service == nullptr ||
         !callout_allows_account(callout_rules_of(auth, service), user->account))
         return false;
-    st = user_claims_judge(sentinel, auth, service, shard_view(shard).wall_ns, &current);
+    st = user_claims_judge(sentinel, auth, service, shard_wall_ns(shard), &current);
     user_unref(current);
     return st == STATUS_OK;
 }
@@ -320,7 +319,7 @@ enum status operator_login_renew(struct shard *shard, const struct user *user,
     if (claims != nullptr && !is_callout_valid(shard, user))
         return STATUS_ACCOUNT_CHANGED; /* without an error, since default_sentinel may have a successor */
     if (claims != NULL)
-        return user_claims_judge(user, auth, claims, shard_view(shard).wall_ns, current);
+        return user_claims_judge(user, auth, claims, shard_wall_ns(shard), current);
     if (auth_is_external(auth))
         return entry != NULL && entry->ending == STATUS_NOT_AUTHORIZED ? STATUS_NOT_AUTHORIZED
                                                                        : STATUS_ACCOUNT_EXPIRED;

@@ -93,7 +93,7 @@ void store_write(struct store *store, struct shard *shard)
     account_lock_write(&store->lock);
     elapsed_ns = view.now_ns - min_of(view.now_ns, store->now_ns);
     store->now_ns += elapsed_ns;
-    store->wall_ns = view.wall_ns;
+    store->wall_ns = shard_wall_ns(shard);
     store->writer = view.index;
     sequences_follow_clock(store, view.server_id, elapsed_ns);
 }

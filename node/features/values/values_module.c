@@ -104,7 +104,7 @@ static bool open_node(struct shard *home)
 {
     struct values *node = module_state(home, values_slot);
 
-    node->started_wall_ns = shard_view(home).wall_ns;
+    node->started_wall_ns = shard_wall_ns(home);
     for (struct store *store = node->stores; store != nullptr; store = store->next)
         store->all_revoked_ns = node->started_wall_ns;
     return true;

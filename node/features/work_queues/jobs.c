@@ -201,7 +201,7 @@ static void add_to_trace(const struct work_queue *q, struct message_trace *trace
 {
     struct trace_entry entry = {.step = TRACE_EGRESS,
                                 .kind = TRACE_SYSTEM,
-                                .wall_ns = shard_view(q->intake.home).wall_ns,
+                                .wall_ns = shard_wall_ns(q->intake.home),
                                 .pattern = q->intake.pattern,
                                 .queue = q->intake.group};
     char text[256];

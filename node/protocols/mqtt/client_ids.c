@@ -215,7 +215,7 @@ bool client_ids_claim(struct client *c, struct client_id_claim *claim, struct by
     struct client_view client = client_view(c);
     struct shard *shard = client.shard;
     struct client_ids *ids = ids_of(shard);
-    uint64_t wall_ns = shard_view(shard).wall_ns;
+    uint64_t wall_ns = shard_wall_ns(shard);
     struct client_id_task *t = NULL;
     struct client_id_claim *old;
     uint32_t hash;
