@@ -165,19 +165,20 @@ it(
     }),
 );
 
-// Answers PINGs, and emits "registration" for the one after the subscriptions, with a function that answers it.
+// Answers PINGs, and emits "registration" for the one after the subscriptions, with the socket, a function that answers it,
+// and the subject of the instance.
 async function startScriptedNode(t, id) {
     const server = net.createServer((socket) => {
-        let isRegistering = false;
+        let subject;
         const pong = () => socket.write("PONG\r\n");
         socket.on("error", () => {}).unref();
         socket.write(`INFO {"server_id":"${id}","max_payload":1000}\r\n`);
         readline.createInterface({ input: socket }).on("line", (line) => {
-            if (line.startsWith("SUB $SRV.PING.web.")) isRegistering = true;
+            if (line.startsWith("SUB $SRV.PING.web.")) subject = line.split(" ")[1];
             else if (line === "PONG") socket.emit("pong");
-            else if (line === "PING" && isRegistering) server.emit("registration", socket, pong);
+            else if (line === "PING" && subject) server.emit("registration", socket, pong, subject);
             else if (line === "PING") pong();
-            if (line === "PING") isRegistering = false;
+            if (line === "PING") subject = undefined;
         });
     });
     t.after(() => server.close());
@@ -200,6 +201,15 @@ it("a sidecar that moves to the node of its standby connection keeps that until 
     assert.equal(await Promise.race([once(standby, "pong").then(() => "open"), closed]), "open");
     confirmMove();
     await closed;
+});
+
+it("a sidecar stays registered if it may not answer to the subject of its own registration", async (t) => {
+    const node = await startScriptedNode(t, "A");
+    const sidecar = startProcess(t, programs.natter, ["register", "web", "-s", `127.0.0.1:${node.address().port}`]);
+    const [socket, confirm, subject] = await once(node, "registration");
+    socket.write(`-ERR 'Permissions Violation for Publish to "${subject}"'\r\n`);
+    confirm();
+    await sidecar.logs("registered web");
 });
 
 it(
