@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   podSelector:
     matchLabels:
@@ -66,7 +66,7 @@ metadata:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   podSelector:
     matchLabels:
@@ -109,7 +109,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -143,11 +143,11 @@ apiVersion: v1
 kind: Secret
 metadata:
   namespace: "natter"
-  name: natter-access-22e3be109a
+  name: natter-access-c51358d8a0
   labels:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 type: Opaque
@@ -165,12 +165,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-node-22e3be109a
+  name: natter-node-c51358d8a0
   labels:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -198,12 +198,12 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   namespace: "natter"
-  name: natter-lookupd-b6d516131d
+  name: natter-lookupd-86e9bac948
   labels:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     argocd.argoproj.io/sync-options: PruneLast=true # old pods need it until the update is complete
 data:
@@ -242,7 +242,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 data:
   cluster: "clusterName=natter,tls.cluster=off"
   clients: authenticated
@@ -257,7 +257,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     config.linkerd.io/opaque-ports: "4222"
 spec:
@@ -278,7 +278,7 @@ metadata:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   selector:
     app.kubernetes.io/name: natter
@@ -297,7 +297,7 @@ metadata:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     config.linkerd.io/opaque-ports: "4160"
 spec:
@@ -322,7 +322,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
   annotations:
     config.linkerd.io/opaque-ports: "6222"
 spec:
@@ -344,7 +344,7 @@ metadata:
     app.kubernetes.io/component: lookupd
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   replicas: 2
   strategy:
@@ -399,7 +399,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-lookupd-b6d516131d}
+          configMap: {name: natter-lookupd-86e9bac948}
         - name: passwords
           secret:
             secretName: natter-passwords
@@ -407,7 +407,7 @@ spec:
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/lookupd.conf]
-          image: natter:1.1.0
+          image: natter:1.2.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -446,7 +446,7 @@ spec:
             httpGet: {path: "/readyz?await_nodes", port: http}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:1.1.0
+          image: natter:1.2.0
           imagePullPolicy: IfNotPresent
           command: [/natter-lookupd]
           env:
@@ -478,7 +478,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: natter
     app.kubernetes.io/name: natter
-    app.kubernetes.io/version: 1.1.0
+    app.kubernetes.io/version: 1.2.0
 spec:
   replicas: 3
   strategy:
@@ -535,17 +535,17 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       volumes:
         - name: configuration
-          configMap: {name: natter-node-22e3be109a}
+          configMap: {name: natter-node-c51358d8a0}
         - name: passwords
           secret:
             secretName: natter-passwords
             items: [{key: cluster-password, path: cluster}]
         - name: access
-          secret: {secretName: natter-access-22e3be109a}
+          secret: {secretName: natter-access-c51358d8a0}
       initContainers:
         - name: check-configuration
           args: [-t, -c, /etc/natter/configuration/node.conf]
-          image: natter:1.1.0
+          image: natter:1.2.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:
@@ -597,7 +597,7 @@ spec:
             httpGet: {path: /readyz, port: monitoring}
             periodSeconds: 2
             timeoutSeconds: 5
-          image: natter:1.1.0
+          image: natter:1.2.0
           imagePullPolicy: IfNotPresent
           command: [/natter-node]
           env:

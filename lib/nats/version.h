@@ -7,7 +7,7 @@
 
 /* The only place to change for a release. CMake and deploy/release read this line, and deploy/helm/generate copies
  * the number into the chart and the manifests. */
-#define NATTER_RELEASE "1.1.0"
+#define NATTER_RELEASE "1.2.0"
 
 /* The servers report this in INFO and in events. Clients and peers take it for a version of nats-server, and derive
  * from the number which features they may use. */
