@@ -429,6 +429,8 @@ static void on_ready(struct connection *c)
  * requests to answer. */
 static void on_denial(struct connection *c, const char *text, bool is_drop)
 {
+    if (c->awaits_prefix && strstr(text, "\"" USER_INBOX "\"") != nullptr)
+        return; /* the user has no prefix, as after an auth callout */
     if (!is_drop || publishes(c))
         snprintf(c->denial, sizeof c->denial, "%s", text);
     if (c->hooks.on_denial != nullptr)
@@ -735,7 +737,9 @@ const char *connection_inbox_prefix(struct connection *c)
             &c->client,
             &(struct nats_subscription){USER_INBOX, .handle = take_inbox_prefix, .arg = c});
 
+        c->awaits_prefix = true;
         connection_flush(c, CONNECTION_TIMEOUT_MS);
+        c->awaits_prefix = false;
         nats_client_unsubscribe(&c->client, sid);
     }
     c->asks_for_prefix = false;

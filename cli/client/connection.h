@@ -105,6 +105,7 @@ struct connection {
     uint64_t round_ns;  /* when the next one may begin */
     int64_t attempt_ms;
     uint64_t attempt_ns; /* when the login at <peer> must be complete */
+    bool awaits_prefix;  /* connection_inbox_prefix() is asking the server */
     struct host_lookup *lookup;
     struct buffer in;
     ev_io reader, writer;

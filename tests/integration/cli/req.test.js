@@ -251,3 +251,18 @@ test("--count continues after a disconnect, repeats no request, and exits with 1
     assert.deepEqual([req.status, req.stdout, requests], [1, "m1\nm3\n", ["m1", "m2", "m3"]]);
     assert.match(req.stderr, /request 2 or its replies may have been lost[^]*1 of 3 requests may have been lost\n$/);
 });
+
+test("a user with a JWT gets replies from a server that denies the question for its inbox prefix", async (t) => {
+    let sid;
+    let inbox;
+    const server = await fakeServer((line) => {
+        const words = line.split(" ");
+        if (line.startsWith("SUB _INBOX._user "))
+            return `-ERR 'Permissions Violation for Subscription to "_INBOX._user"'\r\n`;
+        if (words[0] === "SUB") [, inbox, sid] = words;
+        if (words[0] === "PUB") return `MSG ${inbox} ${sid} 3\r\nyes\r\n`;
+    });
+    t.after(() => server.close());
+    const req = await run(["req", "ask", "x", "--raw", "-t", "45s", "-s", server.url, "--token", "eyJh.b.c"]);
+    assert.deepEqual([req.status, req.stdout, req.stderr], [0, "yes\n", ""]);
+});
