@@ -433,10 +433,9 @@ static void on_denial(struct connection *c, const char *text, bool is_drop)
         return; /* the user has no prefix, as after an auth callout */
     if (!is_drop || publishes(c))
         snprintf(c->denial, sizeof c->denial, "%s", text);
+    c->has_denied_subscription |= strstr(text, "for Subscription") != nullptr;
     if (c->hooks.on_denial != nullptr)
         c->hooks.on_denial(c->hooks.arg, text);
-    else if (is_drop && c->use == CONNECTION_TO_LISTEN)
-        report_error("the server refused: %s", text);
 }
 
 static void on_error(struct connection *c, struct bytes error)

@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Why listening ends. After the last two, messages that the server had already sent are still
+/* Why listening ends. After the last three, messages that the server had already sent are still
  * handled. */
-enum listen_end { NOT_YET, ENOUGH, FAILED, OUT_OF_TIME, INTERRUPTED };
+enum listen_end { NOT_YET, ENOUGH, FAILED, DENIED, OUT_OF_TIME, INTERRUPTED };
 
 struct listener {
     struct connection *connection;
@@ -80,11 +80,13 @@ static uint64_t time_after(int64_t ms)
     return ms > 0 ? loop_after(ms) : 0;
 }
 
-/* Checks the time limits and signals. */
+/* Checks the time limits, signals and permissions. */
 static void check_limits(struct listener *l)
 {
     if (interrupt_received())
         start_draining(l, INTERRUPTED);
+    else if (l->connection->has_denied_subscription && connection_was_denied(l->connection))
+        start_draining(l, DENIED);
     else if (is_late(l) ||
              (l->silent_ns != 0 && l->inbox.count == 0 && clock_now_ns() >= l->silent_ns))
         start_draining(l, OUT_OF_TIME);
@@ -175,7 +177,7 @@ static enum command_status finish(const struct listener *l, enum listen_end end)
     }
     if (end == INTERRUPTED && is_short)
         return interrupt_status();
-    return end == FAILED ? COMMAND_FAILED : COMMAND_DONE;
+    return end == FAILED || end == DENIED ? COMMAND_FAILED : COMMAND_DONE;
 }
 
 static void report_subjects(const struct listen_options *o)

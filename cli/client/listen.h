@@ -1,9 +1,9 @@
 /* listen: subscribes, and passes each message to a handler, in the order of arrival.
  *
- * It stops after --count messages, after --timeout or --wait, after Ctrl-C or SIGTERM, or when the
- * handler fails. After a timeout or a signal it drains first: it unsubscribes, then handles every
- * message that the server had already sent, however long that takes. A second signal ends the
- * program at once. */
+ * It stops after --count messages, after --timeout or --wait, after Ctrl-C or SIGTERM, when the
+ * server cancels a subscription, or when the handler fails. After a timeout, a signal or a
+ * cancellation it drains first: it unsubscribes, then handles every message that the server had
+ * already sent, however long that takes. A second signal ends the program at once. */
 #ifndef NATTER_CLI_CLIENT_LISTEN_H
 #define NATTER_CLI_CLIENT_LISTEN_H
 

@@ -224,6 +224,13 @@ static enum command_status confirm_replies(struct responder *r)
     return connection_was_denied(&r->link.connection) ? COMMAND_FAILED : COMMAND_DONE;
 }
 
+/* The listener reports a denied subscription. */
+static void report_refused_reply(void *, const char *text)
+{
+    if (strstr(text, "for Subscription") == nullptr)
+        report_error("the server refused: %s", text);
+}
+
 static enum command_status answer_requests(struct responder *r)
 {
     const struct reply_options *o = r->options;
@@ -233,6 +240,7 @@ static enum command_status answer_requests(struct responder *r)
 
     if (status != COMMAND_DONE)
         return status;
+    r->link.connection.hooks.on_denial = report_refused_reply;
     if (o->timeout_ms > 0)
         r->deadline_ns = clock_now_ns() + (uint64_t)o->timeout_ms * CLOCK_NS_PER_MS;
     status = start_service(r);

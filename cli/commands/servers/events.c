@@ -235,6 +235,8 @@ static enum command_status watch(struct watcher *w)
             on_message(w, &message->parts);
         else if (connection_has_ended(&w->connection))
             return connection_failed(&w->connection, CONNECTION_LOST, "continue listening");
+        else if (w->connection.has_denied_subscription && connection_was_denied(&w->connection))
+            return COMMAND_FAILED;
         else
             loop_run(loop_after(INTERRUPT_POLL_MS));
         free(message);

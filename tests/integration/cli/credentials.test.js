@@ -298,3 +298,28 @@ test("a listener keeps reconnecting while an overloaded server lets its logins t
     assert.match(sub.stderr, /reconnected to/);
     await sub.signalled("SIGTERM");
 });
+
+test("sub, reply and events fail when a reload cancels their subscription", async (t) => {
+    const configure = (denied) =>
+        write(
+            "revoking.conf",
+            `system_account: SYS
+            accounts { SYS { users: [ { user: ali, password: p, permissions { subscribe { deny: ${denied} } } } ] } }`,
+        );
+    const node = await Broker.start(undefined, ["-c", configure("other")]);
+    t.after(() => node.stop());
+    const login = ["--user", "ali", "--password", "p"];
+    const commands = [
+        await node.listen(["sub", "news", ...login]),
+        await node.listen(["reply", "news", "yes", ...login]),
+        node.start(["events", ...login]),
+    ];
+    await commands[2].says("stderr", /watching/);
+    configure('[ news, "$SYS.>" ]');
+    node.server.child.kill("SIGHUP");
+    for (const command of commands) {
+        await command.ends();
+        assert.equal(command.status, 1);
+        assert.match(command.stderr, /the server refused: Permissions Violation for Subscription/);
+    }
+});

@@ -266,3 +266,15 @@ test("a user with a JWT gets replies from a server that denies the question for 
     const req = await run(["req", "ask", "x", "--raw", "-t", "45s", "-s", server.url, "--token", "eyJh.b.c"]);
     assert.deepEqual([req.status, req.stdout, req.stderr], [0, "yes\n", ""]);
 });
+
+test("reply reports a denied reply at once", async (t) => {
+    const server = await fakeServer((line) => {
+        if (line.startsWith("SUB ask ")) return `MSG ask ${line.split(" ")[2]} back 0\r\n\r\n`;
+        if (line.startsWith("PUB back ")) return `-ERR 'Permissions Violation for Publish to "back"'\r\n`;
+    });
+    t.after(() => server.close());
+    const reply = await broker.listen(["reply", "ask", "yes", "-s", server.url]);
+    await reply.says("stderr", /the server refused: Permissions Violation for Publish to "back"/);
+    await reply.signalled("SIGTERM");
+    assert.equal(reply.status, 1);
+});
