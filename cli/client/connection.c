@@ -410,7 +410,8 @@ static void on_ready(struct connection *c)
     }
     c->state = CONNECTION_IS_OPEN;
     c->needs_tls |= c->ssl != nullptr;
-    c->servers.items[0].has_refused = false;
+    for (size_t i = 0; i < c->servers.count; i++)
+        c->servers.items[i].has_refused = false;
     *c->error = '\0';
     server_list_learn(&c->servers, &c->client.info.connect_urls, c->trusts_one_name);
     ev_timer_stop(loop_get(), &c->timer);

@@ -146,7 +146,8 @@ static inline bool connection_is_open(const struct connection *c)
     return c->state == CONNECTION_IS_OPEN;
 }
 
-/* A connection that reconnects ends if the server reports a fatal error, or refuses its login twice. */
+/* A connection that reconnects ends if the server reports a fatal error, or refuses its login twice while no
+ * other server accepts it. */
 static inline bool connection_has_ended(const struct connection *c)
 {
     return c->state == CONNECTION_HAS_ENDED;

@@ -323,3 +323,18 @@ test("sub, reply and events fail when a reload cancels their subscription", asyn
         assert.match(command.stderr, /the server refused: Permissions Violation for Subscription/);
     }
 });
+
+test("a server's refusal is forgotten once another server has accepted the login", async (t) => {
+    const refusing = await fakeServer((line) => (line === "PING" ? "-ERR 'Authorization Violation'\r\n" : undefined));
+    let subscriptionCount = 0;
+    const accepting = await fakeServer((line) => void (subscriptionCount += line.startsWith("SUB ")));
+    t.after(() => [refusing, accepting].forEach((server) => server.close()));
+    const sub = start(["sub", "news", "-s", `${refusing.url},${accepting.url}`]);
+    await sub.says("stderr", /listening on/);
+    accepting.hangUp();
+    await sub.says("stderr", /reconnected|cannot continue/);
+    assert.match(sub.stderr, /reconnected/);
+    await until(() => subscriptionCount === 2);
+    await sub.signalled("SIGTERM");
+    assert.equal(sub.status, 0);
+});
