@@ -105,12 +105,23 @@ static enum connection_result send_request(struct request *r)
     return outgoing_publish(r->connection, &r->out, (struct bytes){});
 }
 
+/* Without its headers, the error of a service would look like a result. */
+static void report_service_error(const struct nats_message *reply)
+{
+    struct bytes error = headers_value(reply->headers, bytes_of_str("\nNats-Service-Error:"));
+
+    if (error.len > 0)
+        report_error("the service replied with an error: %.*s", BYTES_ARG(error));
+}
+
 static bool print_reply(struct request *r, const struct nats_message *message, uint64_t *printed)
 {
     double rtt_ms = (double)(clock_now_ns() - r->sent_ns) / (double)CLOCK_NS_PER_MS;
     char heading[64] = "";
 
-    if (!r->options->common.is_raw)
+    if (r->options->common.is_raw)
+        report_service_error(message);
+    else
         snprintf(heading, sizeof heading, "reply in %.2f ms", rtt_ms);
     r->reply_count++;
     r->replies->flush_ns =

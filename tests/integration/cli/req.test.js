@@ -278,3 +278,11 @@ test("reply reports a denied reply at once", async (t) => {
     await reply.signalled("SIGTERM");
     assert.equal(reply.status, 1);
 });
+
+test("--raw reports the error of a service on standard error", async () => {
+    const reply = await broker.listen(["reply", "fail", "--command", "echo partly; exit 3", "-n", "1"]);
+    const req = await broker.run(["req", "fail", "x", "--raw", "-t", "45s"]);
+    assert.equal(req.stdout, "partly\n\n");
+    assert.equal(req.stderr, "natter: the service replied with an error: the command failed with status 3\n");
+    await reply.ends();
+});
