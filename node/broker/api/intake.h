@@ -41,6 +41,7 @@ struct intake_offer {
         identity; /* by which a retry is recognized: see struct arrival in store.h; 0: it cannot be */
     /* The store has had the message. So the intake takes it only if it has refused the earlier attempt. */
     bool is_retry;
+    bool is_original_orphaned; /* see struct arrival */
     bool is_dry_run;  /* the intake only decides, and adds to the current trace what it would do */
     bool has_no_echo; /* the client must not receive it */
     bool wants_receipt; /* the client is confirmed only when the job is at its final node */

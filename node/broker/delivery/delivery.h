@@ -91,8 +91,9 @@ struct decision {
     struct verdict verdict; /* the first refusal stays */
     /* Why a receiver is out of reach. That refuses the message only if it reaches no other of the same kind. */
     enum loss unreached;
-    uint64_t identity; /* from the first store that has one: see struct arrival */
-    bool is_answered;  /* see PUBLISH_UNANSWERED */
+    uint64_t identity;         /* from the first store that has one: see struct arrival */
+    bool is_original_orphaned; /* in any store: see struct arrival */
+    bool is_answered;          /* see PUBLISH_UNANSWERED */
 };
 
 /* Memory that each batch uses again. */

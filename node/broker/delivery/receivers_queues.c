@@ -151,6 +151,7 @@ static void offer_to_intake(struct shard *shard, const struct plan_queue *q,
                                  .client = c,
                                  .identity = d->decision->identity,
                                  .is_retry = is_retry,
+                                 .is_original_orphaned = d->decision->is_original_orphaned,
                                  .is_dry_run = tracing_is_only(shard),
                                  .has_no_echo = !c->connect.echo,
                                  .wants_receipt = wants_receipt(c, message)};

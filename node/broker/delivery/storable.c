@@ -259,6 +259,8 @@ void storable_store_batch(struct shard *shard)
         delivery_note_verdict(d, verdict_of_limit(LIMIT_OUT_OF_MEMORY));
     if (c != nullptr && d->decision != nullptr && d->decision->identity == 0)
         d->decision->identity = arrival.identity;
+    if (d->decision != nullptr)
+        d->decision->is_original_orphaned |= arrival.is_original_orphaned;
     /* See session/history_order.h. End users and devices are too many for one shard. */
     if (c != NULL && arrival.is_history && !c->peer.is_end_user &&
         (c->login.type & CONNECTION_STANDARD) != 0)

@@ -9,6 +9,7 @@
  * They would then end with another value than the store. arrivals_put() and arrivals_check() detect that, and the
  * broker sends the value after the message. dispatch.h has the exceptions for histories and versions. */
 #include "node/features/values/dispatch.h"
+#include "node/features/values/exchange.h"
 #include "node/features/values/markers.h"
 #include "node/features/values/store_client.h"
 
@@ -233,6 +234,10 @@ static bool admit_message(struct store *store, struct shard *shard, const struct
     const struct entry *known;
     struct verdict verdict = decide(store, rule, arrival, a, &known);
 
+    /* A later version is not the original of this message. */
+    if (known != nullptr && (verdict.kind == VERDICT_DUPLICATE ||
+                             store_read_version(entry_headers(known)) == arrival->identity))
+        arrival->is_original_orphaned |= !exchange_knows_node(store, known->sequence_id);
     if (verdict.limit != LIMIT_NONE && !arrival->is_dry_run)
         store_count_refusal(store, a, verdict.limit);
     if (verdict.kind != VERDICT_ACCEPTED)

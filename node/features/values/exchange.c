@@ -696,7 +696,9 @@ static struct exchange *open_exchange(struct partner *partner, struct store *sto
                table_add(&partner->exchanges, hash_of(store), x)) {
         x->partner = partner;
         x->store = store;
+        account_lock_write(&store->lock);
         LIST_ADD(&store->exchanges, x);
+        account_lock_write_end(&store->lock);
     } else {
         free(x);
         return NULL;

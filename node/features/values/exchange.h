@@ -160,7 +160,7 @@ void exchange_send_line(const struct exchange *x, struct buffer *line);
 uint32_t exchange_await_survey(struct store *store);
 bool exchange_has_surveyed(const struct store *store, uint32_t number);
 
-/* Whether this sequence is of this node, or of one that it has a route to. */
+/* Whether this sequence is of this node, or of one that it has a route to. Any shard, with the store's lock. */
 bool exchange_knows_node(const struct store *store, uint32_t sequence_id);
 
 /* Notes that the partner has a sequence this far, which may reveal a hole here. Returns the sequence, or NULL if

@@ -300,7 +300,8 @@ struct store {
     struct reader *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
 
     /* see exchange.h; the home shard's */
-    struct exchange *exchanges;
+    struct exchange
+        *exchanges; /* any shard may walk it under the lock, for exchange_knows_node() */
     /* The highest rank_as_source() of a ready node whose transfer has ended. */
     unsigned supplied_rank;
     uint64_t announce_ns;     /* when the next node gets "HAVE more" */

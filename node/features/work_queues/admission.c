@@ -28,7 +28,8 @@ enum {
     DETAIL_RECEIPT = 1 << 17,       /* the publisher gets one */
     DETAIL_WANTS_RECEIPT = 1 << 18, /* and learns from it whether the job has arrived */
     DETAIL_ENDS_RETRY = 1 << 19,    /* the job was refused before */
-    DETAIL_DUPLICATE = 1 << 20      /* it is not queued; its publisher only gets a receipt */
+    DETAIL_DUPLICATE = 1 << 20,     /* it is not queued; its publisher only gets a receipt */
+    DETAIL_ORPHANED = 1 << 21       /* and the node of its original cannot be asked */
 };
 
 /* Counts a job against the grant, and says whether its publisher needs a receipt. */
@@ -91,7 +92,8 @@ struct intake_answer admission_decide(struct shard *shard, const struct intake_o
 
     if (offer->is_retry && earlier == RETRY_NOT_EXPECTED) {
         if (offer->wants_receipt && !offer->is_dry_run && note.id != 0) {
-            note.detail = DETAIL_DUPLICATE | DETAIL_RECEIPT | DETAIL_WANTS_RECEIPT;
+            note.detail = DETAIL_DUPLICATE | DETAIL_RECEIPT | DETAIL_WANTS_RECEIPT |
+                          (offer->is_original_orphaned ? DETAIL_ORPHANED : 0);
             note.message = (struct event){.kind = EVENT_PUBLISH, .subject = offer->message.subject};
             workers_send_new_job(shard, &note);
             answer.receipt = RECEIPT_FOLLOWS;
@@ -127,7 +129,7 @@ void admission_on_note(struct shard *home, const struct note *note)
     }
     if ((note->detail & DETAIL_DUPLICATE) != 0) {
         if (q != nullptr)
-            receipts_add_duplicate(q, sender);
+            receipts_add_duplicate(q, sender, (note->detail & DETAIL_ORPHANED) != 0);
         else
             receipts_answer(home, note->account, sender, LOSS_NONE);
         return;

@@ -543,6 +543,13 @@ enum retry_state retries_find(const struct work_account *all, uint64_t key, uint
 void retries_add(struct work_account *all, uint64_t key, uint64_t now_ns, uint64_t lifetime_ns);
 void retries_finish(struct work_account *all, uint64_t key, uint64_t now_ns);
 
+/* Call it when the route to a node with the queue has closed, although that node was not stopping. */
+void retries_note_lost_node(struct work_queue *q);
+
+/* For a job whose first attempt has entered at a node without a route to this one: whether that node may have failed
+ * rather than stopped, and the table does not know the outcome. */
+bool retries_is_in_doubt(const struct work_queue *q, uint64_t key);
+
 /* Tells the other nodes of an entry, or with <lifetime_ns> 0 of its removal. */
 void retries_announce(struct shard *home, struct account *account, uint64_t key,
                       uint64_t lifetime_ns);
@@ -568,8 +575,9 @@ void job_confirm(struct work_queue *q, struct job *job, enum loss loss);
 void receipts_expect(struct work_queue *q, struct job *job, uint64_t link_cid, uint64_t id);
 void receipts_on_taken(struct work_account *all, uint64_t id, struct bytes words);
 
-/* The sender has published a duplicate of the job <retry_key>. It is answered when the earlier attempt has ended. */
-void receipts_add_duplicate(struct work_queue *q, struct job_sender sender);
+/* The sender has published a duplicate of the job <retry_key>. It is answered when the earlier attempt has ended.
+ * <is_orphaned>: no route leads to the node of that attempt. */
+void receipts_add_duplicate(struct work_queue *q, struct job_sender sender, bool is_orphaned);
 
 /* Asks the other nodes about the new duplicates. Call it after the queue has passed its jobs on. */
 void receipts_check_duplicates(struct work_queue *q);

@@ -357,6 +357,8 @@ static void drop_node(struct work_queue *q, struct queue_node **at)
         q->stats.perhaps_lost += node->unconfirmed;
         q->doubt_until_ns = queue_now_ns(q) + DOUBT_NS;
     }
+    if (node->rank != RANK_STOPPING && link_to(q, node) == nullptr)
+        retries_note_lost_node(q);
     if (q->owner == node)
         set_owner(q, NULL);
     lock_plans(q);

@@ -13,6 +13,10 @@
  * a receipt without a route: it ends when it is the oldest of its list. A node's own AWAITs and duplicates are in a
  * second list, <inquiries>, or two nodes would wait for each other.
  *
+ * The node of the earlier attempt cannot be asked if it has crashed, or if the link to it is broken. It may have
+ * replicated the message without passing the job on, so the duplicate then counts as a failed attempt, and the next
+ * retry is queued. A node that stops gracefully ends its receipts first.
+ *
  * Receipts belong to the account, since a reload can remove the queue meanwhile. queue.h describes the functions, which
  * run on the home shard. */
 #include "lib/base/list.h"
@@ -34,6 +38,7 @@ struct receipt {
     uint64_t due_ns;
     uint64_t duplicate_key; /* the retry_key() of the sender's duplicate, or 0 */
     struct job_sender sender;
+    bool lacks_answer; /* an older AWAIT has remained unanswered */
 };
 
 void receipts_answer(struct shard *home, struct account *account, struct job_sender sender,
@@ -104,10 +109,14 @@ static void end_receipt(struct work_account *all, struct receipt *r, enum loss l
     free(r);
 }
 
-void receipts_add_duplicate(struct work_queue *q, struct job_sender sender)
+void receipts_add_duplicate(struct work_queue *q, struct job_sender sender, bool is_orphaned)
 {
     struct receipt waiting = {.duplicate_key = sender.retry_key, .sender = sender};
 
+    if (is_orphaned && retries_is_in_doubt(q, sender.retry_key)) {
+        receipts_answer(q->intake.home, q->intake.account, sender, LOSS_UNCONFIRMED);
+        return;
+    }
     waiting.sender.retry_key = 0; /* its failure says nothing about the job */
     if (!add_receipt(q->owned_by, &q->duplicates, waiting))
         receipts_answer(q->intake.home, q->intake.account, waiting.sender, LOSS_UNCONFIRMED);
@@ -191,18 +200,27 @@ static bool has_waited(const struct work_account *all, const struct receipt *r)
     return job == nullptr || job == r || job->id > r->id;
 }
 
+/* Fails the duplicates that wait for the answer to <inquiry>. Their next retry finds out whether its node mattered. */
+static void give_up_inquiry(const struct receipt *inquiry)
+{
+    for (struct receipt *r = inquiry->newer; r != nullptr; r = r->newer)
+        r->lacks_answer = true;
+}
+
 static uint64_t expire_list(struct work_account *all, struct receipt_list *list, uint64_t now_ns,
                             bool checks_all)
 {
     for (struct receipt *r = list->oldest, *next; r != nullptr; r = next) {
         next = r->newer;
         if (r->due_ns <= now_ns ||
-            (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == nullptr))
+            (r->link_cid != 0 && shard_find_link(all->home, r->link_cid) == nullptr)) {
+            if (list == &all->inquiries && r->link_cid != 0 && !r->lacks_answer)
+                give_up_inquiry(r);
             end_receipt(all, r, LOSS_UNCONFIRMED);
-        else if (has_waited(all, r)) {
-            end_receipt(all, r,
-                        has_attempt_failed(all, r->duplicate_key, now_ns) ? LOSS_UNCONFIRMED
-                                                                          : LOSS_NONE);
+        } else if (has_waited(all, r)) {
+            bool has_failed = r->lacks_answer || has_attempt_failed(all, r->duplicate_key, now_ns);
+
+            end_receipt(all, r, has_failed ? LOSS_UNCONFIRMED : LOSS_NONE);
         } else if (!checks_all) {
             break;
         }

@@ -10,6 +10,9 @@
  *     RETRY key ms [old]    a retry is expected for so long; 0: it is done. For the key 0: entries may be missing that
  *                           long. "old" marks a line of the table, which does not replace what the receiver knows
  *
+ * An entry with LOST_NODE_KEY says that a node was lost, and with it what it knew about its jobs. Being in the table,
+ * that also reaches the node's replacement.
+ *
  * Threads    The table is under the account's lock. Lines are the home shard's.
  * Limits     RETRIES_MAX entries. Beyond that the oldest goes. Until it would have expired, the queues cannot tell
  *            whether they have had a duplicate, and say so: see RETRY_UNKNOWN. */
@@ -22,6 +25,7 @@
 #include <stdlib.h>
 
 constexpr uint32_t RETRIES_MAX = 65'536; /* of an account; they take 3 MB */
+constexpr uint64_t LOST_NODE_KEY = 2;    /* the keys of jobs are odd */
 
 struct retry {
     struct retry *older;
@@ -102,6 +106,25 @@ void retries_finish(struct work_account *all, uint64_t key, uint64_t now_ns)
         retries_add(all, key, now_ns, MESSAGE_ID_NS);
     if ((r = find_retry(all, key)) != nullptr)
         r->state = RETRY_NOT_EXPECTED;
+}
+
+void retries_note_lost_node(struct work_queue *q)
+{
+    account_lock_write(q->owned_by->lock);
+    retries_add(q->owned_by, LOST_NODE_KEY, queue_now_ns(q), MESSAGE_ID_NS);
+    account_lock_write_end(q->owned_by->lock);
+}
+
+bool retries_is_in_doubt(const struct work_queue *q, uint64_t key)
+{
+    struct work_account *all = q->owned_by;
+    bool is_in_doubt;
+
+    account_lock_read(all->lock);
+    is_in_doubt = find_retry(all, key) == nullptr &&
+                  (q->broken_link_ns != 0 || find_retry(all, LOST_NODE_KEY) != nullptr);
+    account_lock_read_end(all->lock);
+    return is_in_doubt;
 }
 
 uint64_t retries_expire(struct work_account *all, uint64_t now_ns)

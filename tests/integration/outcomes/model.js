@@ -96,6 +96,16 @@ function remembersId(record, a, b) {
     return a.server === b.server || (a.round.index < b.round.index && isEverywhere) || isReplicatedBefore(record, a, b);
 }
 
+// Whether the node of a retried job may be unable to ask that of an earlier attempt, and has seen a node or link fail.
+// It then reports 504, and the next retry is queued.
+const mayBeOrphanedRetry = ({ rounds }, attempt) =>
+    attempt.channel.queues.length > 0 &&
+    rounds.slice(0, attempt.round.index + 1).some(({ fault }) => fault && fault.type !== "drain") &&
+    attempt.twins.some(
+        ({ number, server }) =>
+            number < attempt.number && server !== attempt.server && (server.isStopped || attempt.round.fault),
+    );
+
 // Whether a version that is at least as high may have come first.
 const mayBeOutdated = ({ attempts }, attempt) =>
     isVersioned(attempt.channel) &&
@@ -135,6 +145,7 @@ module.exports = {
     isVersioned,
     isWholeHistory,
     isWithinIdLifetime,
+    mayBeOrphanedRetry,
     mayBeOutdated,
     mayTakeEffect,
     mustBeRefused,

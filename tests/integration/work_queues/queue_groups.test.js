@@ -197,6 +197,27 @@ describe("jobs that are posted at another node than the owner", () => {
         });
     }
 
+    for (const failure of ["crashes", "hangs"]) {
+        it(`run after a retry, if the first node ${failure} before it has passed them on`, async (t) => {
+            const options = "last_value: [ { subject: jobs, history: 1000 } ]";
+            const [owner, first, third] = await startNodes(t, 3, { options, rule: "max_pending: 64mb" });
+            const ids = numbers(200).map(String); // more than the route to the owner can buffer
+            const batch = ids.map((id) => JSON.stringify({ subject: "jobs", id, data: id.padEnd(60_000) })).join("\n");
+            owner.signal("SIGSTOP");
+            post(first, "publish", batch).catch(() => {});
+            await until(async () => (await queueAt(first)).received === ids.length, "the first node has the jobs");
+            await settle([first.nc, third.nc]);
+            if (failure === "crashes") await first.kill();
+            else first.signal("SIGSTOP");
+            owner.signal("SIGCONT");
+
+            const done = new Set();
+            await startWorker(third.nc, "jobs", (job) => void done.add(job.trim()));
+            await until(async () => (await post(third, "publish", batch)).status === 204, "a retry is confirmed");
+            await until(() => done.size === ids.length, "all jobs run");
+        });
+    }
+
     it("get 204 from a node that stops meanwhile", async (t) => {
         const { owner, other, response } = await postToStalled(t);
         other.signal("SIGINT");

@@ -81,7 +81,12 @@ function* jobsRunOnce(record) {
                 !racesRefusedTwin(twin) &&
                 model.remembersId(record, twin, attempt);
             const original = attempt.twins.find(isOriginal);
-            if (original) yield finding("a job and its retry both ran", `the queue ${group} ran`, original, attempt);
+            const followsDoubt = attempt.twins.some(
+                (twin) =>
+                    twin.number < attempt.number && !model.isConfirmed(twin) && model.mayBeOrphanedRetry(record, twin),
+            );
+            if (original && !followsDoubt)
+                yield finding("a job and its retry both ran", `the queue ${group} ran`, original, attempt);
         }
     }
 }

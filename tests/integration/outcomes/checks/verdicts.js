@@ -6,8 +6,8 @@ const { finding } = require("./finding.js");
 
 const SURVIVABLE_ERROR = /^-ERR 'Permissions Violation for Publish to /; // stock clients disconnect after any other
 
-function* verdictsHaveReasons({ attempts }) {
-    for (const attempt of attempts.filter(({ isTrace }) => !isTrace)) {
+function* verdictsHaveReasons(record) {
+    for (const attempt of record.attempts.filter(({ isTrace }) => !isTrace)) {
         const { publisher, verdict, round, batch } = attempt;
         if (publisher.protocol !== "redis" && verdict.text?.startsWith("-ERR") && !SURVIVABLE_ERROR.test(verdict.text))
             yield finding("an error would disconnect a stock client", verdict.text, attempt);
@@ -16,7 +16,8 @@ function* verdictsHaveReasons({ attempts }) {
                 yield finding("confirmed a message that must be refused", "confirmed", attempt);
         } else if (!round.fault && !round.isSlow) {
             const suspects = verdict.outcome === "refused" ? [attempt] : batch;
-            if (suspects.flatMap(model.reasonsToRefuse).length === 0)
+            const isInDoubt = verdict.status === 504 && model.mayBeOrphanedRetry(record, attempt);
+            if (!isInDoubt && suspects.flatMap(model.reasonsToRefuse).length === 0)
                 yield finding("refused a message without a reason", "not confirmed", attempt);
         }
     }
