@@ -93,8 +93,8 @@ struct connection {
     bool asks_for_prefix; /* see connection_inbox_prefix() */
     char inbox_prefix[CREDENTIALS_PREFIX_SIZE];
     char denial[512]; /* the last permissions violation; empty: none */
-    bool
-        has_denied_subscription; /* possibly long after it was made: by a reload, or after a reconnect */
+    /* That can happen long after it was made: by a reload, or after a reconnect. */
+    bool has_denied_subscription;
     struct connection_hooks hooks;
     struct connection_finder *finder; /* owned; may be nullptr */
 

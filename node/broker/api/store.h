@@ -83,11 +83,11 @@ struct arrival {
     uint32_t ignored_count; /* see delivery_ignore_message() */
     /* By which the store recognizes a retry of the last message: a digest of its id, or its version; or 0. */
     uint64_t identity;
-    bool
-        is_original_orphaned; /* one is a retry, and no route leads to the node that accepted its original */
-    bool is_history;          /* readers get them from flush() */
-    bool revokes;             /* notes to all shards are on their way: see revocation_mark() */
-    bool has_lost;            /* another value stays, so subscribers need repeat() */
+    /* One is a retry, and no route leads to the node that accepted its original. */
+    bool is_original_orphaned;
+    bool is_history; /* readers get them from flush() */
+    bool revokes;    /* notes to all shards are on their way: see revocation_mark() */
+    bool has_lost;   /* another value stays, so subscribers need repeat() */
 };
 
 /* How a batch from another shard relates to the stored value of its subject. */

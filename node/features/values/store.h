@@ -299,9 +299,8 @@ struct store {
     _Atomic uint32_t failed_deliveries; /* see delivery_failed() in api/store.h */
     struct reader *readers[SHARDS_MAX]; /* each list belongs to its shard, and needs no lock */
 
-    /* see exchange.h; the home shard's */
-    struct exchange
-        *exchanges; /* any shard may walk it under the lock, for exchange_knows_node() */
+    /* see exchange.h; the home shard's, except that exchange_knows_node() walks the list under the lock */
+    struct exchange *exchanges;
     /* The highest rank_as_source() of a ready node whose transfer has ended. */
     unsigned supplied_rank;
     uint64_t announce_ns;     /* when the next node gets "HAVE more" */
