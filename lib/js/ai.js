@@ -42,6 +42,25 @@ function questionId(messages, previous) {
     return id && ID_PATTERN.test(id) && !isRetry ? id : newId();
 }
 
+// Whether the messages of a chat go beyond those of a question.
+/** @param {UIMessage[]} own @param {Question} question */
+function hasAnswer(own, { messages }) {
+    const last = messages.at(-1);
+    const index = own.findIndex(({ id }) => id === last?.id);
+    if (!last || index < 0) return false;
+    return index < own.length - 1 || own[index].parts.length > last.parts.length;
+}
+
+/** @param {Client} natter @param {string} subject @returns {Promise<AnswerState>} */
+function readState(natter, subject) {
+    return new Promise((resolve) => {
+        const unwatch = watchAnswer(natter, subject, (_, state) => {
+            unwatch();
+            resolve(state);
+        });
+    });
+}
+
 // The SDK renders after each chunk, and a reload brings thousands at once.
 /** @param {UIMessageChunk[]} chunks */
 function joinDeltas(chunks) {
@@ -140,12 +159,7 @@ export class NatterChatTransport {
         if (!ask) return null;
         /** @type {Question} */
         const question = JSON.parse(ask.data);
-        const state = await new Promise((resolve) => {
-            const unwatch = watchAnswer(this.#natter, this.#answerSubject(chatId, question), (_, state) => {
-                unwatch();
-                resolve(state);
-            });
-        });
+        const state = await readState(this.#natter, this.#answerSubject(chatId, question));
         if (abortSignal?.aborted || ["done", "stopped", "failed"].includes(state)) return null;
         return this.#show(chatId, { question, ageMs: ask.ageMs, state: "shown" }, abortSignal);
     };
@@ -162,12 +176,16 @@ export class NatterChatTransport {
             if (id === this.#turns.get(chatId)?.question.id) return;
             this.#leave(chatId);
             this.#turns.set(chatId, turn);
-            await stop();
+            const [isLost] = await Promise.all([this.#isAnswerLost(chatId, turn), stop()]);
             if (this.#turns.get(chatId) !== turn) return;
+            let keepsOwn = false;
             setMessages((own) => {
+                keepsOwn = isLost && hasAnswer(own, turn.question);
+                if (keepsOwn) return own;
                 const start = own.findIndex((message) => message.id === messages[0]?.id);
                 return [...(start < 0 ? own : own.slice(0, start)), ...messages];
             });
+            if (keepsOwn) return;
             turn.state = "arrived";
             await sendMessage(undefined, { body, metadata });
         });
@@ -188,6 +206,17 @@ export class NatterChatTransport {
         return `${this.#subjectOf(chatId)}.answer.${id}`;
     }
 
+    get #waitMs() {
+        return this.#options.waitMs ?? WAIT_MS;
+    }
+
+    // A node can evict an answer before its question. The application may have saved that answer.
+    /** @param {string} chatId @param {Turn} turn */
+    async #isAnswerLost(chatId, { question, ageMs }) {
+        if (ageMs <= this.#waitMs) return false;
+        return ["waiting", "incomplete"].includes(await readState(this.#natter, this.#answerSubject(chatId, question)));
+    }
+
     // Lets the current answer go on without this tab.
     /** @param {string} chatId */
     #leave(chatId) {
@@ -202,7 +231,7 @@ export class NatterChatTransport {
         const { question, ageMs } = turn;
         const subject = this.#answerSubject(chatId, question);
         const canceller = new AbortController();
-        const chunks = readChunks(this.#natter, subject, (this.#options.waitMs ?? WAIT_MS) - ageMs, canceller.signal);
+        const chunks = readChunks(this.#natter, subject, this.#waitMs - ageMs, canceller.signal);
         turn.state = "shown";
         this.#turns.set(chatId, turn);
 

@@ -30,9 +30,8 @@ async function start(t) {
         t.after(() => natter.close());
         return natter;
     }
-    function serve(answer) {
+    function serve(answer, natter = client({ user: "worker", pass: "example" })) {
         const requests = [];
-        const natter = client({ user: "worker", pass: "example" });
         serveChats(
             natter,
             { prefix: "chat.*", queue: "workers" },
@@ -175,6 +174,20 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
         await open({ follows: false, messages: first.messages, transport }).sendMessage({ text: "r" });
         await shows(first, "q,a,r,c");
         assert.deepEqual([requests[0].abortSignal.aborted, requests[1].messages.length], [false, 1]);
+    });
+
+    it("keeps a saved answer that the node has evicted, and reports one that was not saved", async (t) => {
+        const { client, open } = await start(t);
+        const question = { id: "q", role: "user", parts: [{ type: "text", text: "q" }] };
+        const answer = { id: "a", role: "assistant", parts: [{ type: "text", text: "a" }] };
+        const natter = client({ token: sign(3600) });
+        await natter.publish("chat.ann.a~2E1.ask", JSON.stringify({ id: "1", messages: [question] }));
+        // Both use one connection, so the second chat learns last that the answer is gone.
+        const transport = { waitMs: -1 };
+        const saved = open({ natter, transport, messages: [question, answer] });
+        const unsaved = open({ natter, transport, messages: [question] });
+        await shows(unsaved, "q", "error");
+        await shows(saved, "q,a");
     });
 
     it("reports a missing worker, a missing permission and an exception of the worker", async (t) => {
