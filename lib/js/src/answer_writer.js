@@ -147,6 +147,7 @@ class AnswerWriter {
 }
 
 // Calls onstop() for a stop of the answer. <ready> resolves when a stop from before this call would have arrived.
+// If the client's node hangs, <ready> resolves after a timeout, and the stop arrives after the reconnect.
 /** @param {Client} client @param {string} subject @param {() => void} onstop */
 function watchStop(client, subject, onstop) {
     let close = () => {};
@@ -158,7 +159,8 @@ function watchStop(client, subject, onstop) {
         const subscription = subscribeRereading(client, `${subject}.stop`, { onlive, onrefused: reject }, onstop);
         close = subscription.close;
     });
-    return { ready: inTime(live, `the subscription to ${subject}.stop`), close };
+    const settled = inTime(Promise.allSettled([live]), `the subscription to ${subject}.stop`);
+    return { ready: settled.then(() => live, console.error), close };
 }
 
 /** @param {Client} client @param {string} subject */

@@ -190,6 +190,22 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
         await shows(saved, "q,a");
     });
 
+    it("answers although the worker's subscription to the stop is late, and then obeys it", async (t) => {
+        const { client, open, serve } = await start(t);
+        t.mock.method(console, "error", () => {});
+        const natter = client({ user: "worker", pass: "example" });
+        const requests = serve(pausing().answer, natter);
+        // A node that hangs does not confirm the subscription.
+        const { subscribe } = natter;
+        natter.subscribe = (subject, options, onmessage) =>
+            subscribe.call(natter, subject, { ...options, onlive() {} }, onmessage);
+        const chat = open();
+        chat.sendMessage({ text: "q" });
+        await shows(chat, "q,a", "streaming");
+        await chat.stop();
+        await until(() => requests[0].abortSignal.aborted);
+    });
+
     it("reports a missing worker, a missing permission and an exception of the worker", async (t) => {
         const { open, serve } = await start(t);
         async function errorOf(options) {
