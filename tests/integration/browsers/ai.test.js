@@ -206,6 +206,17 @@ describe("NatterChatTransport", { concurrency: 2 }, () => {
         await until(() => requests[0].abortSignal.aborted);
     });
 
+    it("answers a user before the questions that another one has queued", async (t) => {
+        const { client, serve } = await start(t);
+        const question = JSON.stringify({ id: "1", messages: [] });
+        const [bob, ann] = ["bob", "ann"].map((user) => client({ token: sign(3600, user) }));
+        for (let i = 0; i < 30; i++) await bob.publish(`chat.bob.${i}.ask`, question);
+        await ann.publish("chat.ann.a.ask", question);
+        const requests = serve(pausing().answer);
+        await until(() => requests.length === 20);
+        assert.ok(requests.some(({ prefix }) => prefix === "chat.ann"));
+    });
+
     it("reports a missing worker, a missing permission and an exception of the worker", async (t) => {
         const { open, serve } = await start(t);
         async function errorOf(options) {
