@@ -118,10 +118,11 @@ static struct checked check_reply(struct client *c, struct event *e)
     const struct permissions *p = c->login.permissions;
     const char *fault = NULL;
 
-    if (!storable_may_request(c, c->account, e->subject))
+    if (!storable_may_request(c, c->account, e->subject)) {
         return deny_publish(
             c, "Publish to", e->subject,
             " with a reply; the subject has a last_value rule, so publish without one");
+    }
     /* The Ruby client repeats the subject of a response as its reply. That must not permit further responses. */
     if (p != NULL && p->has_responses && bytes_equal(e->reply, e->subject) &&
         !permissions_may_publish(p, e->reply)) {

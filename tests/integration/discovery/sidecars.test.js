@@ -165,8 +165,8 @@ it(
     }),
 );
 
-// Answers PINGs, and emits "registration" for the one after the subscriptions, with the socket, a function that answers it,
-// and the subject of the instance.
+// Answers PINGs, and emits "registration" for the one after the subscriptions, with the socket, a function that
+// answers it, and the subject of the instance.
 async function startScriptedNode(t, id) {
     const server = net.createServer((socket) => {
         let subject;
