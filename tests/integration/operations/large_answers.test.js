@@ -168,13 +168,14 @@ describe("a lookup daemon", () => {
             await joinRaw(
                 node.port,
                 {},
-                subscriptions(50_000, (i) => `devices.${"x".repeat(50)}.${i}`),
+                subscriptions(50_000, (i) => `devices.${i % 25}.${"x".repeat(50)}.${i}`),
             );
             const find = (subject) =>
                 until(async () => (await daemon.json(`/clients?account=$G&subject=${subject}`)).clients[0]);
-            const one = await find("devices.*.49999");
+            const one = await find("devices.*.*.49999");
             assert.deepEqual([one.subscriptions_list.length, one.subscriptions_omitted], [1, undefined]);
-            assert.equal((await find("devices.*.*")).subscriptions_omitted, true);
+            // With a sanitizer, a list of all 50,000 takes as long as the daemon waits for a node.
+            assert.equal((await find("devices.0.*.*")).subscriptions_omitted, true);
         }),
     );
 });
