@@ -25,9 +25,9 @@ const payloads = SIZES.map((size) => `{"user":"ann","text":"${"".padEnd(size - 2
 
 /** @typedef {{ subject: string, payload: string, headers: Record<string, string> }} Message */
 
-/** @param {number} number @returns {Message} */
-const messageOf = (number) => ({
-    subject: rooms[(number * 31) % ROOMS],
+/** @param {number} number @param {number} roomCount @returns {Message} */
+const messageOf = (number, roomCount) => ({
+    subject: rooms[(number * 31) % roomCount],
     payload: payloads[number % payloads.length],
     headers: { "Nats-Msg-Id": uuidOf(`message ${number}`) },
 });
@@ -119,7 +119,7 @@ async function confirmedPublishes(side, context) {
     let next = 0;
     async function publish(publisher) {
         for (let left = side.round / side.publishers; left > 0; left -= side.window) {
-            const text = write(times(side.window, () => messageOf(next++)));
+            const text = write(times(side.window, () => messageOf(next++, side.rooms)));
             await publisher.connection.ask(text, ...confirmation(side.window, (publisher.total += side.window)));
         }
     }
@@ -136,6 +136,7 @@ function addStoreCases(add) {
         config: `last_value: [ { subject: "room.*", history: ${HISTORY} } ]`,
         link: nodes > 1 ? "route" : undefined,
         nodes,
+        rooms: ROOMS,
         publishers: 1,
         window: 1,
         round: 1024,
@@ -151,9 +152,16 @@ function addStoreCases(add) {
         "post-64": { publisher: "post", publishers: 64 },
         bulk: { publisher: "batch", publishers: 8, window: 128 },
     };
-    for (const [name, load] of Object.entries(loads)) {
-        add(`confirm/${name}`, chat(3), load, { peers: jetStream });
-        // The busiest home shard limits the whole cluster, however many cores the nodes have.
+    for (const [name, load] of Object.entries(loads)) add(`confirm/${name}`, chat(3), load, { peers: jetStream });
+
+    // The busiest home shard limits the whole cluster, however many cores the nodes have.
+    const variants = {
+        "post-1024": { publisher: "post", publishers: 1024, round: 4096 },
+        // Only messages to one subject share a batch. These two show what batches across subjects could gain.
+        "bulk-one-room": { ...loads.bulk, rooms: 1 },
+        "bulk-two-rooms": { ...loads.bulk, rooms: 2 },
+    };
+    for (const [name, load] of Object.entries({ ...loads, ...variants })) {
         for (const [measured, node] of ["publisher", "replica"].entries()) {
             const peers = { "one shard": { shards: 1 } };
             add(`home-shard/${name}/${node}`, chat(3), load, { shards: 8, measured, measuresHomeShard: true, peers });
