@@ -107,7 +107,7 @@ enum life : uint8_t {
     LIFE_LINGERING /* its struct stays for a delayed will */
 };
 
-/* Who delays a peer's output. peer_set_output() changes it. In each state, the output can also be paused for other
+/* The cause of a delay in a peer's output. peer_set_output() changes it. In each state, output can also pause for other
  * shards or servers: see peer_writable(). */
 enum output : uint8_t {
     OUTPUT_FLOWING,    /* nobody: its socket took the last write */
