@@ -54,6 +54,11 @@ static int32_t limit_for(const struct user *user, int64_t configured, int32_t of
     return configured > INT32_MAX ? INT32_MAX : (int32_t)configured;
 }
 
+int32_t tokens_connections_max(const struct user *user)
+{
+    return limit_for(user, tokens_issuer_of(user)->limits.connections, END_USER_CONNECTIONS);
+}
+
 static bool has_name(const void *item, const void *name)
 {
     return strcmp(((const struct end_user *)item)->name, name) == 0;
@@ -165,7 +170,7 @@ const struct end_user_usage *tokens_single_end_user(const struct user *user)
 
     if (user == NULL || !user->is_end_user || user->usage == NULL)
         return NULL;
-    max = limit_for(user, tokens_issuer_of(user)->limits.connections, END_USER_CONNECTIONS);
+    max = tokens_connections_max(user);
     return max >= 0 && max <= END_USER_CONNECTIONS ? user->usage : NULL;
 }
 
@@ -175,8 +180,7 @@ bool tokens_may_delay_will(const struct user *user)
 
     if (user == NULL || !user->is_end_user || user->usage == NULL)
         return true;
-    max =
-        (uint32_t)limit_for(user, tokens_issuer_of(user)->limits.connections, END_USER_CONNECTIONS);
+    max = (uint32_t)tokens_connections_max(user);
     return atomic_load(&user->usage->held) < max_of(max, END_USER_CONNECTIONS);
 }
 

@@ -118,6 +118,9 @@ const struct end_user_usage *tokens_single_end_user(const struct user *user);
  * user may have as many as connections, or END_USER_CONNECTIONS if that is more. */
 bool tokens_may_delay_will(const struct user *user);
 
+/* Returns how many connections the name of <user>, who has a token, may have at this node; -1: any number. */
+int32_t tokens_connections_max(const struct user *user);
+
 /* Notes that the connection of <user> now has <count> subscriptions. Call it on that connection's thread. Ignores NULL,
  * and users without <usage>. */
 void tokens_count_subscriptions(const struct user *user, uint32_t count);

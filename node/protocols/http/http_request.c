@@ -439,10 +439,8 @@ bool http_may_idle(const struct http_client *h)
 {
     const struct user *user = client_view(h->client).user;
     bool is_counted = user != nullptr && user->is_end_user && user->usage != nullptr;
-    int64_t max = is_counted ? tokens_issuer_of(user)->limits.connections : -1;
+    int64_t max = is_counted ? tokens_connections_max(user) : -1;
 
-    if (max == TOKEN_LIMIT_DEFAULT)
-        max = END_USER_CONNECTIONS;
     return !h->exchange->is_last && (max < 0 || user->usage->connections <= max / 2);
 }
 
