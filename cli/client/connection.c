@@ -434,7 +434,7 @@ static void on_denial(struct connection *c, const char *text, bool is_drop)
         return; /* the user has no prefix, as after an auth callout */
     if (!is_drop || publishes(c))
         snprintf(c->denial, sizeof c->denial, "%s", text);
-    c->has_denied_subscription |= strstr(text, "for Subscription") != nullptr;
+    c->has_denied_subscription |= nats_client_denies_subscription(text);
     if (c->hooks.on_denial != nullptr)
         c->hooks.on_denial(c->hooks.arg, text);
 }

@@ -232,7 +232,7 @@ bool micro_service_is_refused(const struct micro_service *service, const char *d
 
     snprintf(subject, sizeof subject, MICRO_PING_PREFIX "%s.%s", service->options.name,
              service->id);
-    return strstr(denial, "for Subscription to") != nullptr && strstr(denial, subject) != nullptr;
+    return nats_client_denies_subscription(denial) && strstr(denial, subject) != nullptr;
 }
 
 void micro_service_set_check(struct micro_service *service, const char *failure, bool has_warning)

@@ -99,6 +99,11 @@ enum status nats_client_read_line(struct bytes *in, struct nats_line *line)
 }
 
 /* A node words a dropped message as a violation, because client libraries close the connection at any other error. */
+bool nats_client_denies_subscription(const char *text)
+{
+    return strstr(text, "for Subscription") != nullptr;
+}
+
 enum nats_error_kind nats_client_classify_error(const char *text)
 {
     if (strcasestr(text, "permissions violation") != nullptr)

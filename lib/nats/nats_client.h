@@ -67,6 +67,9 @@ enum nats_error_kind {
 /* Tells what the text of an -ERR means. */
 enum nats_error_kind nats_client_classify_error(const char *text);
 
+/* Whether a permissions violation is about a subscription, rather than a message. */
+bool nats_client_denies_subscription(const char *text);
+
 enum nats_tls_choice { NATS_TLS_OFF, NATS_TLS_START, NATS_TLS_NOT_OFFERED };
 
 /* The first INFO is not encrypted, so anybody on the way can change it. It can switch TLS on, but not off. Before TLS

@@ -161,7 +161,7 @@ static void on_denial(void *arg, const char *text)
         return;
     b->reported_denial = digest;
     report_error("the server refused: %s", text);
-    if (strstr(text, "for Subscription") != nullptr)
+    if (nats_client_denies_subscription(text))
         b->is_refused = true;
     else
         b->has_denied_reply = true;

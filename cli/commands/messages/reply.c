@@ -227,7 +227,7 @@ static enum command_status confirm_replies(struct responder *r)
 /* The listener reports a denied subscription. */
 static void report_refused_reply(void *, const char *text)
 {
-    if (strstr(text, "for Subscription") == nullptr)
+    if (!nats_client_denies_subscription(text))
         report_error("the server refused: %s", text);
 }
 
